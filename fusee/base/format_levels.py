@@ -139,6 +139,8 @@ class FormatLevel(IntEnum):
     """The restart markers of a reset or a retry name all the items that it takes back."""
     OUTLASTING_STREAMS = 6
     """A run records what its readers need from earlier runs that would expire before it."""
+    SCHEMA_EFFECTS = 6
+    """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
     MIXED_ERROR_BASES = 6
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
 

@@ -347,6 +347,7 @@ class Commands(Message, tag="commands"):
     commands: list[AnyCommand] = []
     early: bool = False
     hold: str = ""
+    effect: Literal["none", "order", "value", "refusal"] | None = None
 
 
 class Stray(Message, tag="stray"):

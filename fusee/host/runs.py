@@ -25,6 +25,7 @@ from fusee.host.attempts import Closures
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
+from fusee.host.schema_effects import SchemaEffects
 from fusee.host.values import (
     ABSENT,
     arguments_of,
@@ -104,7 +105,7 @@ class _HandlerError(Exception):
 class HostedRun:
     """One load of a run's code in the program."""
 
-    def __init__(self, runs: Runs, context: Context) -> None:
+    def __init__(self, runs: Runs, context: Context, *, has_schema: bool) -> None:
         self._runs = runs
         self._pipe = runs.pipe
         self._context = context
@@ -115,6 +116,7 @@ class HostedRun:
             context, activation, self._closures, runs.workflow_named, self._check
         )
         self._patches = TurnPatches(activation.machine.history)
+        self._effects = SchemaEffects(activation, has_schema=has_schema)
         self._pending: dict[int, Op[Any]] = {}
         self._ids: dict[int, int] = {}
         """The IDs of the pending operations, by position."""
@@ -163,6 +165,7 @@ class HostedRun:
             "ordinal": info.ordinal,
             "workflow": info.workflow,
             "version": info.version,
+            "format_level": self.activation.format_level,
             "headers": dict(self._context.headers),
             "recorded": recorded_draws(self.activation.machine.history),
         }
@@ -257,6 +260,7 @@ class HostedRun:
     # ------------------------------------------------------------ turns
 
     def _exchange(self, event: Event) -> list[messages.AnyCommand]:
+        receipt = self._effects.prepare(event)
         ahead, offer = self._ahead, self._offer
         self._ahead = self._offer = None
         if offer is not None and offer.place:
@@ -281,6 +285,8 @@ class HostedRun:
         if answer.hold:
             self._site = ""
             self._hold(answer.hold)
+        elif receipt is not None:
+            self._effects.review(receipt, event, answer)
         return answer.commands
 
     def _check(self, event: Event) -> list[messages.AnyCommand]:
@@ -365,6 +371,7 @@ class HostedRun:
             self._site = command.site
             if self._is_stopped():
                 return
+            self._effects.note(command)
             if isinstance(command, messages.Operation):
                 self._call(command)
             elif not (continues and type(command) is messages.OnSignal):

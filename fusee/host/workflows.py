@@ -57,7 +57,7 @@ class HostedWorkflow(Workflow[Any, Any]):
 
     def __init__(self, runs: Runs, fields: WorkflowFields, schema: int | None = None) -> None:
         async def run(ctx: Any, input: Any = ABSENT) -> Any:
-            return await HostedRun(runs, ctx).run(input)
+            return await HostedRun(runs, ctx, has_schema=schema is not None).run(input)
 
         retention = RETENTION_S if fields.retention is UNSET else fields.retention
         queue = None if fields.queue is None else queue_of(fields.queue)

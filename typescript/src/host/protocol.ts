@@ -14,6 +14,7 @@ export interface Begin {
   workflow: string;
   version: string;
   input?: Json;
+  format_level?: number;
   headers?: Record<string, string>;
   recorded?: { now?: number[]; random?: number[]; uuid?: string[] };
 }
@@ -34,6 +35,9 @@ export interface Check {
   value?: Json;
 }
 
+/** What a schema has done with the value of an event. */
+export type Effect = "none" | "order" | "value" | "refusal";
+
 export interface Turn {
   type: "turn";
   run: number;
@@ -41,7 +45,7 @@ export interface Turn {
   replaying?: boolean;
   patches?: string[] | null;
   should_continue?: boolean;
-  event: Event;
+  event: Event & { effect?: Effect };
 }
 
 export interface AttemptMessage extends AttemptCall {

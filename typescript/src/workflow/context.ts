@@ -445,7 +445,7 @@ export class Context<Input = never> {
 
   /** Returns the time, and the same time on replay. */
   now(): Date {
-    return new Date(Math.floor(this.#execution.draw("now", () => this.#execution.turn.now) / 1000));
+    return new Date(Math.floor(this.#execution.now() / 1000));
   }
 
   /** Returns a number in [0, 1), and the same number on replay. */

@@ -7,17 +7,17 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { isDeepStrictEqual } from "node:util";
 import { type Deferred, deferred } from "../deferred.js";
 import type { AnyWorkflow } from "../definitions.js";
-import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
-import { errorOf, failureOf } from "../failures.js";
+import { CancelledError, CodeError, PayloadMismatch, ReadOnlyViolation } from "../errors.js";
+import { errorOf, failureOf, withoutFrames } from "../failures.js";
 import { settled } from "../host/process.js";
-import type { Begin, Event, Outgoing, Turn } from "../host/protocol.js";
+import type { Begin, Effect, Event, Outgoing, Turn } from "../host/protocol.js";
 import { checkReceived, type Schema } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
 import { decode, encode, type Json } from "../values.js";
 import type { Context } from "./context.js";
+import { effectOf, inOrderOf } from "./effects.js";
 import { isolated, noteDelivered } from "./rejections.js";
 import { callSite } from "./site.js";
 
@@ -31,6 +31,10 @@ export const TIMED_OUT = Symbol("timed out");
 const SCHEMA_PATCH = "fusee-schema";
 /** The patch that marks where the end of a cancelled run has waited for cleanup. */
 const CLEANUP_PATCH = "fusee-cleanup";
+/** The patch that marks where a predicate has recorded the time. */
+const CLOCK_PATCH = "fusee-clock";
+/** A run below this format level may return to an SDK that cannot replay such a time. */
+const CLOCK_LEVEL = 6;
 /** The operations that count as cleanup. A timer or a wait may have lost a race, and never end. */
 const CLEANUP_TYPES = ["step", "send", "cancel_run"];
 
@@ -38,6 +42,7 @@ const CLEANUP_TYPES = ["step", "send", "cancel_run"];
 export interface Answer {
   commands: Outgoing[];
   hold?: string;
+  effect?: Effect | undefined;
 }
 
 /** Returns the answer to an event that only reads: a function's result, or its error. */
@@ -77,7 +82,7 @@ class Scope {
   }
 
   cancel(reason: string | undefined): void {
-    this.#cancellation = new CancelledError(reason || "the run was cancelled");
+    this.#cancellation = withoutFrames(new CancelledError(reason || "the run was cancelled"));
     for (const wait of [...this.waits]) wait.cancel(this.#cancellation, reason);
   }
 
@@ -130,6 +135,10 @@ export class Execution {
   /** The commands of the open turn. Undefined between turns. */
   #commands: Outgoing[] | undefined;
   #end: Outgoing | undefined;
+  /** What the schema has done with the value of the open turn. */
+  #effect: Effect | undefined;
+  /** The time that predicates get in the open turn, once one has asked. */
+  #predicateTime: number | undefined;
   #lastId = 0;
   #lastSettled = 0;
   #shields = 0;
@@ -168,12 +177,14 @@ export class Execution {
     }
     return isolated(
       () => this.#runTurn(event, commands),
-      (unhandled) => (unhandled.length ? this.#holdFor(unhandled[0]) : { commands }),
+      (unhandled) =>
+        unhandled.length ? this.#holdFor(unhandled[0]) : { commands, effect: this.#effect },
     );
   }
 
   async #runTurn(event: Event, commands: Outgoing[]): Promise<void> {
     this.#commands = commands;
+    this.#effect = this.#predicateTime = undefined;
     this.#apply(event);
     do await settled();
     while (this.#wakeCondition());
@@ -310,19 +321,29 @@ export class Execution {
   /**
    * Returns what a schema makes of a value that the run has got, or throws its refusal.
    *
-   * Either counts as a patch, so a run that took the value before the schema did replays as it ran.
+   * A run that took the value before the schema did replays as it ran: the host says which effect
+   * the journal has, and a patch serves the runs for which it cannot.
    */
   received(schema: Schema<unknown> | undefined, value: unknown, where: string): unknown {
+    const recorded = this.turn.event.effect;
+    const applies = () => recorded !== "none" && (this.patched(SCHEMA_PATCH) || !!recorded);
+    this.#effect = "none";
     if (schema === undefined) return value;
     let result: unknown;
     try {
       result = checkReceived(schema, value, where);
     } catch (error) {
-      if (this.patched(SCHEMA_PATCH)) throw error;
-      return value;
+      if (!applies()) return value;
+      this.#effect = "refusal";
+      throw error instanceof PayloadMismatch ? withoutFrames(error) : error;
     }
-    const isSame = isDeepStrictEqual(result ?? null, value ?? null);
-    return isSame || this.patched(SCHEMA_PATCH) ? result : value;
+    // A deploy may have added a default to a schema that had only reordered the keys.
+    if (recorded === "order") result = inOrderOf(value, result);
+    const effect = effectOf(value, result);
+    if (effect === "value" && !applies()) return value;
+    if (effect === "order" && recorded === "none") return value;
+    this.#effect = effect;
+    return result;
   }
 
   /** Throws if a schema refuses a value for another run. That run applies the schema itself. */
@@ -330,7 +351,8 @@ export class Execution {
     try {
       checkReceived(schema, value, where);
     } catch (error) {
-      if (this.patched(SCHEMA_PATCH)) throw error;
+      if (!this.patched(SCHEMA_PATCH)) return;
+      throw error instanceof PayloadMismatch ? withoutFrames(error) : error;
     }
   }
 
@@ -437,7 +459,7 @@ export class Execution {
       promise,
       resolve: ending(resolve),
       reject: fail,
-      cancel: fail,
+      cancel: (error) => fail(withoutFrames(error)),
     };
     scope.add(wait);
     signal?.addEventListener("abort", abort);
@@ -486,9 +508,20 @@ export class Execution {
     return this.#controller.signal;
   }
 
+  /** Returns the time in microseconds. Queries and validators do not replay, so they record none. */
+  now(): number {
+    const clock = () => this.turn.now;
+    if (!this.#isReadOnly) return this.draw("now", clock);
+    if (!this.#commands || (this.begin.format_level ?? 0) < CLOCK_LEVEL) return clock();
+    // Only a predicate is read-only within a turn. It may run often, so the turn records one time.
+    this.#isReadOnly = false;
+    this.#predicateTime ??= this.patched(CLOCK_PATCH) ? this.draw("now", clock) : clock();
+    this.#isReadOnly = true;
+    return this.#predicateTime;
+  }
+
   /** Returns the next recorded value of a kind, or else a new one, which the host records. */
   draw<T>(type: "now" | "random" | "uuid", make: () => T): T {
-    if (this.#isReadOnly && type === "now") return make();
     if (!this.mayAct()) return make();
     const value = (this.begin.recorded?.[type]?.[this.#drawn[type]++] as T | undefined) ?? make();
     this.command({ type, value });
