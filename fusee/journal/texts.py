@@ -204,9 +204,9 @@ def _move_text(move: Move) -> str:
 
 
 def _patch_hint(history: History, position: int) -> str:
-    """Return a hint if the recorded code had taken the new branch of a patch at `position`."""
+    """Return a hint if the run took the new branch of an application's patch at `position`."""
     for marked, patch_id in history.patches:
-        if marked == position:
+        if marked == position and not patch_id.startswith(("fusee.", "fusee-")):
             return (
                 f"the run took the new branch of patch {patch_id!r} here; keep that branch, and"
                 " guard a further change with another patch ID"
