@@ -22,7 +22,7 @@ CLASSES = {
     "Struct": lambda f: msgspec.defstruct(
         "Order", [("ref", Any, msgspec.field(default_factory=f))]
     ),
-    "attrs": lambda f: attrs.make_class("Order", {"ref": attrs.field(factory=f)}),
+    "attrs": lambda f: attrs.make_class("Order", {"ref": attrs.field(factory=f, type=Any)}),
 }
 VARYING = [uuid4, datetime.now, date.today, lambda: uuid4().hex]
 
