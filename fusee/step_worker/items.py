@@ -3,27 +3,58 @@
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 from msgspec import Raw
 
 from fusee.api.step_documents import StepItem, StepWrite
 from fusee.base.errors import EncodeError
+from fusee.base.limits import WEB_NESTING_MAX
 from fusee.executor.item_buffer import ItemBuffer
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+NESTING_MAX = WEB_NESTING_MAX - 3
+"""A value lies three levels deep in the body of a write."""
+
+
+def check_nesting(name: str, payload: bytes) -> None:
+    """Raise `EncodeError` for an item that would make the HTTP API refuse its whole batch."""
+    if payload.count(b"[") + payload.count(b"{") <= NESTING_MAX:
+        return
+    if _is_deeper(msgspec.json.decode(payload), NESTING_MAX):
+        raise EncodeError(
+            f"an item of stream '{name}' is nested more than {NESTING_MAX} levels deep, which a"
+            " step worker cannot send; flatten it"
+        )
+
+
+def _is_deeper(value: object, levels: int) -> bool:
+    if isinstance(value, dict):
+        value = list(cast("dict[str, Any]", value).values())
+    return isinstance(value, list) and any(
+        not levels or _is_deeper(child, levels - 1) for child in cast("list[object]", value)
+    )
 
 
 class ItemSender:
     """The items of one call. Its first item starts a thread, which calls `send` with each write.
 
     `send` returns whether the write is recorded, and raises `EncodeError` if its body is refused.
+    `on_details` gets the details of a heartbeat once the items before them are recorded (SW-8).
     """
 
-    def __init__(self, send: Callable[[bytes], bool]) -> None:
+    def __init__(self, send: Callable[[bytes], bool], on_details: Callable[[bytes], None]) -> None:
         self._send = send
+        self._on_details = on_details
+        self._added = 0
+        self._held: list[tuple[int, bytes]] = []
+        """The oldest and the newest details that wait, each with the number of items before it.
+
+        With only the newest, a function that stays ahead of the log would never report progress.
+        """
         self._changed = threading.Condition()
         self._thread: threading.Thread | None = None
         self.buffer = ItemBuffer(self._on_first)
@@ -34,6 +65,24 @@ class ItemSender:
         """
         self.error: EncodeError | None = None
         """Why some items could not be sent. It fails the step."""
+
+    def add(self, name: str, payload: bytes) -> bool:
+        """Add an item. Return False, and add nothing, if the buffer is closed."""
+        with self._changed:
+            self._added += 1  # A refused item counts too, so that no details pass it.
+            return self.buffer.add(name, payload)
+
+    def add_details(self, details: bytes) -> None:
+        """Pass details to `on_details` when all items so far are recorded. This never waits."""
+        with self._changed:
+            self._held[1:] = [(self._added, details)]
+            self._release_details()
+
+    def _release_details(self) -> None:
+        ready = [details for count, details in self._held if count <= self.written]
+        if ready:
+            del self._held[: len(ready)]
+            self._on_details(ready[-1])
 
     def close(self) -> bool:
         """Refuse further items, wait until all are decided, and return whether there were any."""
@@ -69,5 +118,7 @@ class ItemSender:
             if self.is_refused or self.error is not None:
                 buffer.discard()
                 return
-            self.written += len(batch)
+            with self._changed:
+                self.written += len(batch)
+                self._release_details()
             buffer.release(size_bytes)

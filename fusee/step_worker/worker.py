@@ -57,7 +57,7 @@ from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.sdk.current import CURRENT, decode_details, encode_details
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
-from fusee.step_worker.items import ItemSender
+from fusee.step_worker.items import ItemSender, check_nesting
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
@@ -95,6 +95,7 @@ class _Job(ObservedStep):
         self.attempt = call.attempt
         self.deadline = time.monotonic() + call.timeout if call.timeout else None
         self.sent_details = b""
+        """The newest details whose earlier items are all recorded."""
         self.has_beaten = self.has_ended = False
         self.beat_at_s = 0.0
         """From when the next heartbeat may be sent."""
@@ -126,15 +127,26 @@ class _Job(ObservedStep):
 
     def heartbeat(self, details: object = None) -> None:
         """See `StepContext.heartbeat`."""
-        self.sent_details = encode_details(details) or self.sent_details
+        if encoded := encode_details(details):
+            self.items.add_details(encoded)
+        self._request_beat()
+
+    def send_details(self, details: bytes) -> None:
+        """Have details sent with a heartbeat, and with the outcome."""
+        self.sent_details = details
+        self._request_beat()
+
+    def _request_beat(self) -> None:
         if not self.has_beaten:
             self.has_beaten = True
             self._on_beat()
 
     def write_item(self, name: str, payload: bytes) -> ItemBuffer | None:
         """See `RunningStep.write_item`."""
+        if self.encrypt is None:
+            check_nesting(name, payload)
         buffer = self.items.buffer
-        if not buffer.add(name, payload):
+        if not self.items.add(name, payload):
             raise refused_write(self, name)
         return buffer if buffer.is_full else None
 
@@ -325,7 +337,7 @@ class StepWorker:
     def _fill_slot(self, connection: Connection) -> None:
         while (job := self._queue.get()) is not None:
             while job is not None:
-                job.items = ItemSender(partial(self._write, connection, job))
+                job.items = ItemSender(partial(self._write, connection, job), job.send_details)
                 outcome = _with_items(job, Context().run(self._run, job))
                 job = self._finish(connection, job, outcome)
             with self._lock:
@@ -483,6 +495,8 @@ def _with_items(job: _Job, outcome: bytes) -> bytes:
         job.saw_stop = False
         outcome = _outcome_of(job, error=items.error)
     result = msgspec.json.decode(outcome, type=StepResult)
+    if job.sent_details:
+        result = replace(result, details=Raw(job.sent_details))
     is_partial = result.partial or items.is_refused
     return msgspec.json.encode(replace(result, partial=is_partial, written=items.written))
 

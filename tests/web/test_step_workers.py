@@ -27,7 +27,7 @@ from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
 from fusee.sdk.step import pool_steps_in
 from fusee.server import Server
-from fusee.step_worker.connection import StepApi
+from fusee.step_worker.connection import Connection, StepApi
 from fusee.step_worker.worker import StepWorker
 from tests.support.aio import in_loop
 from tests.support.children import environment
@@ -123,7 +123,21 @@ async def talk(count: int) -> None:
 
 @fusee.step(pool="shop")
 def write_nested(depth: int) -> None:
-    out.write_sync(nest(depth))
+    for levels in range(60, depth):
+        out.write_sync(nest(levels))
+
+
+@fusee.step(pool="shop", retry=Retry(2, initial=0))
+def export(fails: bool) -> int:
+    step = fusee.current_step()
+    if step.details is None:
+        step.heartbeat(0)
+        out.write_sync("row")
+        step.heartbeat(1)
+        if fails:
+            raise ConnectionError
+        wait_until(lambda: step.cancelled)
+    return step.details
 
 
 double = fusee.remote_step[int, int]("double", pool="shop")
@@ -184,7 +198,13 @@ async def talking(ctx: Context, count: int) -> None:
     await (ctx.step(talk, count) if count else ctx.step(write_nested, 80))
 
 
+@workflow
+async def exporting(ctx: Context, fails: bool) -> int:
+    return await ctx.step(export, fails)
+
+
 WORKFLOWS = [talking, filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
+WORKFLOWS += [exporting]
 PATIENT = {"step_lease": "10m"}
 
 
@@ -199,7 +219,7 @@ def served(web=None, **settings):
 
 
 @contextmanager
-def working(*ports, slots=2, keys=(), token=""):
+def working(*ports, slots=2, keys=(), token="", drain_s=60):
     """Run a step worker in this process, and yield the queue of its failures."""
     failures = queue.Queue()
     api = StepApi([f"127.0.0.1:{port}/api/v1/" for port in ports], token)
@@ -210,7 +230,7 @@ def working(*ports, slots=2, keys=(), token=""):
     try:
         yield failures
     finally:
-        worker.close(drain_s=60)
+        worker.close(drain_s)
 
 
 # ---------------------------------------------------------------- the step worker
@@ -284,8 +304,34 @@ def test_a_writer_that_passes_the_bound_is_stopped_and_an_item_that_is_refused_f
     with served(stream_bytes=200_000) as (engine, client), working(client.port):
         with pytest.raises(fusee.WorkflowFailed, match="StreamLimitExceeded"):
             engine.run(talking, "a", 10**9)
-        with pytest.raises(fusee.WorkflowFailed, match="EncodeError: the HTTP API has refused"):
+        with pytest.raises(fusee.WorkflowFailed, match="EncodeError: an item of stream 'out'"):
             engine.run(talking, "b", 0)
+        assert [item.value for item in engine.get(talking, "b").read(out)] == [nest(60), nest(61)]
+
+
+def test_an_outcome_has_the_details_that_waited_for_its_last_items():
+    with served() as (engine, client), working(client.port):
+        assert engine.run(exporting, "a", True) == 1
+
+
+@pytest.mark.slow
+def test_details_do_not_overtake_a_write_that_never_arrives(monkeypatch):
+    post, beats = Connection.post, []
+
+    def lose_writes(connection, route, body):
+        if route == "write":
+            connection._is_ended.wait()
+        elif route == "heartbeat":
+            beats.append(bytes(body["details"]))
+        return post(connection, route, body)
+
+    monkeypatch.setattr(Connection, "post", lose_writes)
+    with served() as (engine, client):
+        run = engine.start(exporting, "a", False)
+        with working(client.port, drain_s=0):
+            wait_until(lambda: beats)
+        with working(client.port):
+            assert (run.result(), set(beats)) == (0, {b"0"})
 
 
 def test_a_value_that_the_api_refuses_fails_the_step():

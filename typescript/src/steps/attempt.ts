@@ -72,7 +72,7 @@ export class Attempt implements StepContext {
   readonly trace: Record<string, string>;
   /** Whether the function has read `closing` as true, so that it may have stopped early. */
   hasSeenClosing = false;
-  /** The details of the newest heartbeat. */
+  /** The newest details whose earlier items the engine has all taken. */
   newestDetails: Json | undefined;
   isClosing = false;
 
@@ -82,6 +82,13 @@ export class Attempt implements StepContext {
   #isHeartbeatDue = false;
   #isBeating = false;
   #items: Item[] = [];
+  #addedCount = 0;
+  #writtenCount = 0;
+  /**
+   * The oldest and the newest details that wait, each with the number of items before it. With only
+   * the newest, a function that stays ahead of the log would never report progress.
+   */
+  #held: { count: number; details: Json }[] = [];
   #writing: Promise<void> | undefined;
   #writeError: unknown;
 
@@ -121,7 +128,8 @@ export class Attempt implements StepContext {
       if (Buffer.byteLength(JSON.stringify(json)) > DETAILS_BYTES_MAX) {
         throw new PayloadTooLarge("the details of a heartbeat may have at most 16 KiB");
       }
-      this.newestDetails = json;
+      this.#held.splice(1, 1, { count: this.#addedCount, details: json });
+      this.#releaseDetails();
     }
     this.#isHeartbeatDue = true;
     if (!this.#isBeating) void this.#beat();
@@ -134,9 +142,17 @@ export class Attempt implements StepContext {
       throw new Backlogged("too many items are waiting; await each write");
     }
     this.#items.push({ stream: nameOf(stream, "stream"), value: encode(item, "item") });
+    this.#addedCount += 1;
     this.#writing ??= this.#writeItems();
     return this.#items.length >= BATCH_ITEMS_MAX ? this.#writing : Promise.resolve();
   };
+
+  /** Releases the details whose earlier items are written, and returns whether there are any. */
+  #releaseDetails(): boolean {
+    const ready = this.#held.filter(({ count }) => count <= this.#writtenCount);
+    for (const { details } of this.#held.splice(0, ready.length)) this.newestDetails = details;
+    return ready.length > 0;
+  }
 
   /** Sends the newest heartbeat after each short gap, so that a tight loop floods nothing. */
   async #beat(): Promise<void> {
@@ -152,7 +168,12 @@ export class Attempt implements StepContext {
   async #writeItems(): Promise<void> {
     await null; // `write` stores this promise first.
     try {
-      while (this.#items.length > 0) await this.#reporter.write(this.#takeBatch());
+      while (this.#items.length > 0) {
+        const batch = this.#takeBatch();
+        await this.#reporter.write(batch);
+        this.#writtenCount += batch.length;
+        if (this.#releaseDetails()) this.heartbeat();
+      }
     } catch (error) {
       this.#writeError = error;
       this.#items = [];
