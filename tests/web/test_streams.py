@@ -470,6 +470,16 @@ def test_the_manuals_view_for_flask_has_its_status_before_the_first_item():
         assert summary(events_in(replies[0].data)) == [PAID, "<end>"]
 
 
+def test_the_manuals_view_for_flask_has_a_browser_try_again_in_an_outage():
+    with Engine.open(":memory:", workflows=[paying]) as engine:
+        client = flask_client(engine.sync, paying, payments)
+
+    reply = client.get("/chats/a/events", headers={"Last-Event-ID": "1"})
+
+    assert (reply.status_code, reply.mimetype) == (200, "text/event-stream")
+    assert reply.text == "retry: 1000\n\n"
+
+
 DJANGO = """
 import contextlib, socket, sys, uvicorn, fusee
 from django.conf import settings
