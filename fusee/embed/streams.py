@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from fusee.api.requests import ITEM_WAIT_MS_MAX, OFFSET_MAX, ReadItemsRequest
 from fusee.base.durations import seconds
 from fusee.base.errors import DecodeError, WorkflowFinished
+from fusee.client.marker_bounds import read_with_bounds
 from fusee.engine.encryption import key_error
 from fusee.record.items import place_of
 
@@ -190,7 +191,7 @@ class StreamReader(Generic[T_co]):
                     )
                     self._follows = None
                     continue
-                page = _readable(request, await self._client.call(request))
+                page = _readable(request, await read_with_bounds(self._client, request))
                 self._request = None if page.status else request.after_page(page)
                 self._entries += (
                     page.entries

@@ -16,6 +16,7 @@ from fusee.api.requests import OFFSET_MAX
 from fusee.base.errors import EngineError, FuseeError, KeyMissing
 from fusee.base.escapes import escape_json
 from fusee.base.format_levels import FormatLevel
+from fusee.client.marker_bounds import read_with_bounds
 from fusee.engine.encryption import key_error
 from fusee.engine.reports.describe import RunStatus, status_word, text_of
 from fusee.record.items import FIRST_RUN_START
@@ -149,7 +150,8 @@ class StreamEvents:
 
 async def read_page(caller: Caller, request: ReadItemsRequest, wait_s: float = 0) -> ItemPage:
     """Return a page, after at most `wait_s`. Raises an error if its values cannot be decrypted."""
-    page = await caller.call(replace(request, wait_ms=max(0, math.ceil(wait_s * 1000))))
+    wait_ms = max(0, math.ceil(wait_s * 1000))
+    page = await read_with_bounds(caller, replace(request, wait_ms=wait_ms))
     if page.is_damaged:
         raise key_error(f"{request.workflow_id}/{page.ordinal}", page.unreadable, is_damaged=True)
     if page.unreadable:

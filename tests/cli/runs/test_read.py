@@ -80,6 +80,23 @@ def test_json_and_tsv_have_a_line_for_each_event(fusee, engine, tmp_path):
     assert rows[1:] == ["restart\t2\t1\t2\t1\t", 'item\t3\t1\t2\t1\t"a\\\\n\\u2028"']
 
 
+def test_a_marker_reaches_back_across_an_earlier_reset(fusee, tmp_path):
+    @workflow
+    async def twice(ctx: Context) -> None:
+        for _ in range(2):
+            await ctx.step("say", lambda: talk.words.write_sync("step"))
+
+    with Engine.open(tmp_path, workflows=[twice]) as engine:
+        engine.sync.run(twice, "a")
+        for position in (2, 1):
+            engine.sync.get(twice, "a").reset(to=position, repeat_effects=True).result()
+        of_owner = fusee("runs", "read", "a", "words", "--dir", tmp_path)
+    of_files = fusee("runs", "read", "a", "words", "--dir", tmp_path)
+
+    for result in (of_owner, of_files):
+        assert "the items of the step at position 1 are void" in result.stderr
+
+
 def test_the_markers_of_resets_say_which_items_are_void(fusee, tmp_path):
     @workflow
     async def mixed(ctx: Context) -> None:

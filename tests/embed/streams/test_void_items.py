@@ -5,9 +5,20 @@ from itertools import count
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
-from fusee import Context, Engine, StreamRestart, WorkflowFailed, workflow
+from fusee import (
+    Context,
+    Engine,
+    Retry,
+    StreamReader,
+    StreamRestart,
+    WorkflowFailed,
+    step,
+    workflow,
+)
 from fusee.base.format_levels import FormatLevel
+from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.streams.read import MARKERS_MAX, find_page
 from fusee.record.items import RUN_OFFSETS
 from tests.embed.streams.reading import (
@@ -139,6 +150,51 @@ async def test_a_retry_voids_what_the_code_wrote_about_a_failed_step(half):
         await retried_to_the_end(engine, flow, "a")
 
         assert kept(await collect(run.read(tokens, restarts="all"))) == ["question", "Hello"]
+
+
+class WithoutBounds:
+    """A caller whose markers lack `void_after`, as those of a primary on 0.3.0 do."""
+
+    format_level = FormatLevel.STREAMS
+
+    def __init__(self, caller):
+        self._caller = caller
+
+    async def call(self, request):
+        reply = await self._caller.call(request)
+        if not isinstance(reply, ItemPage):
+            return reply
+        return replace(reply, entries=[replace(one, void_after=0) for one in reply.entries])
+
+
+@pytest.mark.parametrize("key", [None, KEY], ids=["clear", "encrypted"])
+@in_loop
+async def test_a_marker_of_an_older_primary_spares_the_runs_before_a_continue_as_new(key):
+    calls = count()
+
+    async def model() -> None:
+        await tokens.write(str(number := next(calls)))
+        if number in (2, 4):
+            raise ConnectionError
+
+    @step(retry=Retry(2, initial=0))
+    async def retried() -> None:
+        await model()
+
+    @workflow
+    async def flow(ctx: Context, is_first: bool) -> None:
+        await ctx.step(retried)
+        await ctx.step(model)
+        return ctx.continue_as_new(False) if is_first else None
+
+    async with Engine.open(":memory:", workflows=[flow], key=key) as engine:
+        await engine.start(flow, "a", True)
+        await retried_to_the_end(engine, flow, "a")
+        await engine.get(flow, "a").reset(to=1, repeat_effects=True)
+
+        caller = WithoutBounds(engine.runtime.client)
+        reader = StreamReader(caller, "a", 1, tokens, after=None, restarts=True, follows=None)
+        assert kept(await collect(reader)) == ["0", "1", "6", "7"]
 
 
 @pytest.mark.slow

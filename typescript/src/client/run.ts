@@ -9,6 +9,7 @@ import {
   type Stream,
   type Update,
 } from "../definitions.js";
+import { RunNotFound } from "../errors.js";
 import { errorOfApi, type Failure, type FailureInfo } from "../failures.js";
 import { checkOptions, wireOptions } from "../options.js";
 import { type Schema, storable } from "../schema.js";
@@ -95,6 +96,8 @@ interface ResultAnswer {
 /** How long one request waits. A longer wait is a series of requests. */
 export const WAIT = "1m";
 const RECONNECT_MS = 100;
+/** How many offsets of a stream each run has. */
+const RUN_OFFSETS = 100_000_000;
 
 /** Returns the checked JSON of a message's value. A call without a value sends none. */
 export function messageOf(
@@ -228,8 +231,31 @@ export class Run<Output = unknown> {
         const { value, ...place } = data as StreamPlace & { value: Json };
         after = place.offset;
         if (event === "item") yield { type: "item", value: decode(value) as Item, ...place };
-        else if (event === "restart") yield restartOf(place);
+        else if (event === "restart") yield await this.#withBound(restartOf(place));
       }
+    }
+  }
+
+  /** Adds the bound that protects the runs before a continue-as-new. Fusee 0.3.0 sends none. */
+  async #withBound(restart: StreamPlace & Restart): Promise<StreamPlace & Restart> {
+    if (restart.voidAfter !== undefined) return restart;
+    let { ordinal } = restart;
+    // The marker of a reset precedes its run, and reaches back across earlier resets.
+    if (restart.offset <= (ordinal - 1) * RUN_OFFSETS) {
+      ordinal -= 1;
+      while (ordinal > 1 && (await this.#isReset(ordinal))) ordinal -= 1;
+    }
+    return ordinal > 1 ? { ...restart, voidAfter: (ordinal - 1) * RUN_OFFSETS } : restart;
+  }
+
+  async #isReset(run: number): Promise<boolean> {
+    try {
+      const call = { query: { run } };
+      const info = await this.#api.call<{ reset_position?: unknown }>("GET", this.#path, call);
+      return typeof info.reset_position === "number";
+    } catch (error) {
+      if (error instanceof RunNotFound) return false;
+      throw error;
     }
   }
 
