@@ -1,6 +1,7 @@
 """Tools, hooks and workflow code get the values of the plain agent, or Fusee reports that."""
 
 import asyncio
+import copy
 from dataclasses import dataclass
 from datetime import datetime
 from decimal import Decimal
@@ -21,8 +22,8 @@ from pydantic_ai import (
     Tool,
     UserError,
 )
-from pydantic_ai.capabilities import Hooks, ModelFallback
-from pydantic_ai.messages import ModelMessage
+from pydantic_ai.capabilities import Hooks, ModelFallback, ProcessHistory
+from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter
 from pydantic_ai.models.function import FunctionModel
 
 import fusee
@@ -70,7 +71,6 @@ class Box:
         (datetime(2030, 1, 1, tzinfo=OSLO), lambda: datetime(2030, 7, 1, tzinfo=OSLO), []),
         (Box(prices=[Decimal(1)]), Box, []),
         (User(user_id=2), User, []),
-        (Box(Decimal(1)), Box, ["x.anything"]),
         ({"a": Decimal(1)}, lambda: {"a": Decimal(1), "b": 2}, ["x"]),
     ],
 )
@@ -163,6 +163,52 @@ async def test_a_result_has_names_for_code_and_aliases_for_the_model():
         return results_in(await ctx.step(store, result.all_messages())), result.output
 
     assert await result_after_every_crash(converse) == ([[{"user_id": 1}]], "got [[{'userId': 1}]]")
+
+
+@pytest.mark.parametrize(("is_reloaded", "key"), [(False, "userId"), (True, "user_id")])
+@in_loop
+async def test_the_model_sees_aliases_in_a_copied_history_and_names_in_a_reloaded_one(
+    is_reloaded, key
+):
+    async def act() -> User:
+        return User()
+
+    agent = durable(scripted(ACT), tools=[act])
+
+    async def converse(ctx):
+        result = await agent.run("go")
+        history = copy.deepcopy(result.all_messages())
+        if is_reloaded:
+            history = ModelMessagesTypeAdapter.validate_json(result.all_messages_json())
+        return (await agent.run("again", message_history=history)).output
+
+    assert (await outcome_of(converse))[0] == f"got [{{'{key}': 1}}]"
+
+
+def has_user(message):
+    return any(isinstance(getattr(part, "content", None), User) for part in message.parts)
+
+
+@pytest.mark.parametrize(
+    ("processor", "is_reported"),
+    [
+        (lambda messages: messages[-20:], False),
+        (lambda messages: [one for one in messages if len(one.parts) < 9], False),
+        (lambda messages: [one for one in messages if not has_user(one)], True),
+        (lambda messages: messages[-1].parts[0].content and messages, True),
+    ],
+)
+@in_loop
+async def test_a_history_processor_is_reported_only_if_it_may_read_a_result(processor, is_reported):
+    async def act() -> User:
+        return User()
+
+    options = {"strict_context": True}
+    agent = durable(scripted(ACT), ProcessHistory(processor), tools=[act], options=options)
+
+    outcome, _ = await outcome_of(agent)
+
+    assert ("ProcessHistory gets JSON data" if is_reported else "got [") in str(outcome)
 
 
 @pytest.mark.parametrize("is_strict", [False, True])

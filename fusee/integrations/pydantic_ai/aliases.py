@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 from pydantic_ai.messages import ModelMessage, ToolReturnPart
+from pydantic_core import TzInfo
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -55,13 +56,25 @@ def with_aliases(messages: list[ModelMessage]) -> list[ModelMessage]:
     shown: list[Any] = list(messages)
     for index, message in enumerate(messages):
         for number, part in enumerate(message.parts):
-            if isinstance(part, ToolReturnPart) and part.tool_call_id in calls:
+            if (
+                isinstance(part, ToolReturnPart)
+                and part.tool_call_id in calls
+                and not _is_reloaded(part)
+            ):
                 if shown[index] is message:
                     shown[index] = copy.copy(message)
                     shown[index].parts = list(message.parts)
                 shown[index].parts[number] = twin = copy.copy(part)
                 twin.content = _renamed(part.content, calls[part.tool_call_id], ())
     return shown
+
+
+def _is_reloaded(part: ToolReturnPart) -> bool:
+    """Return whether a part was read from JSON, after which a plain agent sends the names.
+
+    Only Pydantic's parser gives a time this class of zone, and a copy of the part keeps it.
+    """
+    return isinstance(part.timestamp.tzinfo, TzInfo)
 
 
 def _renamed(value: Any, aliases: dict[Path, dict[str, str]], path: Path) -> Any:

@@ -139,8 +139,8 @@ def restore_arguments(args: dict[str, Any], recorded: dict[str, Any], function: 
     hints: dict[str, Any] = {}
     with suppress(NameError, TypeError):
         hints = get_type_hints(function)
-    restorer = Restorer(to_data)
+    restorer = Restorer(to_data, has_same_order=True)
     for name, value in args.items():
         if name in recorded:
-            args[name] = restorer.restore(value, recorded[name], name, hints.get(name))
+            args[name] = restorer.restore(value, recorded[name], name, hints.get(name, Any))
     return restorer.missed + [name for name in recorded if name not in args]

@@ -3,6 +3,8 @@
 # pyright: reportPrivateUsage=false
 from __future__ import annotations
 
+import dis
+from types import CodeType, FunctionType
 from typing import TYPE_CHECKING, Any
 
 from pydantic_ai import RunContext, ToolReturn
@@ -17,6 +19,12 @@ _HOOKS = (
     "call_tool",
 )
 """The methods of capabilities and toolsets that get a result before the model does."""
+_SELECTING_NAMES = frozenset({
+    "len", "isinstance", "any", "all", "min", "max", "next", "range", "enumerate", "reversed",
+    "list", "set", "add", "append", "extend", "insert", "pop", "parts", "kind", "part_kind",
+    "tool_name", "tool_call_id", "timestamp", "usage", "total_tokens", "input_tokens",
+})  # fmt: skip
+"""The builtins and attributes with which code can select messages, but cannot reach a result."""
 _class_of: Callable[[object], Any] = type
 
 
@@ -35,11 +43,36 @@ def _lost_class(value: Any) -> str | None:
     return None if is_kept else cls.__name__
 
 
+def _only_selects(value: Any, seen: set[int]) -> bool:
+    """Return whether the code of a history processor, and all it refers to, reads no result."""
+    if id(value) in seen or value is None or _class_of(value) in (bool, int, float, str):
+        return True
+    if not isinstance(value, FunctionType):
+        return isinstance(value, type) and value.__module__ == "pydantic_ai.messages"
+    seen.add(id(value))
+    used = [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
+    try:
+        used += [cell.cell_contents for cell in value.__closure__ or ()]
+    except ValueError:  # The variable has no value yet.
+        return False
+    codes = [value.__code__]
+    for code in codes:
+        codes += [one for one in code.co_consts if isinstance(one, CodeType)]
+        for one in dis.get_instructions(code):
+            if one.opname == "LOAD_GLOBAL" and one.argval in value.__globals__:
+                used.append(value.__globals__[one.argval])
+            elif one.opname == "MATCH_CLASS" or (
+                one.opcode in dis.hasname and one.argval not in _SELECTING_NAMES
+            ):
+                return False
+    return all(_only_selects(one, seen) for one in used)
+
+
 def _has_hook(part: Any) -> bool:
     """Return whether a capability or a toolset passes results to the application's code."""
     cls = _class_of(part)
     if issubclass(cls, ProcessHistory):
-        return True
+        return cls is not ProcessHistory or not _only_selects(part.processor, set())
     if Hooks in cls.__mro__ and any(map(part._registry.get, _HOOKS)):
         return True
     methods = [getattr(cls, name) for name in _HOOKS if hasattr(cls, name)]
