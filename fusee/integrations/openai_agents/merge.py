@@ -15,6 +15,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from fusee.integrations.openai_agents.identities import digest_of
 from fusee.integrations.openai_agents.objects import (
     MISSING,
     Copies,
@@ -24,6 +25,7 @@ from fusee.integrations.openai_agents.objects import (
     identical,
     is_object,
     parts,
+    reachable,
     set_field,
 )
 from fusee.integrations.openai_agents.order import workflow_context
@@ -65,6 +67,8 @@ class MergeByValue:
     def _combine_fields(self, path: str, current: Any, before: Any, after: Any) -> Any:
         old, new, fields = self._fields(before), self._fields(after), self._fields(current)
         for name in {**old, **new}:
+            if self._is_untouched(after, name):
+                continue
             values = (one.get(name, MISSING) for one in (fields, old, new))
             merged = self.merge(f"{path}.{name}", *values)
             if merged is not fields.get(name, MISSING):
@@ -72,6 +76,9 @@ class MergeByValue:
                     current = copy.copy(current)
                 assign(current, name, merged)
         return current
+
+    def _is_untouched(self, _after: Any, _name: str, /) -> bool:
+        return False
 
     def _fields(self, value: Any) -> Any:
         return fields_of(value)
@@ -104,10 +111,10 @@ class MergeByIdentity(MergeByValue):
     It combines values only where other code has changed them too.
     """
 
-    def __init__(self, tool: str, snapshot: Copies, origins: Copies) -> None:
+    def __init__(self, tool: str, snapshot: Copies, origins: Copies, touched: list[str]) -> None:
         """`origins` leads from `after` to `before`, and `snapshot` from there to `current`."""
         super().__init__(tool)
-        self._snapshot, self._origins = snapshot, origins
+        self._snapshot, self._origins, self._touched = snapshot, origins, set(touched)
         self._stale = {id(x) for x in snapshot if not snapshot.match(x, snapshot.original(x))}
         self._installed: dict[int, Any] = {}
 
@@ -121,11 +128,13 @@ class MergeByIdentity(MergeByValue):
                 origins[0] is before or id(before) not in self._stale
             )
         else:
-            is_free = identical(current, before)
+            is_free = identical(current, before) or current == before != after
         if is_free:
             return self._install(path, after)
-        if before == after and identical(current, after) and origins[0] is origins[1]:
-            return current  # Both sides have, for example, rounded it alike.
+        if before == after and (
+            not is_object(before) or (identical(current, after) and origins[0] is origins[1])
+        ):
+            return current  # The tool has, for example, only changed the exponent of a decimal.
         if not is_object(before) or any(
             one is not MISSING and one is not before for one in origins
         ):
@@ -147,13 +156,26 @@ class MergeByIdentity(MergeByValue):
                 if id(before) in self._stale:
                     value = self._combine(path, value, before, after)
                 else:
-                    self._fill(path, value, after)
+                    value = self._fill(path, value, after)
             self._installed[id(after)] = value
         return self._installed[id(after)]
 
     def _fill(self, path: str, target: Any, after: Any) -> Any:
         items = {key: self._install(f"{path}.{key}", item) for key, item in parts(after).items()}
+        if isinstance(target, tuple) or _is_frozen(target):
+            old = parts(target)
+            if old.keys() == items.keys() and all(
+                item is old[key] if is_object(item) else identical(item, old[key])
+                for key, item in items.items()
+            ):
+                return target
+            target = copy.copy(target)
         return fill(target, after, items)
+
+    def _is_untouched(self, after: Any, name: str, /) -> bool:
+        # A replay may have built another value there, which would look like the tool's change.
+        is_new = self._origins.original(after) is MISSING
+        return not is_new and digest_of([name]) not in self._touched
 
     def _fields(self, value: Any) -> Any:
         return parts(value)
@@ -165,6 +187,18 @@ class MergeByIdentity(MergeByValue):
 
     def _refuse_same_member(self, path: str) -> None:
         raise self._conflict(path)
+
+
+def touched_names(fields: dict[str, Any], copies: Copies) -> list[str]:
+    """Return the digests of the field names and keys under which a tool has changed a copy."""
+    names: set[str] = set()
+    for one in reachable(fields):
+        if has_fields(original := copies.original(one)):
+            old, new = parts(original), parts(one)
+            for name in old | new:
+                if not copies.match(new.get(name, MISSING), old.get(name, MISSING)):
+                    names.add(digest_of([name]))
+    return sorted(names)
 
 
 def assign(owner: Any, name: str, value: Any) -> None:

@@ -9,6 +9,7 @@ each difference. A note is a dict with some of these keys:
     same   the path of an earlier value in this record that is the same object
     kept   the value is the one that its owner held under the same key
     value  the value, tagged
+    enum   the module and the name of the value's class, if the context had no member of it
     empty  an empty container of the object's class, tagged
     keys   the keys of a dict, tagged
     set    the fields of a model that count as set
@@ -22,6 +23,7 @@ each difference. A note is a dict with some of these keys:
 from __future__ import annotations
 
 import copy
+import sys
 from collections import deque
 from contextlib import suppress
 from enum import Enum
@@ -95,6 +97,9 @@ class Notes:
         if isinstance(value, set) or not _same_kind(value, loaded):
             if not identical(value, loaded):
                 note |= {"kept": True} if identical(value, held) else self._tag("value", value)
+                if not note and isinstance(value, Enum):
+                    name = [type(value).__module__, type(value).__qualname__]
+                    note = {"enum": name} if _member(name, loaded) is value else {}
             return note
         if isinstance(value, BaseModel) and value.model_fields_set != loaded.model_fields_set:
             note["set"] = sorted(value.model_fields_set)
@@ -124,6 +129,9 @@ class Notes:
             self.has_unknown |= held is MISSING and note["from"] is not None
         if "value" in note:
             loaded = decode(note["value"], self._enums)
+        elif "enum" in note:
+            loaded = _member(note["enum"], loaded)
+            self.has_unknown |= not isinstance(loaded, Enum)
         elif "kept" in note and held is not MISSING:
             loaded = held
         if not is_object(loaded):
@@ -150,6 +158,17 @@ class Notes:
         if held is not MISSING:
             self.origins.add(value, held)
         return value
+
+
+def _member(name: list[str], value: Any) -> Any:
+    """Return the member of an enum, or else the plain value. A journal never causes an import."""
+    found: Any = sys.modules.get(name[0])
+    for attribute in name[1].split("."):
+        found = getattr(found, "__dict__", {}).get(attribute)
+    with suppress(ValueError):
+        if isinstance(found, type) and issubclass(found, Enum):
+            return found(value)
+    return value
 
 
 def _named_parts(value: Any) -> dict[Any, Any]:

@@ -14,7 +14,7 @@ from contextlib import suppress
 from datetime import datetime, time
 from decimal import Decimal
 from enum import Enum
-from functools import cached_property, lru_cache
+from functools import lru_cache
 from typing import Any, get_type_hints
 
 from pydantic import BaseModel
@@ -66,16 +66,6 @@ def reachable(value: Any) -> Iterator[Any]:
     yield value
     for item in parts(value).values():
         yield from reachable(item)
-
-
-def other_attributes(record: Any) -> dict[str, Any]:
-    """Return the attributes of a record that are neither its parts nor cached properties."""
-    known = parts(record)
-    return {
-        name: item
-        for name, item in record_fields(record).items()
-        if name not in known and not isinstance(getattr(type(record), name, None), cached_property)
-    }
 
 
 def labelled(value: Any) -> Iterator[tuple[str, Any, Any]]:
@@ -140,7 +130,7 @@ class Copies:
         return iter(self._copies.values())
 
     def make(self, value: Any) -> Any:
-        """Return a deep copy, which shares the `other_attributes` of records."""
+        """Return a deep copy, which shares the attributes that JSON leaves out."""
         if not is_object(value):
             return _copy_leaf(value)
         if id(value) not in self._copies:
@@ -160,10 +150,14 @@ class Copies:
         """Return the copy of an object, or `MISSING`."""
         return self._copies.get(id(original), MISSING)
 
-    def is_changed(self, copied: Any) -> bool:
-        """Return whether a copy itself has changed, and not only an object within it."""
-        items = {key: self._originals.get(id(item), item) for key, item in parts(copied).items()}
-        return not identical(fill(copy.copy(copied), copied, items), self.original(copied))
+    def pair(self, loaded: Any, original: Any) -> None:
+        """Let a value stand for another, like its parts with the same keys and its equal items."""
+        if is_object(loaded) and type(loaded) is type(original):
+            self.add(loaded, original)
+            old, is_named = parts(original), is_record(loaded) or isinstance(loaded, dict)
+            for key, item in parts(loaded).items():
+                if key in old and (is_named or item == old[key]):
+                    self.pair(item, old[key])
 
     def match(self, copied: Any, original: Any) -> bool:
         """Return whether two values are identical, and consist of corresponding objects."""

@@ -21,8 +21,20 @@ from typing import Any
 from pydantic import BaseModel, TypeAdapter
 
 from fusee.integrations.fingerprints import is_record
-from fusee.integrations.openai_agents.identities import Identities
-from fusee.integrations.openai_agents.merge import MergeByIdentity, MergeByValue, assign
+from fusee.integrations.openai_agents.derived import (
+    Rebuilt,
+    attributes,
+    changed_attributes,
+    clear_unseen_caches,
+    detach_like,
+)
+from fusee.integrations.openai_agents.identities import Identities, paths_of
+from fusee.integrations.openai_agents.merge import (
+    MergeByIdentity,
+    MergeByValue,
+    assign,
+    touched_names,
+)
 from fusee.integrations.openai_agents.notes import Notes
 from fusee.integrations.openai_agents.objects import (
     CLASSES_MAX,
@@ -33,13 +45,14 @@ from fusee.integrations.openai_agents.objects import (
     has_fields,
     identical,
     is_object,
-    other_attributes,
     reachable,
     set_field,
 )
 from fusee.integrations.openai_agents.private_fields import PrivateFields, positional_references
 from fusee.integrations.openai_agents.scope import DurabilityError, warn_or_refuse
 from fusee.integrations.openai_agents.values import ANY, adapter_for, dump, load
+
+_UNDECLARED = "an undeclared attribute of an object in the context"
 
 
 class ContextState:
@@ -68,6 +81,14 @@ class ContextState:
                     self._adapters[name] = adapter
         self._snapshot, fields = Copies(), fields_of(context)
         self._before = {name: self._snapshot.make(fields[name]) for name in self.recorded}
+        if not is_legacy:
+            self._rebuilt(context).detach(self._snapshot)
+
+    def _rebuilt(self, context: Any) -> Rebuilt:
+        return Rebuilt(self._recorded_fields(context), self._adapters)
+
+    def _recorded_fields(self, context: Any) -> dict[str, Any]:
+        return {name: one for name, one in fields_of(context).items() if name in self.recorded}
 
     def reconcile(self, recorded: dict[str, Any]) -> dict[str, Any]:
         """Return the fields for an attempt whose input an earlier process may have recorded.
@@ -108,7 +129,10 @@ class ContextState:
             if self._is_copied(name, recorded):
                 set_field(context, name, copies.make(self._before[name]))
             else:
-                assign(context, name, self._load(name, data))
+                assign(context, name, loaded := self._load(name, data))
+                if not self._is_legacy:
+                    copies.pair(loaded, self._before.get(name))
+        detach_like(self._snapshot, copies)
         return context
 
     def _is_copied(self, name: str, recorded: dict[str, Any]) -> bool:
@@ -144,8 +168,17 @@ class ContextState:
             names = list(context)
             if names != [name for name in {**self._at_call, **context} if name in context]:
                 record["order"] = names
-        if not changed:
+        held = self._recorded_fields(context)
+        derived = [
+            (one, name)
+            for one in reachable(held)
+            if copies.original(one) is not MISSING
+            for name in changed_attributes(one, copies)
+        ]
+        if not changed and not derived:
             return record, None
+        record["context"] = changed
+        record["touched"] = touched_names({n: fields_of(context).get(n) for n in changed}, copies)
         fields, notes = fields_of(context), Notes(self._before, copies)
         record["notes"] = {
             name: notes.write(repr(name), fields[name], *self._loaded_and_held(name, change))
@@ -156,16 +189,25 @@ class ContextState:
         owners = self._private_owners(notes.identities)
         if used := {p: owners[p] for p in positional_references(changed) if p in owners}:
             record["private"] = used
-        after, origins = self._read(record)
-        for name, value in after.items():
-            if not identical(value, fields.get(name, MISSING)):
-                return record, f"the class or another detail of a value in the field '{name}'"
-            if is_object(self._before.get(name)) and not self._is_copied(name, recorded):
-                return record, f"a copy of the value that the field '{name}' had before a restart"
-        for one in copies:
-            if origins.copy_of(copies.original(one)) is MISSING and copies.is_changed(one):
-                return record, f"a {type(one).__name__} that it also removed from the context"
-        return record, None
+        lost = None
+        rebuilt = self._rebuilt(context)
+        for one, name in derived:
+            if rebuilt.derives(one, name):
+                identity = notes.identities.of(copies.original(one))
+                record.setdefault("derived", []).append([identity, name])
+            else:
+                lost = _UNDECLARED
+        return record, self._inexact(record, context, copies) or lost
+
+    def _inexact(self, record: dict[str, Any], context: Any, copies: Copies) -> str | None:
+        """Return the words for a field that a record does not give back as the tool has left it."""
+        for name, value in self._read(record)[0].items():
+            if not identical(value, fields_of(context).get(name, MISSING)):
+                return f"the class or another detail of a value in the field '{name}'"
+            objects = filter(is_object, reachable(self._before.get(name)))
+            if any(copies.copy_of(one) is MISSING for one in objects):
+                return f"a copy of a value that the field '{name}' had before a restart"
+        return None
 
     def _changed_fields(
         self, context: Any, recorded: dict[str, Any], copies: Copies
@@ -191,9 +233,11 @@ class ContextState:
 
     def apply(self, record: dict[str, Any]) -> None:
         """Apply a step's changes, in workflow code. Another tool may have been faster."""
+        notes = None
         if "notes" in record:
-            before, (after, origins) = self._before, self._read(record)
-            merge = MergeByIdentity(self.tool, self._snapshot, origins).merge
+            before, (after, notes) = self._before, self._read(record)
+            touched = record.get("touched", [])
+            merge = MergeByIdentity(self.tool, self._snapshot, notes.origins, touched).merge
         else:
             changes = record.get("context", {})
             before = {n: self._load(n, self.recorded[n]) for n in changes if n in self.recorded}
@@ -202,30 +246,56 @@ class ContextState:
         for name, value in after.items():
             current = fields_of(self._context).get(name, MISSING)
             assign(self._context, name, merge(name, current, before.get(name, MISSING), value))
+        if notes is not None:
+            self._refresh(record, notes.identities)
         if isinstance(self._context, BaseModel):
             self._context.model_fields_set.update(record.get("fields_set", ()))
         elif isinstance(self._context, dict):
             for name in filter(self._context.__contains__, record.get("order", ())):
                 self._context[name] = self._context.pop(name)
 
-    def _read(self, record: dict[str, Any]) -> tuple[dict[str, Any], Copies]:
-        """Return the changed fields of a record, and the origins of their objects."""
+    def _refresh(self, record: dict[str, Any], identities: Identities) -> None:
+        """Derive the attributes again that the tool has changed, and those of new records."""
+        rebuilt = self._rebuilt(self._context)
+        for identity, name in record.get("derived", ()):
+            if is_record(one := self._snapshot.original(identities.find(identity))):
+                rebuilt.refresh(one, name)
+        for one in reachable(self._recorded_fields(self._context)):
+            if self._snapshot.copy_of(one) is MISSING:
+                for name, value in attributes(one).items():
+                    if is_object(value) and rebuilt.derives(one, name):
+                        rebuilt.refresh(one, name)
+            else:
+                clear_unseen_caches(one, self._snapshot)
+
+    def _read(self, record: dict[str, Any]) -> tuple[dict[str, Any], Notes]:
+        """Return the changed fields of a record, and the notes that know their origins."""
         notes, after = Notes(self._before, Copies(), record.get("shape")), {}
-        paths = {owner: path for path, owner in self._private_owners(notes.identities).items()}
-        try:
-            moved = {path: paths[owner] for path, owner in record.get("private", {}).items()}
-        except KeyError:
-            raise DurabilityError(
-                f"the recorded change of tool '{self.tool}' needs a private field of a list item "
-                "that the context no longer has; build the context as before"
-            ) from None
+        moved = self._moved(record.get("private", {}), notes.identities)
         for name, change in record["context"].items():
             note, revealed = record["notes"].get(name, {}), self._private.reveal(change, moved)
             after[name] = notes.read(repr(name), note, *self._loaded_and_held(name, revealed))
             if notes.has_unknown:
                 notes.has_unknown = False
                 self._report_difference(name, "a copy of the recorded value replaces it")
-        return after, notes.origins
+        return after, notes
+
+    def _moved(self, recorded: dict[str, str], identities: Identities) -> dict[str, str]:
+        """Return the present path of each private field. An unknown item keeps its position."""
+        present = self._private_owners(identities)
+        paths, owners = {owner: path for path, owner in present.items()}, {}
+        for path, owner in recorded.items():
+            identity, _, name = owner.partition(".")
+            owners[path] = f"{identities.of(identities.find(identity))}.{name}"
+        moved = {path: paths[owner] for path, owner in owners.items() if owner in paths}
+        taken = set(owners.values())
+        for path in recorded.keys() - moved.keys():
+            if paths_of(recorded[path]) or path not in present or present[path] in taken:
+                raise DurabilityError(
+                    f"the recorded change of tool '{self.tool}' needs a private field of a list "
+                    "item that the context no longer has; build the context as before"
+                )
+        return moved
 
     def _private_owners(self, identities: Identities) -> dict[str, str]:
         """Return for the path of each private field a name that does not depend on positions."""
@@ -239,6 +309,9 @@ class ContextState:
         return self._load(name, change[0]) if change else MISSING, self._before.get(name, MISSING)
 
     def _dump(self, name: str, adapter: TypeAdapter[Any], value: Any, *, is_new: bool) -> Any:
+        if type(value) is int and not self._is_legacy:
+            with suppress(Exception):  # `total: float = 0` loads as 0.0, which a note corrects.
+                adapter = ANY if load(adapter, value) == value else adapter
         data = dump(adapter, value)
         if self._is_legacy:
             return data
@@ -249,9 +322,8 @@ class ContextState:
 
 
 def undeclared(copies: Copies) -> dict[str, Any]:
-    """Return the attributes of an attempt's records that JSON leaves out, under their name."""
-    found = [other_attributes(one) for one in copies if is_record(one)]
-    return {"an undeclared attribute of an object in the context": found}
+    """Return the attributes that an attempt's records may share with those of workflow code."""
+    return {_UNDECLARED: [attributes(copies.original(one)) for one in copies if is_record(one)]}
 
 
 @lru_cache(maxsize=CLASSES_MAX)

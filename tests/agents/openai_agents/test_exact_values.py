@@ -3,8 +3,10 @@
 import asyncio
 import json
 from collections import Counter, OrderedDict, deque
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from enum import StrEnum
 from pathlib import Path
 from random import Random
 from uuid import UUID
@@ -102,6 +104,43 @@ def test_parallel_tools_may_round_a_value_alike():
     assert changing(normalize, Entry, calls=2, show=lambda c: str(c.price)).result == "5.00"
 
 
+@pytest.mark.parametrize("amounts", [("0.00", "2.50"), ("2.50", "0.00")])
+def test_another_exponent_is_no_conflict(amounts):
+    def add(wrapper, number):
+        wrapper.context.price += Decimal(amounts[number])
+
+    assert changing(add, Entry, calls=2, show=lambda c: str(c.price)).result == "7.50"
+
+
+def test_a_float_field_may_start_as_an_int():
+    @dataclass
+    class Bill:
+        total: float = 0
+
+    def add(wrapper, number):
+        wrapper.context.total += 2.5
+
+    assert changing(add, Bill, show=lambda c: c.total, strict_context=True).result == 2.5
+
+
+def test_an_enum_keeps_its_class_without_an_annotation():
+    def promote(wrapper, number):
+        wrapper.context["user"]["tier"] = Tier.GOLD
+
+    chat = changing(promote, lambda: {"user": {}}, strict_context=True)
+
+    assert chat.result == repr({"user": {"tier": Tier.GOLD}})
+
+
+def test_a_tool_may_change_an_item_that_it_has_removed():
+    def finish(wrapper, number):
+        wrapper.context["todo"].pop()["done"] = True
+
+    chat = changing(finish, lambda: {"todo": [{}]}, show=dict, strict_context=True)
+
+    assert chat.result == {"todo": []}
+
+
 def test_the_order_of_a_dict_context_is_recorded():
     def touch(wrapper, number):
         wrapper.context["a"] = wrapper.context.pop("a")
@@ -134,8 +173,7 @@ def grow_and_fail(wrapper, number):
 @pytest.mark.parametrize(
     ("change", "named"),
     [
-        (lambda w, _: w.context.entries.pop().tags.add(1), "also removed"),
-        (lambda w, _: w.context.loose.update(tier=Tier.GOLD), "field 'loose'"),
+        (lambda w, _: w.context.loose.update(tier=StrEnum("Local", "A").A), "field 'loose'"),
         (grow_and_fail, "attempt that failed"),
     ],
 )

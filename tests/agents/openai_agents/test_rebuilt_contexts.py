@@ -73,9 +73,14 @@ def state_of(shop):
 
 
 def record_of(shop, seed, first=None):
-    state, copies = state_of(shop), Copies()
-    fields = state.reconcile(state_of(first or shop).recorded)
-    record, lost = state.changes(edit(state.copy(fields, copies), seed), fields, copies)
+    return recorded(lambda given: edit(given, seed), shop, first)
+
+
+def recorded(change, context, first=None):
+    state, copies = state_of(context), Copies()
+    fields = state.reconcile(state_of(first or context).recorded)
+    change(given := state.copy(fields, copies))
+    record, lost = state.changes(given, fields, copies)
     assert lost is None
     assert "canary" not in json.dumps(record)
     return json.loads(json.dumps(record))
@@ -133,3 +138,61 @@ def test_an_item_does_not_get_the_private_field_of_its_replacement():
 
     with pytest.raises(DurabilityError, match="private field"):
         state_of(build(Random(0), PrivateOrder, "axyz")).apply(record)
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_a_name_identifies_an_object_with_other_contents(is_interrupted, caplog):
+    def refund(context):
+        context["order"].refunds.append(1)
+        context["state"]["card"]["refunded"] = True
+
+    first = {"order": Order("old", []), "state": {"card": {"refunded": False}}}
+    order, card = Order("new", []), {"refunded": False, "language": "en"}
+    context = {"order": order, "state": {"card": card}}
+
+    state_of(context).apply(recorded(refund, context if is_interrupted else first, first))
+
+    assert (order.refunds, card["refunded"]) == ([1], True)
+    assert not caplog.text
+
+
+def test_a_frozen_object_with_other_contents_is_replaced():
+    @dataclass(frozen=True)
+    class Plan:
+        name: str
+        users: list[int]
+
+    context = {"plan": (plan := Plan("new", []))}
+
+    state_of(context).apply(
+        recorded(lambda c: c["plan"].users.append(1), {"plan": Plan("old", [])})
+    )
+
+    assert (plan.name, context["plan"]) == ("new", Plan("old", [1]))
+
+
+def test_parallel_changes_merge_into_an_object_with_other_contents():
+    context = {"order": (order := Order("new", []))}
+
+    for number, state in enumerate([state_of(context), state_of(context)]):
+        first = {"order": Order("old", [])}
+        state.apply(recorded(lambda c, n=number: c["order"].refunds.append(n), first))
+
+    assert order == Order("old", [0, 1])
+
+
+def test_a_renamed_item_keeps_its_private_field():
+    @dataclass
+    class Queue:
+        orders: list[PrivateOrder]
+
+    def queue_of(*names):
+        return Queue([PrivateOrder(name, []) for name in names])
+
+    record = recorded(lambda queue: queue.orders[0].refunds.append(1), queue_of("a", "typo"))
+
+    state_of(queue := queue_of("a", "b")).apply(record)
+
+    assert queue.orders == [PrivateOrder("a", [1]), PrivateOrder("typo", [], "canary b")]
+    with pytest.raises(DurabilityError, match="private field"):
+        state_of(queue_of("b", "a")).apply(record)
