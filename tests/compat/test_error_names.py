@@ -15,6 +15,7 @@ import pytest
 import fusee
 import fusee.testing
 from fusee.record.failure.encode import decode_failure, encode_failure
+from fusee.record.failure.recorded import name_of_class
 
 BASE_ERRORS = """
     ChildLimitExceeded
@@ -73,7 +74,7 @@ def test_an_internal_error_that_has_moved_is_still_caught_by_its_pinned_bases():
     internal = {
         cls
         for cls in subclasses(fusee.FuseeError)
-        if cls.__module__.startswith("fusee.") and recorded_name(cls) not in PINNED
+        if cls.__module__.startswith("fusee.") and name_of_class(cls) not in PINNED
     }
 
     assert internal
