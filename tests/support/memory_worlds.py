@@ -231,7 +231,9 @@ async def opened(
     if clock is None:
         times_us = [getattr(record, "at_us", 0) for _, record in records_in(log)]  # Not items.
         clock = ManualClock(max([MORNING_US, *times_us]))
-    config = EngineConfig(drain=drain, sync_threads=sync_threads, async_steps=async_steps)
+    config = EngineConfig(
+        drain=drain, sync_threads=sync_threads, async_steps=async_steps, blocked_after=None
+    )
     copy = [list(ticket) for ticket in log]
     async with open_world(clock, storage, copy, Registry(workflows), config, environment) as world:
         yield world
