@@ -225,6 +225,7 @@ async def opened(
     drain: float = 0.0,
     sync_threads: int = 4,
     async_steps: int = 1000,
+    blocked_after: float | None = None,
     environment: Environment | None = None,
 ) -> AsyncIterator[World]:
     """Open an engine on what a log holds; its clock begins where the log ends."""
@@ -232,7 +233,7 @@ async def opened(
         times_us = [getattr(record, "at_us", 0) for _, record in records_in(log)]  # Not items.
         clock = ManualClock(max([MORNING_US, *times_us]))
     config = EngineConfig(
-        drain=drain, sync_threads=sync_threads, async_steps=async_steps, blocked_after=None
+        drain=drain, sync_threads=sync_threads, async_steps=async_steps, blocked_after=blocked_after
     )
     copy = [list(ticket) for ticket in log]
     async with open_world(clock, storage, copy, Registry(workflows), config, environment) as world:

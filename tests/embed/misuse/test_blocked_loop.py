@@ -132,7 +132,7 @@ async def test_a_turn_is_told_of_once_however_often_somebody_looks(
         for _ in range(5):
             onlooker.look_on(3.0)
 
-    async with opened(blocks_long, environment=onlooker.environment) as world:
+    async with opened(blocks_long, blocked_after=2, environment=onlooker.environment) as world:
         await world.engine.run(blocks_long, "w")
 
         assert len(warnings_in(caplog)) == 1
@@ -144,7 +144,7 @@ async def test_a_turn_is_told_of_once_however_often_somebody_looks(
 async def test_turns_that_end_in_time_are_not_told_of_however_many_follow_each_other(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(blocks, environment=onlooker.environment) as world:
+    async with opened(blocks, blocked_after=2, environment=onlooker.environment) as world:
         await world.engine.start(blocks, "w", 10, 1.9)
         await go_on(world, "w", 10)
         onlooker.look_on(100.0)  # Nobody's turn.
@@ -158,7 +158,7 @@ async def test_turns_that_end_in_time_are_not_told_of_however_many_follow_each_o
 async def test_a_run_that_blocks_the_loop_in_five_turns_is_held_and_no_other_is(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(blocks, environment=onlooker.environment) as world:
+    async with opened(blocks, blocked_after=2, environment=onlooker.environment) as world:
         for workflow_id in ("w", "other"):
             await world.engine.start(blocks, workflow_id, 6, 2.1)
             await go_on(world, workflow_id, 4)
@@ -185,7 +185,7 @@ async def test_a_run_that_blocks_the_loop_in_five_turns_is_held_and_no_other_is(
 
 @in_loop
 async def test_a_run_held_for_blocking_goes_on_with_all_it_did_under_code_that_does_not() -> None:
-    async with opened(blocks, environment=onlooker.environment) as world:
+    async with opened(blocks, blocked_after=2, environment=onlooker.environment) as world:
         await world.engine.start(blocks, "w", 5, 2.1)
         await go_on(world, "w", 6)
         assert world.held("w") is not None
@@ -231,7 +231,7 @@ async def fetches(ctx: Context, times: int) -> None:
 async def test_a_step_that_blocks_the_loop_is_told_of_once_with_its_line_and_what_to_do(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(fetches, environment=onlooker.environment) as world:
+    async with opened(fetches, blocked_after=2, environment=onlooker.environment) as world:
         await world.engine.run(fetches, "w", 3)
 
         (line,) = [line for line in caplog.messages if "event loop has been blocked" in line]
@@ -245,7 +245,7 @@ async def test_a_step_that_blocks_the_loop_is_told_of_once_with_its_line_and_wha
 async def test_a_process_that_was_stopped_for_a_while_has_blocked_nothing(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(fetches, environment=onlooker.environment):
+    async with opened(fetches, blocked_after=2, environment=onlooker.environment):
         onlooker.look_on(3600.0)
 
         assert caplog.messages == []
@@ -282,7 +282,7 @@ async def test_a_pause_at_a_breakpoint_is_no_blocking_but_slow_code_after_it_is(
         await pauses()
         onlooker.look_on(3.0)
 
-    async with opened(debugged, environment=onlooker.environment) as world:
+    async with opened(debugged, blocked_after=2, environment=onlooker.environment) as world:
         run = await world.engine.start(debugged, "w")
         await world.settle()
         assert world.held("w") is None
