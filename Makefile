@@ -43,7 +43,8 @@ FAST_PYTHON := $(or $(OPTIMIZED),$(BIN)/python)
 FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
 
 # These tests compute and never wait for a real clock, so they may share the cores with other work.
-PURE_TESTS := $(addprefix tests/,base journal lint log record search testing vr wire test_docs.py test_tidy.py)
+PURE_TESTS := $(addprefix tests/,base journal lint log record search testing vr wire test_docs.py \
+	test_scenario_table.py test_tidy.py)
 # The simulator's tests and the compatibility tests have targets of their own.
 COMPAT_TESTS := tests/compat tests/agents/journals
 SEPARATE_TESTS := tests/sim $(COMPAT_TESTS)
