@@ -425,6 +425,12 @@ class RunState:
         """Whether the run's last record is `Parked`."""
         return 0 < self.parked_turns == len(self.groups)
 
+    @property
+    def live_program(self) -> Program | None:
+        """The run's code, unless it is not loaded or its replay is still behind the journal."""
+        program = self.program
+        return program if program is not None and program.machine.history is None else None
+
     def set_timer(self, key: TimerKey) -> None:
         """Put a timer into `timers`."""
         if self.timers is NO_ENTRIES:

@@ -470,8 +470,8 @@ def shortened(text: str, chars_max: int) -> str:
 
 
 def _conditions(run: RunState) -> list[str]:
-    program = run.program
-    if program is not None and program.machine.history is None:
+    program = run.live_program
+    if program is not None:
         return list(program.condition_sites())
     return list(run.parked().conditions) if run.is_parked else []
 
@@ -525,8 +525,8 @@ def signalled_by(record: Scheduled | Immediate) -> str | None:
 
 def _code(run: RunState) -> str | None:
     """Return where the code of a run waits; None if it is not loaded or is being replayed."""
-    program = run.program
-    if program is None or program.machine.history is not None:
+    program = run.live_program
+    if program is None:
         return None
     return program.rest().source or None
 
@@ -537,10 +537,10 @@ def _waits_for_nothing(run: RunState) -> str | None:
     An example is an event that no task will set: the code has received every outcome, and no
     operation is pending.
     """
-    program = run.program
+    program = run.live_program
     if program is None or not run.is_open or run.inbox or program.pending:
         return None
-    if program.ending is not None or program.machine.history is not None:
+    if program.ending is not None:
         return None
     if program.updates is not None and not program.updates.is_finishing:
         return None
@@ -571,7 +571,7 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
     done -= {p for p, record in history.scheduled.items() if record.op == OpKind.UPDATE}
     done |= set(history.immediate)
     found: list[PendingOperation] = []
-    program = run.program if isinstance(run, RunState) else None
+    program = run.live_program if isinstance(run, RunState) else None
     for position, record in history.scheduled.items():
         if isinstance(record, Immediate) or position in done:
             continue

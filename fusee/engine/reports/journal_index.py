@@ -335,7 +335,8 @@ class JournalIndex:
         """Return the history with a bounded choice of the operations that may be pending."""
         history, each = self._history, PAGE_PENDING_MAX // 2
         calls = history.scheduled
-        awaited = calls if run.program is None else run.program.pending
+        program = run.live_program
+        awaited = calls if program is None else program.pending
         chosen = {*page, *islice(awaited, each), *islice(reversed(calls), each)}
         chosen.update(islice((one for one in history.attempts if one in awaited), each))
         scheduled = {
@@ -414,8 +415,8 @@ class JournalIndex:
 
 
 def _has_more_pending(run: RunState, history: History, shown: History) -> bool:
-    if run.program is not None:
-        return len(run.program.pending) > len(shown.scheduled)
+    if (program := run.live_program) is not None:
+        return len(program.pending) > len(shown.scheduled)
     return len(history.scheduled) - len(history.undelivered) > len(shown.scheduled)
 
 

@@ -72,8 +72,8 @@ def describe_signal(
     """
     unread, waits = None, list[PendingOperation]()
     if isinstance(run, RunState) and run.is_open:
-        program, signals = run.program, run.signals
-        if program is None or program.machine.history is not None or signals is None:
+        program, signals = run.live_program, run.signals
+        if program is None or signals is None:
             return None
         if signal := _untried(signals, signal_id):
             unread = UnreadSignal(signal.name, signal_id)
