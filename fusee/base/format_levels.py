@@ -139,6 +139,8 @@ class FormatLevel(IntEnum):
     """The restart markers of a reset or a retry name all the items that it takes back."""
     OUTLASTING_STREAMS = 6
     """A run records what its readers need from earlier runs that would expire before it."""
+    COMPRESSED_CHUNKS = 6
+    """The run store may compress the chunks of a journal."""
     SCHEMA_EFFECTS = 6
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
     MIXED_ERROR_BASES = 6

@@ -1,6 +1,7 @@
 """The run store: one SQLite database per replica, built from the committed batches of its log.
 
 - Writing: `applier` schedules transactions, `database` runs them, and `rows` has the statements.
+- Compressing: `compression` chooses the parts of journals that `deflate` compresses.
 - Streams: `items` writes and reads their items.
 - Deriving: `derived` keeps the tables that replicas do not compare: `summaries` and `rollups`.
 - Reading: `reader` serves the engine's look-ups, and `search` serves lists and counts.

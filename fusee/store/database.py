@@ -20,6 +20,7 @@ from fusee.base.checksum import hash_of_id
 from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause, with_content
 from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, forget
 from fusee.log.batch import BatchKind
+from fusee.store.compression import ChunkCompressor
 from fusee.store.derived import DERIVED, note_applied
 from fusee.store.location import sync_directory_of
 from fusee.store.rows import (
@@ -57,6 +58,7 @@ class Database:
         self.connection = connection
         self.pause = no_pause
         """Called periodically while batches are applied, to yield the GIL."""
+        self.compressor: ChunkCompressor | None = ChunkCompressor()
         self._file_op = file_op
         """The last op that the main file holds without its WAL."""
         self._hot: dict[RunKey, tuple[RunRow, int]] = {}
@@ -129,7 +131,7 @@ class Database:
         if cold:
             rows.update(read_runs(self.connection, cold, self.pause))
         changes = fold.finish(rows)
-        write_runs(self.connection, changes, self.pause)
+        write_runs(self.connection, changes, self.pause, self.compressor)
         for table in DERIVED:
             table.write(self.connection, changes, self.pause)
         self._remember(changes)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sqlite3
 from contextlib import contextmanager
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, TypeVar
 from zlib import crc32
@@ -26,6 +27,7 @@ from fusee.engine.projection.fold import (
     paced,
 )
 from fusee.engine.projection.retention import GoneRow
+from fusee.store.compression import ChunkCompressor, join_chunks
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX, write_attributes
@@ -62,7 +64,8 @@ _READ = (
     "AND ordinal = json_extract(asked.value, '$[1]')"
 )
 _READ_HEADS = f"SELECT json_group_array(json_array({_RUN}, checksum, hex(head)))"
-_READ_CHUNKS = "SELECT data FROM chunks WHERE number = ? ORDER BY start"
+_READ_CHUNKS = "SELECT start, data FROM chunks WHERE number = ? ORDER BY start"
+_BY_NUMBER = "SELECT * FROM runs WHERE number = ?"
 _EXPIRY = "closed_us + retention_s * 1000000"
 _EXPIRING = (
     f"SELECT * FROM runs WHERE closed_us != 0 AND retention_s != 0 AND {_EXPIRY} <= ? "
@@ -167,7 +170,7 @@ def journals_of(
         turns = bytes.fromhex(head)
         if row.journal_bytes > HEAD_BYTES_MAX:
             chunks = connection.execute(_READ_CHUNKS, (row.number,)).fetchall()
-            turns = b"".join((turns, *(data for (data,) in chunks)))
+            turns = join_chunks(row, turns, chunks)
         yield _whole(row, checksum, turns)
 
 
@@ -189,8 +192,10 @@ def write_runs(
     connection: sqlite3.Connection,
     changes: Iterable[Change],
     pause: Callable[[], None] = no_pause,
+    compressor: ChunkCompressor | None = None,
 ) -> None:
     """Write what a fold has changed."""
+    read_stored = partial(_stored_turns, connection)
     new: list[Value] = []
     grown: list[Value] = []
     chunks: list[Value] = []
@@ -200,7 +205,11 @@ def write_runs(
         if change.is_described or (start == 0 and row.search):
             described.append(change)
         if head and row.journal_bytes > HEAD_BYTES_MAX:
-            chunks += row.number, start, head
+            if compressor is not None and compressor.accepts(change, read_stored):
+                for chunk in compressor.compress(change, pause):
+                    chunks += row.number, *chunk
+            else:
+                chunks += row.number, start, head
             head = b""
         values = grown if start else new
         values += _grown_of(row) if start else astuple(row)
@@ -209,6 +218,10 @@ def write_runs(
     _GROWN.execute(connection, grown, pause)
     _CHUNKS.execute(connection, chunks, pause)
     write_attributes(connection, described)
+
+
+def _stored_turns(connection: sqlite3.Connection, row: RunRow) -> bytes:
+    return b"".join(turns for _, turns in journals_of(connection, _BY_NUMBER, (row.number,)))
 
 
 def read_expired(

@@ -20,6 +20,7 @@ from fusee.base.logging import logger
 from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
 from fusee.store import derived
 from fusee.store.database import Database
+from fusee.store.location import MemoryLocation
 from fusee.store.schema import APPLICATION_ID, ITEM_TABLES, SCHEMA_VERSION, TABLES
 from fusee.store.sqlite_version import check_schema_error
 
@@ -63,9 +64,12 @@ def open_database(
     log cannot rebuild it, and `DirectoryRefused` if the file cannot be opened now.
     """
     try:
-        return _open(place, group_id, base_op, doubt)
+        database = _open(place, group_id, base_op, doubt)
     except (sqlite3.OperationalError, OSError) as error:
         raise unavailable_error(place, error) from error
+    if isinstance(place, MemoryLocation):  # It has no writes to save, and no thread of its own.
+        database.compressor = None
+    return database
 
 
 def unavailable_error(place: DatabaseLocation, error: BaseException) -> DirectoryRefused:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import NO_HASH, hash128, shard_of
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.ids import OpNumber
 from fusee.base.limits import SHARD_COUNT
 from fusee.log.batch import DATA, Batch, BatchKind, build_batch
@@ -86,6 +87,7 @@ class RunLog:
         self.group_id = group_id
         self.batches: list[Batch] = []
         self.now_us = T0
+        self.format_level = INITIAL_LEVEL
         self.ordinals: dict[str, int] = {}
         self.runs: dict[Key, ExpectedRun] = {}
         self._groups: list[tuple[str, bytes]] = []
@@ -108,7 +110,15 @@ class RunLog:
         self.runs[workflow_id, ordinal] = ExpectedRun(begun, retention_s)
         request = request_of(workflow_id, ordinal)
         record = Started(
-            "checkout", "1", b"[17.5]", request, self.now_us, "3.12.1", "0.1.0", retention_s
+            "checkout",
+            "1",
+            b"[17.5]",
+            request,
+            self.now_us,
+            "3.12.1",
+            "0.1.0",
+            retention_s,
+            format_level=self.format_level,
         )
         if continues is None:
             self.add(workflow_id, record, marks=STARTS)

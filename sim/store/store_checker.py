@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.run_index import Due
 from fusee.store.reader import Reader
@@ -98,3 +99,18 @@ def leftovers(connection: sqlite3.Connection) -> Iterator[str]:
         (count,) = connection.execute(asked).fetchone()
         if count:
             yield f"{count} rows of {table} belong to no run"
+
+
+def saved_bytes(connection: sqlite3.Connection) -> int:
+    """Return how many bytes of the journals compression has saved."""
+    asked = (
+        "SELECT total(journal_bytes - length(head)) - (SELECT total(length(data)) FROM chunks)"
+        " FROM runs"
+    )
+    return int(connection.execute(asked).fetchone()[0])
+
+
+def too_new(connection: sqlite3.Connection, log: RunLog) -> Iterator[str]:
+    """Yield a sentence if a release of the log's format level could not read the store."""
+    if log.format_level < FormatLevel.COMPRESSED_CHUNKS and saved_bytes(connection) > 0:
+        yield f"chunks are compressed at format level {log.format_level} (RS-40)"

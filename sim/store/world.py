@@ -20,7 +20,7 @@ from fusee.testing.world.scheduler import Scheduler
 from fusee.testing.world.store_disk import StoreDisk
 from fusee.testing.world.threads import SimBackgroundJob
 from sim.store.run_log import GROUP_ID, RunLog
-from sim.store.store_checker import leftovers, unfindable, untrue
+from sim.store.store_checker import leftovers, too_new, unfindable, untrue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
@@ -167,6 +167,7 @@ class StoreUnderTest:
             *untrue(self.keeper.index, self.log),
             *unfindable(connection, self.log),
             *leftovers(connection),
+            *too_new(connection, self.log),
         ):
             raise Violation(wrong)
         # RS-4: how it came to be leaves no trace.

@@ -206,7 +206,7 @@ class StoreBuilder:
         gone = [(row, digest_of(row)) for row in chunk.gone]
         self._content += sum(digest for _, digest in gone)
         connection.execute("BEGIN IMMEDIATE")
-        write_runs(connection, changes)
+        write_runs(connection, changes, compressor=self._database.compressor)
         if gone:
             write_gone(connection, gone)
         if chunk.items:
