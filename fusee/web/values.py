@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import codecs
 import re
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
 from fusee.base.format_levels import call_at_level
-from fusee.base.limits import WEB_NESTING_MAX
-from fusee.record.codec.payload import codec_for
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
+from fusee.record.codec.parsed_json import is_deeper, write_parsed
+from fusee.record.codec.payload import codec_for, too_large
+from fusee.sdk.current import encode_details
 
+_VALUE = "the value"
 _ESCAPE = re.compile(rb"\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)", re.IGNORECASE)
 """An escape in a string. The group is a surrogate without its other half."""
 
@@ -28,22 +31,31 @@ def parse_json(data: bytes) -> Any:
         if any(escape[1] for escape in _ESCAPE.finditer(data)):
             advice = "a string has half of a surrogate pair; in JavaScript, use toWellFormed()"
         raise ValueError(f"this is not JSON in UTF-8 ({error}); {advice}") from None
-    if data.count(b"[") + data.count(b"{") <= WEB_NESTING_MAX:
-        return value
-    level: list[Any] = [value]
-    for _ in range(WEB_NESTING_MAX + 1):
-        level = [child for one in level for child in _children(one)]
-        if not level:
-            return value
-    raise ValueError(too_deep)
-
-
-def _children(value: object) -> list[Any]:
-    if isinstance(value, dict):
-        return list(cast("dict[str, Any]", value).values())
-    return cast("list[Any]", value) if isinstance(value, list) else []
+    if is_deeper(value, WEB_NESTING_MAX):
+        raise ValueError(too_deep)
+    return value
 
 
 def payload_of(value: Any, format_level: int) -> bytes:
     """Return the payload of a parsed JSON value: the same bytes as that value sent from Python."""
-    return call_at_level(format_level, codec_for(Any, where="the value").encode, value)
+    if value is None or (data := write_parsed(value)) is None:
+        return call_at_level(format_level, codec_for(Any, where=_VALUE).encode, value)
+    return _within(PAYLOAD_BYTES_MAX, data, _VALUE)
+
+
+def completion_payload_of(value: Any) -> bytes:
+    """Return the same bytes for a parsed JSON value as `completion_values.encode_value`."""
+    data = b"" if value is None else msgspec.json.encode(value, order="sorted")
+    return _within(PAYLOAD_BYTES_MAX, data, "the value of a completion")
+
+
+def details_of(value: Any) -> bytes:
+    """Return the payload of a heartbeat's parsed details. Large ones are refused at once."""
+    _within(HEARTBEAT_DETAILS_BYTES_MAX, msgspec.json.encode(value), "the details of a heartbeat")
+    return encode_details(value)
+
+
+def _within(limit: int, data: bytes, where: str) -> bytes:
+    if len(data) > limit:
+        raise too_large(len(data), limit, where)
+    return data

@@ -62,6 +62,7 @@ _SCALAR_NAMES: dict[type, str] = {
     **{cls: cls.__name__.lower() for cls in IP_CLASSES},
 }
 _ARRAY_NAMES: dict[type, str] = {tuple: "tuple", set: "set", frozenset: "frozenset"}
+_CONTAINERS = frozenset((list, dict))
 
 _known: dict[str, Plan] = {}
 
@@ -157,7 +158,10 @@ class AnyPlan(Plan):
         return self._lift_object(plain) if type(raw) is dict else raw
 
     def _lift_items(self, items: list[Any]) -> list[Any]:
-        return [self.lift(item) for item in items]
+        return [
+            (self.lift(item) if item else item.copy()) if type(item) in _CONTAINERS else item
+            for item in items
+        ]
 
     def _lift_members(self, members: dict[str, Any]) -> dict[str, Any]:
         return {key: self.lift(item) for key, item in members.items()}

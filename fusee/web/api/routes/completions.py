@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from fusee.api import requests
-from fusee.api.completion_values import encode_error, encode_value
+from fusee.api.completion_values import encode_error
 from fusee.record.completion_token import Token, parse_token
-from fusee.sdk.current import encode_details
 from fusee.web.api.route import ApiCall, ApiRoute
 from fusee.web.api.schemas import (
     EmptyResponse,
     FailureBody,
     NoParameters,
 )
+from fusee.web.values import completion_payload_of, details_of
 
 
 async def complete(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
@@ -21,7 +21,8 @@ async def complete(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
 
     The token is the credential. Repeating the request with the same value changes nothing.
     """
-    await call.target.call(requests.CompleteRequest(_token_of(call), encode_value(call.body)))
+    request = requests.CompleteRequest(_token_of(call), completion_payload_of(call.body))
+    await call.target.call(request)
     return EmptyResponse()
 
 
@@ -34,7 +35,7 @@ async def fail_completion(call: ApiCall[NoParameters, FailureBody]) -> EmptyResp
 
 async def send_heartbeat(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
     """Report that the holder of a token is still working. The body is its progress."""
-    await call.target.call(requests.HeartbeatRequest(_token_of(call), encode_details(call.body)))
+    await call.target.call(requests.HeartbeatRequest(_token_of(call), details_of(call.body)))
     return EmptyResponse()
 
 
