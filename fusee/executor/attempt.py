@@ -215,7 +215,7 @@ class Attempt(ObservedStep):
     def call(self, function: Callable[..., Any]) -> Any:
         """Call the step's function.
 
-        A step that may be retried gets a copy of its arguments. Every attempt then sees the same
+        Each attempt of a step that may be retried has its own arguments. All then see the same
         input, even if an earlier one changed it or still runs after its timeout (ST-2).
         """
         call = self.task.call

@@ -575,7 +575,8 @@ def _error_in(failure: StepFailure) -> Exception:
 def _value_in(attempt: Attempt, result: StepResult) -> Any:
     """Return the value of an outcome. Raises `DecodeError`, which names the wrong field."""
     spec, payload = spec_of(attempt.spec.fn), payload_in(result.value)
-    if spec.is_elsewhere:  # A misspelled field must not silently take its default.
+    if spec.is_elsewhere and not spec.result.is_plain_json(payload):
+        # A misspelled field must not silently take its default.
         spec.result.decode_from(JsonSource.OPERATOR, payload)
     return spec.result.decode(payload)
 

@@ -587,8 +587,9 @@ class Activation:
         if data is not None and spec.signature.has_small_arguments(data, args, kwargs):
             args, kwargs = (), {}  # The step has finished, and never runs again (J-16).
         else:
+            is_retried = spec.retry is not None or options.retry is not None
             try:
-                data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
+                data, args, kwargs = spec.signature.snapshot_call(args, kwargs, is_retried)
             except BaseException:
                 machine.refused_at = machine.next_position
                 raise

@@ -141,7 +141,8 @@ def refuse_false(instance, field, item):
 class Types:
     """Makes random annotations, each with a function that makes its values."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, config):
+        self.config = config
         self.random = random.Random(seed)
 
     def spoiling(self, make):
@@ -275,7 +276,7 @@ class Types:
 
     def model(self, depth, in_model, tag=None):
         fields = self.fields(depth, True, tag)
-        config = {} if tag else self.random.choice(CONFIGS)
+        config = ({} if tag else self.random.choice(CONFIGS)) | self.config
         declared, optional = {}, set()
         for name, (annotation, make) in fields.items():
             options = {} if name == "kind" else self.random.choice(FIELD_OPTIONS)
@@ -326,6 +327,9 @@ def mutable_parts(value):
     parts, todo = {}, [value]
     while todo:
         part = todo.pop()
+        if isinstance(part, pydantic.BaseModel) and part.model_config.get("frozen"):
+            todo += (*vars(part).values(), part.model_extra)  # Only these can change (PV-2).
+            continue
         is_record = dataclasses.is_dataclass(part) or isinstance(part, RECORDS)
         is_record |= attrs.has(type(part))
         if id(part) not in parts and not isinstance(part, type):
@@ -356,7 +360,14 @@ def outcomes(annotation, values):
     except EncodeError:
         return []
     signature = step_signature(step)
+
+    def second_attempt(value):
+        _, *call = signature.snapshot_call((value,), {}, is_retried=True)
+        signature.copy_call(*call)
+        return signature.copy_call(*call)
+
     functions = [
+        second_attempt,
         codec.roundtrip,
         lambda value: codec.decode(codec.encode(value)),
         lambda value: signature.snapshot_call((value,), {}),
@@ -365,9 +376,9 @@ def outcomes(annotation, values):
     return [outcome(function, value) for value in values for function in functions]
 
 
-def compare(seed, in_model):
+def compare(seed, in_model, **config):
     """Return the outcomes of one seed's values on the fast path and on the general path."""
-    types = Types(seed)
+    types = Types(seed, config)
     kinds = [types.model, types.model, types.union] if in_model else [types.record, types.any]
     annotation, make = types.random.choice(kinds)(2 if seed % 3 == 0 else 1, in_model)
     values = [make() for _ in range(8)]
@@ -384,6 +395,13 @@ def compare(seed, in_model):
 def test_both_paths_give_the_same_bytes_values_and_refusals(in_model):
     for seed in SEEDS:
         fast, general = compare(seed, in_model)
+        assert fast == general, f"seed {seed}"
+
+
+@pytest.mark.slow
+def test_both_paths_agree_on_frozen_models():
+    for seed in SEEDS:
+        fast, general = compare(seed, True, frozen=True)
         assert fast == general, f"seed {seed}"
 
 

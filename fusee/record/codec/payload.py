@@ -25,10 +25,12 @@ from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.objects import ObjectPlan
+from fusee.record.codec.parsed_json import has_only_json_types
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.pydantic_models import PydanticPlan
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.snapshots import Snapshotter
+from fusee.record.codec.source import Sharing
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
 
@@ -54,7 +56,8 @@ class Codec:
     `encode(value)` returns the payload, and raises `EncodeError` or `PayloadTooLarge`.
     `decode(data)` returns the value, and raises `DecodeError`. `roundtrip(value)` returns the
     payload and its decoded value, and raises the errors of `encode`. `snapshot(value)` returns
-    the JSON and the copy of a simple value, and None for any other.
+    the JSON and the copy of a simple value, and None for any other. `snapshot_argument` does the
+    same, but its copy may hold the original's frozen models (PV-2).
 
     `decode_stored(data)` is `decode` for a payload that Fusee has written from an instance. The
     validators of attrs do not refuse it, because they check only input. If it no longer fits, it
@@ -73,6 +76,7 @@ class Codec:
         "plan",
         "roundtrip",
         "snapshot",
+        "snapshot_argument",
         "where",
     )
 
@@ -84,14 +88,17 @@ class Codec:
         self.label = label_of(annotation)
         self.plan = plan
         self.where = where
-        self.snapshot = Snapshotter(plan).take
-        self.encode = _encoder(plan, self.snapshot, where, limit)
+        snapshotter = Snapshotter(plan)
+        self.snapshot = snapshotter.take
+        self.snapshot_argument = snapshotter.sharing(Sharing.INSTANCE).take
+        self.encode = _encoder(plan, self.snapshot_argument, where, limit)
         read, read_tagged = _readers(annotation, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
         self.decode_stored = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
-        self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
+        snapshot_result = snapshotter.sharing(Sharing.STATE).take
+        self.roundtrip = _roundtripper(read, read_tagged, plan, snapshot_result, where, limit)
 
     def check_legacy(self) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.
@@ -113,6 +120,10 @@ class Codec:
             return _decoder(self._lift, self._lift, self.plan, self.label, self.where, adapt)(data)
         finally:
             json_source.reset(token)
+
+    def is_plain_json(self, data: bytes) -> bool:
+        """Return whether a payload decodes to JSON's own types, so its source needs no checks."""
+        return not may_have_tag(data) and has_only_json_types(self.plan)
 
     def review(self, value: Any, data: bytes, *, is_own: bool = False) -> Any:
         """Return the value that a replay has decoded, and warn if it may differ from the original.

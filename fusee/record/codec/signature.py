@@ -24,6 +24,7 @@ import types
 import typing
 from collections import abc
 from inspect import Parameter
+from itertools import count
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, get_args, get_origin
 
@@ -32,8 +33,9 @@ import msgspec
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
-from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.base.limits import KIB, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
 from fusee.record.codec.members import edge_members, read_members
+from fusee.record.codec.parsed_json import is_deeper, write_parsed
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
 from fusee.record.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
@@ -51,6 +53,8 @@ _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 _LAYERS_MAX = 100
 """Ends the search through a proxy object that has every attribute, `__wrapped__` too."""
+_WIDE_BYTES_MIN = 4 * KIB
+"""Plain JSON of this size is written as it was parsed, without its plan (PV-4)."""
 _AWAITABLE_NAMES = ("Future", "Task")
 _value_of = itemgetter(1)
 _Placed = list[tuple["_Param", Any]]
@@ -71,6 +75,19 @@ class _Param(msgspec.Struct, frozen=True):
     """The types whose values are written as they are, and need no copy."""
     refusal: str = ""
     """If set, the error for any argument but None: the annotation cannot be stored or resolved."""
+
+
+class _RetriedArguments(tuple[Any, ...]):
+    """The positional arguments of a step that may be retried, with the payload of its call.
+
+    The first attempt gets these arguments, and may change them. Each later one decodes the payload,
+    which gives the original values because they are all simple (PV-3).
+    """
+
+    payload: bytes
+    placed: _Placed
+    calls: Iterator[int]
+    """Counts the attempts, which may start in different threads."""
 
 
 class _HiddenDefault:
@@ -241,33 +258,56 @@ class CallSignature:
                 raise self._mismatch(f"the argument {param.name!r} is missing")
         try:
             call = self.decode_call(data)
+            placed = self._place(*call) if len(data) >= _WIDE_BYTES_MIN else []
+            wide = _wide_arguments(placed, given)
             for param in self._params:
-                if param.key in given:  # Refuses misspelled fields, which `decode_call` ignores.
+                if param.key in given and param.key not in wide:
+                    # This refuses misspelled fields, which `decode_call` ignores.
                     param.codec.decode_from(JsonSource.OPERATOR, bytes(given[param.key]))
-            return self.check(*call)
+            return self._check_others(placed, wide) if wide else self.check(*call)
         except DecodeError as exc:
             raise self._mismatch(str(exc)) from exc
 
+    def _check_others(self, placed: _Placed, written: dict[str, Any]) -> bytes:
+        """Do what `check` does, for a call of which some arguments are already written."""
+        others = [one for one in placed if one[0].key not in written]
+        lowered = self._lower(others) | written
+        data = self._write({param.key: lowered[param.key] for param, _ in placed})
+        for param, _ in others:
+            param.codec.decode(write(lowered[param.key]))
+        return data
+
     def snapshot_call(
-        self, args: tuple[Any, ...], kwargs: dict[str, Any]
+        self, args: tuple[Any, ...], kwargs: dict[str, Any], is_retried: bool = False
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
-        """Return the payload of a step's call, and a copy of the arguments to run it with."""
+        """Return the payload of a step's call, and a copy of the arguments to run it with.
+
+        `is_retried` says that each attempt will pass that copy through `copy_call`.
+        """
         if not kwargs and (simple := self._simple_call(args)):
+            if is_retried:
+                placed = list(zip(self._positional, simple[1], strict=False))
+                return simple[0], _for_retries(simple[1], placed, simple[0]), kwargs
             return simple[0], simple[1], kwargs
         placed = self._place(args, kwargs)
         copies: dict[str, Any] = {}
         lowered = self._lower(placed, copies)
-        data = self._write(lowered)
+        data, is_simple = self._write(lowered), True
         for param, value in placed:
             if param.key not in copies:
                 copies[param.key] = self._decoded(param, value, lowered[param.key])
-        return data, *_as_given([(param, copies[param.key]) for param, _ in placed], kwargs)
+                is_simple = is_simple and type(value) in param.plain
+        placed = [(param, copies[param.key]) for param, _ in placed]
+        args, kwargs = _as_given(placed, kwargs)
+        return data, _for_retries(args, placed, data) if is_retried and is_simple else args, kwargs
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        """Return a copy of the arguments for one attempt, so that others do not see its changes."""
-        if not kwargs and (simple := self._simple_call(args)):
+        """Return the arguments for one attempt, such that others do not see its changes."""
+        if type(args) is _RetriedArguments:
+            return _restored(args, kwargs) if next(args.calls) else (args[:], kwargs)
+        if not kwargs and (simple := self._simple_call(args, shares=False)):
             return simple[1], kwargs
         placed = self._place(args, kwargs)
         return _as_given([(p, self._copy(p, value)) for p, value in placed], kwargs)
@@ -412,7 +452,9 @@ class CallSignature:
         """Return the parameters that a record may name, in the order of a call."""
         return self._params
 
-    def _simple_call(self, args: Sequence[Any]) -> tuple[bytes, tuple[Any, ...]] | None:
+    def _simple_call(
+        self, args: Sequence[Any], shares: bool = True
+    ) -> tuple[bytes, tuple[Any, ...]] | None:
         """Return the payload and the copy of positional arguments, if all fit and are simple."""
         if not self._least <= len(args) <= self._most:
             return None
@@ -423,7 +465,7 @@ class CallSignature:
             if type(value) in param.plain:
                 lowered[param.key] = value
                 copies += (value,)
-            elif taken := _snapshot(param, value):
+            elif taken := _snapshot(param, value, shares):
                 lowered[param.key] = msgspec.Raw(taken[0])
                 copies += (taken[1],)
             else:
@@ -496,7 +538,7 @@ class CallSignature:
 
     def _copy(self, param: _Param, value: Any) -> Any:
         try:
-            if taken := _snapshot(param, value):
+            if taken := _snapshot(param, value, shares=False):
                 return taken[1]
             return self._decoded(param, value, param.codec.plan.lower(value))
         except BaseException as raised:
@@ -651,9 +693,42 @@ def layers_of(fn: Any) -> list[Any]:
     return layers
 
 
-def _snapshot(param: _Param, value: Any) -> tuple[bytes, Any] | None:
+def _wide_arguments(placed: _Placed, given: Mapping[str, msgspec.Raw]) -> dict[str, Any]:
+    """Return the JSON of the large arguments that were decoded from plain JSON, by key."""
+    wide: dict[str, Any] = {}
+    for param, value in placed:
+        raw = bytes(given.get(param.key, b""))
+        is_wide = len(raw) >= _WIDE_BYTES_MIN and param.codec.is_plain_json(raw)
+        if is_wide and not is_deeper(value, WEB_NESTING_MAX) and (data := write_parsed(value)):
+            wide[param.key] = msgspec.Raw(data)
+    return wide
+
+
+def _for_retries(args: tuple[Any, ...], placed: _Placed, payload: bytes) -> tuple[Any, ...]:
+    """Return simple arguments with their payload, unless decoding it could give other values."""
+    for param, value in placed:
+        if not param.annotated and type(value) not in param.plain:
+            return args  # A part that occurs twice must stay one object.
+    retried = _RetriedArguments(args)
+    retried.payload, retried.placed, retried.calls = payload, placed, count()
+    return retried
+
+
+def _restored(
+    args: _RetriedArguments, kwargs: dict[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    members = read_members(args.payload or b"{}")
+    placed = [
+        (p, value if type(value) in p.plain else p.codec.decode_stored(bytes(members[p.key])))
+        for p, value in args.placed
+    ]
+    return _as_given(placed, kwargs)
+
+
+def _snapshot(param: _Param, value: Any, shares: bool = True) -> tuple[bytes, Any] | None:
     """Return the JSON and the copy of a simple argument, and None for any other."""
-    taken = None if param.refusal else param.codec.snapshot(value)
+    take = param.codec.snapshot_argument if shares else param.codec.snapshot
+    taken = None if param.refusal else take(value)
     if taken is None or param.annotated:
         return taken
     # Without annotation, a part that occurs twice stays one object, as with `deepcopy`.

@@ -8,6 +8,7 @@ generated names.
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 if TYPE_CHECKING:
@@ -21,6 +22,16 @@ _INT_BITS_MAX: Final = 3321
 IS_INT: Final = f"type(item) is int and item.bit_length() <= {_INT_BITS_MAX}"
 IS_FLOAT: Final = "type(item) is float and item - item == 0.0"
 """The difference is NaN for NaN and for infinity."""
+
+
+class Sharing(IntEnum):
+    """What the copy of a frozen model with immutable fields has in common with it (PV-2)."""
+
+    NOTHING = 0
+    STATE = 1
+    """A new instance gets the same `__dict__`. `is` then gives the same answers as in a replay."""
+    INSTANCE = 2
+    """The model is its own copy. Workflow code never gets such a copy."""
 
 
 class NotSimple(Exception):
@@ -96,7 +107,7 @@ def copy_json(value: Any, depth: int) -> Any:
             if item - item != 0.0:
                 raise NotSimple
         elif (cls is dict or cls is list) and depth < _DEPTH_MAX:
-            copy[key] = copy_json(item, depth + 1)
+            copy[key] = copy_json(item, depth + 1) if item else cls()
         elif item is not None and cls is not bool:
             raise NotSimple
     return copy

@@ -144,7 +144,8 @@ def check_value(activation: Activation, query_name: str, payload: bytes) -> None
     # The type's validators run like a query's handler, so they may ask for `current_context()`.
     call = activation.queries.call_read_only
     call(op.codec.decode, (payload,), _IN_CHECK)
-    call(op.codec.decode_from, (JsonSource.OPERATOR, payload), _IN_CHECK)
+    if not op.codec.is_plain_json(payload):
+        call(op.codec.decode_from, (JsonSource.OPERATOR, payload), _IN_CHECK)
 
 
 def _start_spec(start: Callable[..., object], codec: Codec) -> StepSpec:

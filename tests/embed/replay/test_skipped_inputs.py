@@ -84,9 +84,9 @@ def changed(**lengths):
 async def test_a_replay_encodes_only_both_ends_and_the_next_input_is_a_delta(monkeypatch):
     encoded, snapshot = [], CallSignature.snapshot_call
 
-    def counted(signature, args, kwargs):
+    def counted(signature, args, *others):
         encoded.append(len(args[0]))
-        return snapshot(signature, args, kwargs)
+        return snapshot(signature, args, *others)
 
     async with replayed(range(TURNS), range(TURNS)) as run:
         monkeypatch.setattr(CallSignature, "snapshot_call", counted)

@@ -1,0 +1,141 @@
+"""Which frozen models are shared, and that workflow code cannot tell (PV-2)."""
+
+import functools
+from datetime import UTC, datetime
+from typing import Any, Generic, TypeVar
+
+import pydantic
+import pytest
+
+from fusee.base.errors import EncodeError
+from fusee.record.codec.payload import codec_for
+from fusee.record.codec.signature import step_signature
+
+T = TypeVar("T")
+
+
+class Line(pydantic.BaseModel, frozen=True):
+    sku: str
+    quantity: int = pydantic.Field(default=1, ge=0)
+
+    @property
+    def label(self):
+        return self.sku.upper()
+
+    @pydantic.field_validator("sku")
+    @classmethod
+    def exclaim(cls, sku):
+        return sku + "!"
+
+
+class Order(pydantic.BaseModel, Generic[T], frozen=True):
+    lines: tuple[T, ...]
+    placed: datetime | None = None
+    note: Any = None
+
+
+class Cached(Line):
+    @functools.cached_property
+    def notes(self):
+        return []
+
+
+class Private(Line):
+    _notes: list = pydantic.PrivateAttr(default_factory=list)
+
+
+class Extra(Line, extra="allow"):
+    pass
+
+
+class Thawed(Line, frozen=False):
+    pass
+
+
+class Memo(Line):
+    def note(self):
+        self._is_noted = True
+
+
+class Forced(Line):
+    def empty(self):
+        object.__setattr__(self, "quantity", 0)
+
+
+class Validated(Line):
+    @pydantic.model_validator(mode="after")
+    def check(self):
+        return self
+
+
+class Inherited(Cached):
+    pass
+
+
+def argument(annotation, value):
+    def step(value):
+        pass
+
+    step.__annotations__ = {"value": annotation}
+    return step_signature(step).snapshot_call((value,), {})[1][0]
+
+
+def result(annotation, value):
+    return codec_for(annotation, where="result").roundtrip(value)[1]
+
+
+def test_a_step_gets_the_frozen_models_themselves():
+    line = Line(sku="tea")
+    order = result(Order[Line], Order[Line](lines=(line,), placed=datetime(2026, 1, 1, tzinfo=UTC)))
+
+    assert argument(list[Line], [line])[0] is line
+    assert argument(Order[Line], order) is order
+
+
+def test_a_result_has_new_instances_as_in_a_replay():
+    line = Line(sku="tea")
+    order = Order[Line](lines=(line, line))
+
+    live = result(Order[Line], order)
+
+    assert live == order
+    assert len({*map(id, (order, live, line, *live.lines))}) == 5
+    assert vars(live.lines[0]) is vars(line)
+
+
+def test_a_changed_copy_of_a_result_leaves_the_original_alone():
+    line = Line(sku="tea")
+
+    result(Line, line).model_copy(update={"quantity": 2})
+
+    assert (line.quantity, line.model_fields_set) == (1, {"sku"})
+
+
+@pytest.mark.parametrize("passed", [argument, result])
+@pytest.mark.parametrize(
+    "cls", [Cached, Private, Extra, Thawed, Memo, Forced, Validated, Inherited]
+)
+def test_a_model_that_can_change_is_copied(cls, passed):
+    line = cls(sku="tea")
+
+    (copied,) = passed(Order[cls], Order[cls](lines=(line,))).lines
+
+    assert copied == line
+    assert vars(copied) is not vars(line)
+    assert copied.model_fields_set is not line.model_fields_set
+
+
+@pytest.mark.parametrize("passed", [argument, result])
+def test_a_mutable_value_in_a_frozen_model_is_copied(passed):
+    order = Order[Line](lines=(), note=[])
+
+    passed(Order[Line], order).note.append(1)
+
+    assert order.note == []
+
+
+@pytest.mark.parametrize("passed", [argument, result])
+@pytest.mark.parametrize("value", [Thawed(sku="tea"), Line.model_construct(sku=["tea"])])
+def test_a_frozen_model_is_still_checked(passed, value):
+    with pytest.raises(EncodeError):
+        passed(Line, value)
