@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import logging
 import os
 import stat
@@ -29,7 +28,4 @@ def host() -> None:
         )
     logging.basicConfig(format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     logging.getLogger("fusee.workflow").setLevel(logging.INFO)
-    # No application shares this process, so it can take the advice of docs/performance.md.
-    gc.freeze()
-    gc.set_threshold(50_000, 20, 100)
     serve()

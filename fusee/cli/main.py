@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 import fusee
+from fusee.cli.collector import tune_collector
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.host_config import config_option
 from fusee.cli.lazy_group import LazyGroup
@@ -40,6 +41,10 @@ MODULES = {
     "work": "fusee.cli.work",
 }
 """The module of each subcommand."""
+SERVING_COMMANDS = ("host", "run", "server", "work")
+"""The commands that tune the garbage collector, because runs would wait for its pauses."""
+_OWN_PROCESS = object()
+"""The context's object if the command has its own process, and is not part of another program."""
 
 
 class Fusee(LazyGroup):
@@ -74,15 +79,18 @@ class Fusee(LazyGroup):
 @click.version_option(fusee.__version__, prog_name="fusee", message="%(prog)s %(version)s")
 @click.option("--debug", is_flag=True, help="Show the traceback of an error.")
 @config_option
-def cli(debug: bool) -> None:
+@click.pass_context
+def cli(ctx: click.Context, debug: bool) -> None:
     """Durable workflows, at the speed of the disk.
 
     A command on a data directory talks to the process that has the directory open. If there is
     none, it reads the files. The exit codes are listed in docs/cli.md.
     """
+    if ctx.obj is _OWN_PROCESS and ctx.invoked_subcommand in SERVING_COMMANDS:
+        tune_collector()
 
 
 def main() -> None:
     """Run the command line; the entry point of the package."""
     prepare_streams()
-    cli(prog_name="fusee")
+    cli(prog_name="fusee", obj=_OWN_PROCESS)
