@@ -318,7 +318,7 @@ WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
 	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
 
-bench: $(BENCH) ## compare the working tree's speed and memory with a commit's: ARGS="--against COMMIT"
+bench: $(BENCH) ## compare the working tree's speed, tail latency and memory with a commit's: ARGS="--against COMMIT"
 	@$(BIN)/python -m bench $(ARGS)
 
 bench-costs: $(BENCH) ## measure the cost of a step by payload, and the gains from uvloop and other settings

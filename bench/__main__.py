@@ -1,6 +1,6 @@
 """Measure Fusee and check each figure against its bound.
 
-By default this compares the working tree with another commit, in under four minutes. `--only scale`
+By default this compares the working tree with another commit, in about ten minutes. `--only scale`
 measures the engine with a long log and very many runs. The exit code is 1 if a bound is missed.
 """
 
@@ -8,27 +8,32 @@ from __future__ import annotations
 
 import argparse
 import importlib
+import math
 import signal
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from time import perf_counter
 from typing import Any
 
 import msgspec
 
-from bench import cpu, ratios
+from bench import cpu, ratios, store_bytes
 from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit, resolve_commit
 from bench.gains import REFERENCE
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
 from bench.rows import Row, checked, exit_code, failed_row, progress, table
+from bench.tails import measures as tails
 
 SCALE = ("reopen", "parked", "stored", "beside")
 """Modules with `measure(place, quick=...) -> list[Row]`. Each runs in a process of its own."""
-GAINS = (*cpu.NAMES, *ratios.NAMES)
-SETS = {"ratios": GAINS, "cpu": cpu.NAMES, "elapsed": ratios.NAMES, "scale": SCALE}
+RATIOS = (*cpu.NAMES, store_bytes.NAME, *ratios.NAMES)
+GAINS = (*RATIOS, *tails.MEASURES)
+SETS = {"ratios": RATIOS, "cpu": cpu.NAMES, "elapsed": ratios.NAMES, "scale": SCALE, **tails.SETS}
+DEFAULT_SETS = ("ratios", "tails")
 TIMEOUT_S = 900.0
 
 Measure = Callable[[argparse.Namespace, Path, dict[str, Any]], list[Row]]
@@ -62,17 +67,18 @@ def run_child(name: str, place: Path, *, quick: bool) -> list[Row]:
 
 def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> list[Row]:
     """Measure the selected rows, modules and sets, one after the other."""
-    names = [name for chosen in options.only or ["ratios"] for name in SETS.get(chosen, [chosen])]
+    names = [name for chosen in options.only or DEFAULT_SETS for name in SETS.get(chosen, [chosen])]
     rows: list[Row] = []
     if any(name in GAINS for name in names):
         commit = resolve_commit(options.against)
         facts["against"] = commit[: len(REFERENCE)]
-        print(f"Figures are gains over commit {facts['against']}: more than 1 is better.\n")
+        print(f"Gains are over commit {facts['against']}: more than 1 is better.\n")
         baseline = extract_commit(commit, place / "baseline")
         for tree in (ROOT, baseline):
             compile_tree(tree)
         is_reference = commit.startswith(REFERENCE)
-        for measure in (cpu.measure, ratios.measure):
+        measure_tails = partial(tails.measure, seconds=options.seconds)
+        for measure in (cpu.measure, store_bytes.measure, ratios.measure, measure_tails):
             rows += measure(names, baseline, place, is_reference=is_reference, quick=options.quick)
     for name in filter(names.__contains__, SCALE):
         with progress(name):
@@ -156,8 +162,13 @@ def main() -> int:
         metavar="COMMIT",
         help=f"compare with this commit (default: {REFERENCE})",
     )
+    parser.add_argument(
+        "--seconds", type=float, help="the length of a trial under load (default: 12)"
+    )
     parser.add_argument("--child", choices=SCALE, help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.seconds is not None and not 0 < options.seconds < math.inf:
+        parser.error("--seconds must be positive")
     if options.child is not None:
         child(options.child, options.dir, quick=options.quick)
         return 0

@@ -18,25 +18,33 @@ from bench.rows import Limit, Row, failed_row, progress
 WINDOW = Window(seconds=3.5, samples=2)
 AGENT = Load(step="agent", steps=300)
 PROCESS = "{:,.0f} µs"
+NO_LOSS = (0.97, 1.1)
+"""The bound and the aim of most rows."""
 
 LOADS = {
-    Gain("pydantic", "CPU of a step with the pydantic order", 3.5, 7):
+    Gain("pydantic", "CPU of a step with the pydantic order", *NO_LOSS):
         Load(step="pydantic", runs=60),
-    Gain("shipment", "CPU of a step with another pydantic model", 3.5, 7):
+    Gain("retry", "CPU of that step with a retry policy", 1.1): Load(step="retry", runs=60),
+    Gain("frozen", "CPU of a step with frozen models of 1 KB", 1.15): Load(step="frozen", runs=60),
+    Gain("frozen_100kb", "CPU of a step with frozen models of 100 KB", 1.8):
+        Load(step="frozen", runs=2, lines=1150),
+    Gain("shipment", "CPU of a step with another pydantic model", *NO_LOSS):
         Load(step="shipment", runs=40),
-    Gain("dataclass", "CPU of a step with the dataclass", 1.7, 3): Load(step="dataclass", runs=150),
-    Gain("dict", "CPU of a step with the dict", 1.4, 2.5): Load(step="dict", runs=200),
-    Gain("agent", "CPU of a turn of the agent's loop", 3): AGENT,
-    Gain("agent_replay", "CPU of a turn of its replay", 3): replace(AGENT, kind="replay"),
-    Gain("empty", "CPU of an empty step", 1.25, 1.6): Load(runs=1000),
-    Gain("one_step_run", "CPU of a run of one step", 1.25, 2): Load(runs=2000, steps=1),
-    Gain("suspends", "CPU of a step that suspends", 1.15, 1.5): Load(step="suspends", runs=500),
-    Gain("thread", "CPU of a step in a thread", 1.1, 1.5): Load(step="thread", runs=500),
-    Gain("replay", "CPU of a step in a replay of 10,000", 0.97): Load("replay", steps=10_000),
-    Gain("server", "a server's CPU for a step", 1, 1.3): Load("server", runs=200, steps=50),
-    Gain("first_result", "CPU from process start to a first result", 1.3, 2, PROCESS):
+    Gain("dataclass", "CPU of a step with the dataclass", *NO_LOSS):
+        Load(step="dataclass", runs=150),
+    Gain("dict", "CPU of a step with the dict", *NO_LOSS): Load(step="dict", runs=200),
+    Gain("agent", "CPU of a turn of the agent's loop", *NO_LOSS): AGENT,
+    Gain("agent_replay", "CPU of a turn of its replay", 15, 45): replace(AGENT, kind="replay"),
+    Gain("empty", "CPU of an empty step", *NO_LOSS): Load(runs=1000),
+    Gain("one_step_run", "CPU of a run of one step", *NO_LOSS): Load(runs=2000, steps=1),
+    Gain("suspends", "CPU of a step that suspends", *NO_LOSS): Load(step="suspends", runs=500),
+    Gain("thread", "CPU of a step in a thread", *NO_LOSS): Load(step="thread", runs=500),
+    # A replay compares small arguments with the recorded ones, which may cost a tenth.
+    Gain("replay", "CPU of a step in a replay of 10,000", 0.9, 1.1): Load("replay", steps=10_000),
+    Gain("server", "a server's CPU for a step", *NO_LOSS): Load("server", runs=200, steps=50),
+    Gain("first_result", "CPU from process start to a first result", *NO_LOSS, PROCESS):
         Load("first_result"),
-    Gain("runs_list", "CPU of `fusee runs list`", 1.3, 2, PROCESS): Load("runs_list", runs=20),
+    Gain("runs_list", "CPU of `fusee runs list`", *NO_LOSS, PROCESS): Load("runs_list", runs=20),
 }  # fmt: skip
 LOAD_OF = {gain.name: load for gain, load in LOADS.items()}
 

@@ -1,4 +1,4 @@
-"""Start Fusee from a given source tree, as one worker process or as a group of three.
+"""Start Fusee from a given source tree, as one process, a group of three, or a server's worker.
 
 Everything goes through the public API and the `fusee` command, which every release keeps.
 """
@@ -111,13 +111,20 @@ class ChildProcess:
     """A Python process that imports Fusee from a tree, and exchanges lines of JSON with us."""
 
     def __init__(
-        self, tree: Path, arguments: Sequence[str], log: Path, python: str = sys.executable
+        self,
+        tree: Path,
+        arguments: Sequence[str],
+        log: Path,
+        python: str = sys.executable,
+        *,
+        variables: Mapping[str, str] | None = None,
     ) -> None:
         self.name, self._log = log.stem, log
+        self.timeout_s = TIMEOUT_S
         with log.open("ab") as errors:
             self._process = subprocess.Popen(
                 [python, *arguments],
-                env=_environment(tree, python),
+                env={**_environment(tree, python), **(variables or {})},
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=errors,
@@ -143,8 +150,8 @@ class ChildProcess:
         """Wait for the next line of output, and return its value."""
         output = self._process.stdout
         assert output is not None
-        if not select.select([output], [], [], TIMEOUT_S)[0]:
-            raise self._failure(f"did not answer within {TIMEOUT_S:g} s")
+        if not select.select([output], [], [], self.timeout_s)[0]:
+            raise self._failure(f"did not answer within {self.timeout_s:g} s")
         if not (line := output.readline()):
             raise self._failure("has exited")
         return json.loads(line)
@@ -170,19 +177,34 @@ class ChildProcess:
 
 
 class Deployment:
-    """A standalone engine or an initialised group, on new directories. Call `start` and `close`."""
+    """A standalone engine, an initialised group, or a server with one worker.
+
+    Call `start` and `close`. `variables` are added to the environment of each process.
+    """
 
     def __init__(
-        self, tree: Path, directory: Path, *, is_replicated: bool, module: str = "bench.worker"
+        self,
+        tree: Path,
+        directory: Path,
+        *,
+        is_replicated: bool,
+        has_server: bool = False,
+        module: str = "bench.worker",
+        variables: Mapping[str, str] | None = None,
     ) -> None:
         self._tree, self._directory, self._module = tree.resolve(), directory, module
         self._addresses = group_addresses() if is_replicated else {}
+        self._has_server, self._variables = has_server, variables
+        self._server: ChildProcess | None = None
         self.workers: list[ChildProcess] = []
 
     def start(self, *init_options: str) -> None:
         """Start the processes and wait until each answers calls. After `close`, restart them."""
         names: Sequence[str] = list(self._addresses) or ["local"]
         is_new = not self.workers
+        if self._has_server:
+            command = [*FUSEE_COMMAND, "server", "--dir", str(self._directory / "server")]
+            self._server = self._start_process("server", command)
         self.workers.clear()
         self.workers.extend(map(self._spawn, names))
         if self._addresses and is_new:
@@ -247,8 +269,15 @@ class Deployment:
         """End all processes."""
         for worker in self.workers:
             worker.close()
+        if self._server is not None:
+            self._server.close()
 
     def _spawn(self, name: str) -> ChildProcess:
         group = [name, *map("=".join, self._addresses.items())] if self._addresses else []
-        arguments = ["-m", self._module, str(self._directory / name), *group]
-        return ChildProcess(self._tree, arguments, self._directory / f"{name}.log")
+        url = f"fusee+unix://{self._directory}/server/server.sock"
+        target = url if self._has_server else str(self._directory / name)
+        return self._start_process(name, ["-m", self._module, target, *group])
+
+    def _start_process(self, name: str, arguments: Sequence[str]) -> ChildProcess:
+        log = self._directory / f"{name}.log"
+        return ChildProcess(self._tree, arguments, log, variables=self._variables)

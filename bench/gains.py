@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from bench.rows import Limit, Row
 
-REFERENCE = "ae4dc75d"
+REFERENCE = "37b37ff3"
 """The commit for which the bounds and aims are stated."""
 CPU_FLOOR, ELAPSED_FLOOR = 0.97, 0.9
 """The bounds against any other commit: no loss beyond what the method can resolve."""

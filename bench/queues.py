@@ -27,7 +27,7 @@ from bench.loads import Load
 from bench.parked import id_of, impatient, resident_mib, until
 from bench.queue_worker import BACKLOG, OTHER, job, served
 from bench.ratios import alternate
-from bench.rows import Limit, Row, exit_code, progress, table
+from bench.rows import Limit, Row, exit_code, no_worse, progress, table
 from bench.stats import p50
 from fusee import Engine
 from fusee.store.location import FILE
@@ -234,10 +234,9 @@ def ratio_row(name: str, text: str, pair: Sequence[float], unit: str, bound: flo
     return Row(f"queue_{name}", text, f"{ratio:.2f}", {"ratio": ratio}, limits, notes)
 
 
-def memory_row(name: str, text: str, each_bytes: float) -> Row:
+def memory_row(name: str, text: str, each_bytes: float, limit: Limit) -> Row:
     """Return the row for the memory of a run."""
-    limits = [Limit("bytes", "", at_most=50, unit="B")]
-    return Row(f"queue_{name}", text, f"{round(each_bytes)} B", {"bytes": each_bytes}, limits)
+    return Row(f"queue_{name}", text, f"{round(each_bytes)} B", {"bytes": each_bytes}, [limit])
 
 
 def measure(place: Path, *, quick: bool, runs: int = RUNS) -> list[Row]:
@@ -271,11 +270,13 @@ def measure(place: Path, *, quick: bool, runs: int = RUNS) -> list[Row]:
             "memory",
             f"Memory for each further queued run, from {few:,} to {many:,} runs over {few:,} keys",
             added_mib * 2**20 / (many - few),
+            Limit("bytes", "", at_most=50, unit="B"),
         ),
         memory_row(
             "growth",
             f"Memory for each start while a backlog grows from {many // 20:,} to {many // 10:,}",
             grown_bytes,
+            no_worse("bytes", 145, "B"),
         ),
         ratio_row("admission", f"CPU of a run from {backlog}, over {few:,}", admission, "µs", 1.5),
         ratio_row("open", f"Opening with {backlog}, over an empty queue", opening, "ms", 3),

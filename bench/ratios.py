@@ -80,7 +80,7 @@ class Ratio:
         self,
         current: list[list[float]],
         baseline: list[list[float]],
-        disk_unrest: float,
+        raw_unrest: float,
         *,
         is_reference: bool,
     ) -> Row:
@@ -89,22 +89,22 @@ class Ratio:
         rounds = list(map(self.gain.of, map(p50, current), map(p50, baseline)))
         row = self.gain.row(*medians, is_reference=is_reference)
         row.text += f" [{min(rounds):.2f}-{max(rounds):.2f}]"
-        row.figures[UNREST] = disk_unrest
+        row.figures[UNREST] = raw_unrest
         return row
 
 
 _elapsed = partial(Gain, template="{:,.0f} µs", floor=ELAPSED_FLOOR)
 LOCAL = (
     Ratio(_elapsed("local_chain", "local chain p50", 0.97, 1.1), chain_us, 20),
-    Ratio(_elapsed("order_chain", "local chain p50, pydantic order", 2.5, 4), order_chain_us, 4),
+    Ratio(_elapsed("order_chain", "local chain p50, pydantic order", 0.97, 1.1), order_chain_us, 4),
 )
 # A round samples these in order: idle CPU before more load, and kills last.
 REPLICATED = (
     Ratio(Gain("idle_cpu", "CPU of an idle replica", None, template="{:.2f} %"), idle_percent, 1),
-    Ratio(_elapsed("replicated_chain", "replicated chain p50", 0.97, 1.3), chain_us, 8),
+    Ratio(_elapsed("replicated_chain", "replicated chain p50", 0.97, 1.1), chain_us, 8),
     Ratio(
         _elapsed(
-            "replicated_throughput", "replicated throughput", 1.2, 1.6,
+            "replicated_throughput", "replicated throughput", 0.9, 1,
             template="{:,.0f} steps/s", is_rate=True,
         ),
         steps_per_s, 6,
@@ -148,7 +148,8 @@ def _sample_round(
                     sides[side][-1].append(ratio.sample(deployments[side], sizes))
 
 
-def _disk_unrest(place: Path) -> float:
+def disk_unrest(place: Path) -> float:
+    """Return how unevenly the disk answers raw writes now."""
     with RawWrites(place) as raw:
         return unrest(raw.write(200))
 
@@ -165,7 +166,7 @@ def measure(
         try:
             for number in range(sizes.rounds if samples else 0):
                 with progress(f"{kind}, round {number + 1} of {sizes.rounds}"):
-                    unrests.append(_disk_unrest(place))
+                    unrests.append(disk_unrest(place))
                     _sample_round(samples, (ROOT, baseline), place, sizes, number)
         except BenchmarkError as error:
             rows += [failed_row(ratio.gain.name, str(error)) for ratio in samples]

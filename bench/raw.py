@@ -8,6 +8,7 @@ refuses O_DIRECT, buffered `pwrite` and `fdatasync`; the report says which.
 
 from __future__ import annotations
 
+import itertools
 import mmap
 import os
 from pathlib import Path
@@ -31,7 +32,7 @@ class RawWrites:
         self._path.write_bytes(os.urandom(BLOCKS * BLOCK_BYTES))
         self._block = mmap.mmap(-1, BLOCK_BYTES)  # Aligned to a page, as O_DIRECT wants it.
         self._block[:] = os.urandom(BLOCK_BYTES)
-        self._next = 0
+        self._numbers = itertools.count()  # Threads that write at once get different blocks.
         self._fd = os.open(self._path, os.O_RDWR)
         os.fsync(self._fd)
         self.method = "buffered + fdatasync"
@@ -60,7 +61,7 @@ class RawWrites:
         """Write so many blocks, one after the other; return what each took in ns."""
         took: list[int] = []
         fd, parts, is_direct = self._fd, (self._block,), self.is_direct
-        for number in range(self._next, self._next + count):
+        for number in itertools.islice(self._numbers, count):
             offset = number % BLOCKS * BLOCK_BYTES
             begun = perf_counter_ns()
             if is_direct:
@@ -69,7 +70,6 @@ class RawWrites:
                 os.pwrite(fd, self._block, offset)
                 os.fdatasync(fd)
             took.append(perf_counter_ns() - begun)
-        self._next += count
         return took
 
     def close(self) -> None:

@@ -20,6 +20,7 @@ import msgspec
 from bench import plots, tables
 from bench.deployment import ROOT
 from bench.engines.results import Results
+from bench.engines.verdicts import p99_rows
 from bench.machine import warning
 from bench.rows import Row
 from bench.stats import p50
@@ -35,7 +36,10 @@ COMMANDS = {
     "server": 'make bench-server ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
     "features": 'make bench-features ARGS="{}"',
-    "ratios": 'make bench ARGS="{}"',
+    "ratios": 'make bench ARGS="--only ratios {}"',
+    "tails": 'make bench ARGS="--only tails {}"',
+    "long_tails": 'make bench ARGS="--only long_tails {}"',
+    "full_load": 'make bench ARGS="--only full_load {}"',
 }
 """By the name of a file of results, the command that saves it."""
 PLOTS = {"docs/images/chain.svg": plots.chain_plot, "docs/images/load.svg": plots.load_plot}
@@ -97,6 +101,21 @@ def headline(results: Results) -> str:
     return "\n\n".join([tables.headline_table(results), machine, CHAIN_PLOT.format("docs/")])
 
 
+def rising_load(results: Results) -> str:
+    """Return the open-loop latencies, and say how many runs they rest on."""
+    runs = min((load.runs for one in results.engines for load in one.loads.values()), default=0)
+    return f"{LOAD_PLOT}\n\n{tables.load_table(results)}\n\nEach cell has at least {runs:,} runs."
+
+
+def bounds(saved: Rows) -> str:
+    """Return the rows with their verdicts, and name the commits that they compare."""
+    table, facts = tables.bounds_table(saved.rows), saved.machine
+    if "against" not in facts:
+        return table
+    commits = f"This run compared commit `{facts['commit']}` with `{facts['against']}`"
+    return f"{commits}, and has the bounds for that comparison.\n\n{table}"
+
+
 def advice(costs: Rows) -> str:
     """Return the gains of the settings, and name the optimized Python."""
     table, python = tables.advice_table(costs.rows), costs.machine.get("other_python")
@@ -130,7 +149,9 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "chain_empty": ("engines", partial(tables.chain_table, workload="empty")),
         "throughput_order": ("engines", partial(tables.throughput_table, workload="order")),
         "throughput_empty": ("engines", partial(tables.throughput_table, workload="empty")),
-        "load": ("engines", lambda results: f"{LOAD_PLOT}\n\n{tables.load_table(results)}"),
+        "load": ("engines", rising_load),
+        "tails": ("tails", _of_rows(tables.tails_table)),
+        "long_tails": ("long_tails", _of_rows(tables.tails_table)),
         "step_kinds": ("costs", _of_rows(tables.step_kinds_table)),
         "payloads": ("costs", _of_rows(tables.payloads_table)),
         "advice": ("costs", advice),
@@ -148,9 +169,8 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
-        name: (name, _of_rows(tables.bounds_table))
-        for name in COMMANDS
-        if name not in ("engines", "costs")
+        **{name: (name, bounds) for name in COMMANDS if name not in ("engines", "costs")},
+        "engines": ("engines", lambda results: tables.bounds_table(p99_rows(results))),
     },
 }
 """By page and section: the results that the section shows, and the function that writes it."""

@@ -20,6 +20,7 @@ Verdict = Literal["reached", "NOT REACHED", "DISTURBED", "reported", "FAILED"]
 UNREST = "raw_unrest"
 """The figure that shows a disturbed floor: the median of the raw writes over their fastest."""
 UNREST_MAX = 2.0
+NO_WORSE, NOISE = "no worse:", 0.1
 
 
 class Limit(Struct, frozen=True):
@@ -50,6 +51,13 @@ class Limit(Struct, frozen=True):
         return " ".join(part for part in (self.label, bound, self.unit) if part)
 
 
+def no_worse(figure: str, accepted: float, unit: str = "", *, is_rate: bool = False) -> Limit:
+    """Return the limit of a reported figure: its accepted value, with room for noise."""
+    if is_rate:
+        return Limit(figure, NO_WORSE, at_least=round(accepted * (1 - NOISE), 2), unit=unit)
+    return Limit(figure, NO_WORSE, at_most=round(accepted * (1 + NOISE), 2), unit=unit)
+
+
 class Row(Struct):
     """One line of the table."""
 
@@ -76,7 +84,9 @@ class Row(Struct):
         if self.figures.get(UNREST, 1.0) > UNREST_MAX:
             # The floor itself waited for a CPU: a ratio to it can pass, and means nothing.
             return "DISTURBED"
-        return "NOT REACHED" if self.missed else "reached"
+        if self.missed:
+            return "NOT REACHED"
+        return "reported" if any(limit.label == NO_WORSE for limit in self.limits) else "reached"
 
 
 def failed_row(name: str, problem: str) -> Row:

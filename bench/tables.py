@@ -11,6 +11,8 @@ from bench.rows import Row
 
 WORKLOADS: dict[Workload, str] = {"order": "with the order", "empty": "with empty steps"}
 NOT_MEASURED = "not measured"
+HEADLINE_RATE = 100
+"""The load of the README's p99, in runs a second. Several other engines sustain it."""
 
 
 def significant(value: float) -> str:
@@ -109,22 +111,29 @@ def headline_table(results: Results) -> str:
 
     def best(engines: list[EngineResult]) -> list[tuple[str, str]]:
         """Return the best figure of each column, and its engine."""
-        return [
+        steps = [
             min((*rank(e.figures.workloads[name]), e.title) for e in engines if e.figures)[1:]
             for name in WORKLOADS
             for rank in (latency, rate)
         ]
+        tails = [
+            (load.p99_us, f"{duration(load.p50_us)} / {duration(load.p99_us)}", engine.title)
+            for engine in engines
+            if (load := engine.loads.get(HEADLINE_RATE))
+        ]
+        return [*steps, min(tails)[1:] if tails else ("overloaded", "all")]
 
     rows: list[list[str]] = []
     for nodes, where in ((1, "one node"), (3, "three nodes")):
         alike = [engine for engine in results.engines if engine.figures and engine.nodes == nodes]
-        ours = [engine for engine in alike if engine.name.startswith("fusee-")]
+        ours = [engine for engine in alike if engine.is_fusee]
         if ours:
             rows.append([f"**Fusee**, {where}", *(f"**{text}**" for text, _ in best(ours))])
         if others := [engine for engine in alike if engine not in ours]:
             cells = [f"{text} ({title.partition(',')[0]})" for text, title in best(others)]
             rows.append([f"the best other engine, {where}", *cells])
     heads = ["", "a step with the order", "such steps/s", "an empty step", "empty steps/s"]
+    heads.append(f"a run at {HEADLINE_RATE} runs/s, p50 / p99")
     return markdown(heads, rows)
 
 
@@ -242,6 +251,20 @@ def group_table(rows: Sequence[Row]) -> str:
         "idle_cpu": ("CPU of an idle replica", "{current:.1f} % of a core"),
     }
     return _picked_table(rows, lines)
+
+
+def tails_table(rows: Sequence[Row]) -> str:
+    """Return the working tree's latencies under load, without the gains."""
+    cells = [
+        [
+            row.measure.partition(":")[0],
+            f"{row.figures['runs_per_s']:,.0f}",
+            *(duration(1000 * row.figures[name]) for name in ("p50", "p99", "block")),
+        ]
+        for row in rows
+        if "block" in row.figures
+    ]
+    return markdown(["engine", "runs/s", "p50", "p99", "longest block of the loop"], cells)
 
 
 def capacity_table(rows: Sequence[Row]) -> str:

@@ -2,6 +2,8 @@
 
     python -m bench.worker DIRECTORY [NAME a=HOST:PORT b=HOST:PORT c=HOST:PORT]
 
+DIRECTORY may be the URL of a server. The variable BENCH_BACKUP names a directory for a backup.
+
 Each line of standard input is a JSON list: the name of a `Worker` method and its arguments. The
 result goes to standard output as one line of JSON. The engine closes when the input ends.
 
@@ -29,6 +31,7 @@ RUN_STEPS = 10
 """Steps in each run of a throughput measurement."""
 WAVE_RUNS = 1000
 """How many of the runs that stay open start at once."""
+REQUEST_BYTES_MAX = 1 << 20
 
 stamps: list[int] = []
 """The time of each call of a measured step in this process, in ns."""
@@ -82,10 +85,11 @@ async def locate(ctx: Context) -> int:
     return await ctx.step(process_id)
 
 
-def open_engine(directory: Path, cluster: Cluster | None, *more: Workflow[Any, Any]) -> Engine:
+def open_engine(directory: str, cluster: Cluster | None, *more: Workflow[Any, Any]) -> Engine:
     """Return an engine with default settings. Entering it waits until it answers calls."""
     workflows = [chain, order_chain, waiting, locate, *more]
-    return Engine.open(directory, workflows=workflows, cluster=cluster, wait="ready")
+    backup: dict[str, Any] = {"backup": url} if (url := os.environ.get("BENCH_BACKUP")) else {}
+    return Engine.open(directory, workflows=workflows, cluster=cluster, wait="ready", **backup)
 
 
 def run_ids() -> Iterator[str]:
@@ -154,9 +158,9 @@ class Worker:
         return rate if len(stamps) == runs * RUN_STEPS else None
 
 
-async def serve(directory: Path, cluster: Cluster | None, kind: type[Worker]) -> None:
+async def serve(directory: str, cluster: Cluster | None, kind: type[Worker]) -> None:
     """Open the engine and answer requests until standard input ends."""
-    requests = asyncio.StreamReader()
+    requests = asyncio.StreamReader(REQUEST_BYTES_MAX)
     await asyncio.get_running_loop().connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(requests), sys.stdin
     )
@@ -171,7 +175,7 @@ def main(kind: type[Worker] = Worker) -> None:
     """Read the command line and serve."""
     directory, *group = sys.argv[1:]
     replicas = {name: address for name, _, address in (one.partition("=") for one in group[1:])}
-    asyncio.run(serve(Path(directory), Cluster(group[0], replicas) if group else None, kind))
+    asyncio.run(serve(directory, Cluster(group[0], replicas) if group else None, kind))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 """Compare Fusee with DBOS, Absurd, Restate and Temporal at matched durability (Linux only).
 
 The first run installs pinned versions with pip, npm and micromamba (or mamba or conda). An engine
-that cannot be installed is reported as missing. The exit code is 1 if a trial failed.
+that cannot be installed is reported as missing. The exit code is 1 if a trial failed, or if
+Fusee's p99 under load is not the lowest.
 """
 
 from __future__ import annotations
@@ -22,7 +23,9 @@ from bench.engines.catalog import CONTENDERS, Contender
 from bench.engines.install import Missing, require
 from bench.engines.results import Results, Trial, engine_result
 from bench.engines.schedule import TrialRunner, run_rounds
+from bench.engines.verdicts import p99_rows
 from bench.machine import NotADisk, check_disk, describe, header, warning
+from bench.rows import exit_code, table
 from bench.stats import p50
 from bench.tables import duration, engine_tables
 
@@ -107,9 +110,12 @@ def compare(
         place = f"[{done}/{rounds * len(present)}, {monotonic() - began:.0f} s]"
         print(f"{place} {contender.name}: {progress(outcome)}", file=sys.stderr, flush=True)
     print(f"\n{engine_tables(results)}")
+    verdicts = [] if options.quick else p99_rows(results)
+    if verdicts:
+        print(f"\n{table(verdicts)}")
     if text := warning(results.machine["foreign_cpu_during"]):
         print(f"\n{text}")
-    return int(any(problems[each] for each in present))
+    return int(any(problems[each] for each in present)) or exit_code(verdicts)
 
 
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
@@ -123,7 +129,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--cache", type=Path, default=ROOT / ".fusee-engines", metavar="DIR", help=cache)
     add("--json", type=Path, metavar="FILE", help="also write the results here")
     add("--trials", type=int, default=5, help="trials of each engine (default: 5)")
-    add("--minutes", type=float, default=13, help="time limit after installation (default: 13)")
+    add("--minutes", type=float, default=40, help="time limit after installation (default: 40)")
     add("--quick", action="store_true", help="a smoke test: one very short trial")
     installation = parser.add_mutually_exclusive_group().add_argument
     installation("--install-only", action="store_true", help="install, and measure nothing")

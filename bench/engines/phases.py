@@ -21,10 +21,13 @@ BURST_RUNS_MIN, BURST_RUNS_MAX = 10, 200
 OPEN_LOOP_STEPS = 3
 RATES = (10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000)
 """The offered loads, in runs a second."""
+LOAD_WINDOWS_MIN = 4
+LOAD_RUNS_MIN = 125
+"""For each second of the window. Five trials with windows of 0.8 s give a p99 of 500 runs."""
 FIRST_WAIT_S = 1.0
-"""How long after its window the runs of the lowest load may take."""
+"""How long after the end of the lowest load its runs may take."""
 BACKLOG_MAX = 0.25
-"""The backlog that a higher load may leave behind, as a share of its window."""
+"""The backlog that a higher load may leave behind, as a share of a window."""
 
 
 class StepsMissing(Exception):
@@ -56,6 +59,11 @@ def arrivals(rate: float, window_s: float, seed: int) -> list[float]:
     """
     generator = random.Random(f"{seed}/{rate}")
     return sorted(generator.uniform(0, window_s) for _ in range(max(1, round(rate * window_s))))
+
+
+def load_s(rate: float, window_s: float) -> float:
+    """Return how long a load lasts. A low one lasts longer, to have enough runs for a p99."""
+    return window_s * max(LOAD_WINDOWS_MIN, LOAD_RUNS_MIN / rate)
 
 
 class Phases:
@@ -127,14 +135,15 @@ class Phases:
         """Return the open-loop latencies by rate, up to the first rate that overloads the engine.
 
         The lowest load shows how long a run takes without queueing. A higher load is too high if
-        runs are still open after its window, that time, and the allowed backlog. It is also too
+        runs are still open after its end, that time, and the allowed backlog. It is also too
         high if runs fail, which is how some engines refuse work.
         """
         latencies: dict[int, list[float]] = {}
-        wait_s = window_s + FIRST_WAIT_S
+        grace_s = FIRST_WAIT_S
         for rate in RATES:
+            seconds = load_s(rate, window_s)
             try:
-                found = await self.open_loop(arrivals(rate, window_s, seed), wait_s)
+                found = await self.open_loop(arrivals(rate, seconds, seed), seconds + grace_s)
             except Exception:
                 if not latencies:
                     raise
@@ -142,7 +151,7 @@ class Phases:
             if found is None:
                 break
             latencies[rate] = found
-            wait_s = window_s * (1 + BACKLOG_MAX) + max(latencies[RATES[0]]) / 1e6
+            grace_s = window_s * BACKLOG_MAX + max(latencies[RATES[0]]) / 1e6
         return latencies
 
     async def _burst(self, runs: int) -> float:

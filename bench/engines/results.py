@@ -81,6 +81,15 @@ class EngineResult(Struct):
     problems: list[str] = field(default_factory=list[str])
     """Why the engine is missing, or why each trial without a result has none."""
 
+    @property
+    def is_fusee(self) -> bool:
+        return self.name.startswith("fusee-")
+
+    @property
+    def loads(self) -> dict[int, Load]:
+        """The loads that the engine sustained, by their runs a second."""
+        return {load.runs_per_s: load for load in self.figures.loads} if self.figures else {}
+
 
 class Results(Struct):
     """The document that `--json` writes."""

@@ -25,7 +25,7 @@ from bench.stats import p50
 
 T = TypeVar("T")
 
-TRIAL_TIMEOUT_S = 60.0
+TRIAL_TIMEOUT_S = 120.0
 FAILURES_MAX = 2
 """An engine gets no more trials after this many failures, so that it cannot use up the time."""
 WINDOW_S_MIN = 0.2

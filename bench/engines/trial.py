@@ -57,7 +57,7 @@ async def settle() -> None:
 
 
 async def measure(name: str, window_s: float, seed: int, servers: Servers) -> Samples:
-    """Start the engine and measure it. Each load lasts one window, and the other phases two."""
+    """Start the engine and measure it. Each chain and each throughput lasts two windows."""
     module, _, variant = name.partition("-")
     driver: Driver = importlib.import_module(f"bench.engines.drivers.{module}").DRIVER()
     settings = await driver.start(variant, servers)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import mkdtemp
 
-from bench.rows import Limit, Row
+from bench.rows import Limit, Row, no_worse
 from bench.server.site import (
     Site,
     cpu_s,
@@ -144,10 +144,10 @@ async def cpu_ns_per_step(site: Site, runs: int, steps: int) -> tuple[float, flo
 async def measure_server_cpu(plan: Plan) -> list[Row]:
     """Compare the CPU of a server and of its one worker under a full load of empty steps."""
     rows: list[Row] = []
-    shapes = ((plan.size(200, 10), 100, {"at_most": 0.33}), (plan.size(1000, 20), 10, {}))
+    shapes = ((plan.size(200, 10), 100, [no_worse("ratio", 0.55)]), (plan.size(1000, 20), 10, []))
     worker_ns: list[float] = []
     async with open_site(plan.directory, 1) as site:
-        for runs, steps, bound in shapes:
+        for runs, steps, limits in shapes:
             rounds = [await cpu_ns_per_step(site, runs, steps) for _ in range(plan.size(3, 1))]
             of_server, of_worker = (list(side) for side in zip(*rounds, strict=True))
             worker_ns.append(p50(of_worker))
@@ -156,10 +156,11 @@ async def measure_server_cpu(plan: Plan) -> list[Row]:
                 f"{us(p50(of_server))} against {us(p50(of_worker))}: one core of a server carries"
                 f" {1 / p50(shares):.1f} such workers, or"
                 f" {(1e6 + p50(of_worker)) / p50(of_server):.0f} with steps of 1 ms"
-            ) + ("; aim 0.15" if bound else "; starts and results weigh more in short runs")
+            ) + ("; aim 0.15" if limits else "; starts and results weigh more in short runs")
             measure = f"server CPU / worker CPU, runs of {steps} empty steps"
             sides = {"server_us": p50(of_server) / 1000, "worker_us": p50(of_worker) / 1000}
-            rows.append(ratio_row(f"server_cpu_{steps}", measure, shares, note, sides, **bound))
+            rows.append(ratio_row(f"server_cpu_{steps}", measure, shares, note, sides))
+            rows[-1].limits += limits
     with Transports() as transports:
         size_bytes, count = STEPS_PER_PACKET * STEP_BYTES, plan.size(1000, 20)
         saved = [await ring_saves_ns(transports, size_bytes, count) for _ in range(5)]

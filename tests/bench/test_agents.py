@@ -33,11 +33,19 @@ def test_a_quadratic_journal_misses_its_bound(growth, verdict):
     assert journal_row("pydantic_ai", short, long, 50, 500).verdict == verdict
 
 
-@pytest.mark.parametrize(("fusee", "verdict"), [(10.9, "reached"), (11.1, "NOT REACHED")])
-def test_only_added_time_counts_and_dbos_gets_its_better_database(fusee, verdict):
+@pytest.mark.parametrize(
+    ("framework", "fusee", "verdict"),
+    [
+        ("openai_agents", 10.9, "reached"),
+        ("openai_agents", 11.1, "NOT REACHED"),
+        ("pydantic_ai", 12, "reported"),
+        ("pydantic_ai", 12.1, "NOT REACHED"),
+    ],
+)
+def test_only_added_time_counts_and_dbos_gets_its_better_database(framework, fusee, verdict):
     rows = [
-        added_row("pydantic_ai", engine, samples("elapsed", 10, durable), 50)
+        added_row(framework, engine, samples("elapsed", 10, durable), 50)
         for engine, durable in zip(CONTENDERS, (fusee, 19, 13), strict=False)
     ]
 
-    assert ratio_row("pydantic_ai", *rows).verdict == verdict
+    assert ratio_row(framework, *rows).verdict == verdict

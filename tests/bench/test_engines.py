@@ -15,17 +15,19 @@ import pytest
 
 from bench.deployment import BenchmarkError
 from bench.engines import usage
-from bench.engines.__main__ import main
+from bench.engines.__main__ import WINDOW_S, main
 from bench.engines.catalog import CONTENDERS, TEMPORAL, Contender
 from bench.engines.drivers import Driver
 from bench.engines.install import Missing, require
-from bench.engines.phases import Phases, StepsMissing, arrivals
-from bench.engines.results import Trial, combine
+from bench.engines.phases import RATES, Phases, StepsMissing, arrivals, load_s
+from bench.engines.results import Results, Trial, combine, engine_result
 from bench.engines.schedule import TrialRunner, fitted_window, rotated, run_rounds
 from bench.engines.servers import Servers
 from bench.engines.step import ORDER, count_down, pay_async, recording
+from bench.engines.verdicts import RUNS_MIN, p99_rows
 from bench.machine import NotADisk, check_disk
 from bench.payloads import State
+from bench.tables import headline_table
 from tests.bench.samples import trial
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the benchmark reads /proc")
@@ -145,6 +147,47 @@ def test_a_load_counts_only_if_every_trial_sustained_it() -> None:
     figures = combine([trial([1], {10: [1, 2], 20: [3]}), trial([1], {10: [9]})])
 
     assert [(load.runs_per_s, load.runs, load.p50_us) for load in figures.loads] == [(10, 3, 2)]
+
+
+def test_three_trials_have_enough_runs_for_a_p99_at_every_load() -> None:
+    assert min(round(3 * rate * load_s(rate, WINDOW_S)) for rate in RATES) >= RUNS_MIN
+
+
+def results_of(latencies_us: dict[str, dict[int, list[float]]]) -> Results:
+    engines = [
+        engine_result(BY_NAME[name], [trial([1], loads)], [], is_missing=False)
+        for name, loads in latencies_us.items()
+    ]
+    return Results({}, engines)
+
+
+@pytest.mark.parametrize(
+    ("ours_us", "runs", "missed"),
+    [
+        ({10: 400, 20: 800, 50: 9000}, RUNS_MIN, []),
+        ({10: 500, 20: 800}, RUNS_MIN, [10]),
+        ({10: 400}, RUNS_MIN, [20]),
+        ({10: 400, 20: 800}, RUNS_MIN - 1, [10, 20]),
+    ],
+)
+def test_fusee_must_have_the_lowest_p99_at_each_load_that_another_engine_sustains(
+    ours_us: dict[int, float], runs: int, missed: list[int]
+) -> None:
+    loads = {
+        "fusee-replicated": {rate: [us] * runs for rate, us in ours_us.items()},
+        "dbos-sqlite": {10: [500.0] * runs},
+        "restate-single": {10: [700.0] * runs, 20: [900.0] * runs},
+    }
+
+    rows = p99_rows(results_of(loads))
+
+    assert [row.name for row in rows if row.missed] == [f"fusee-replicated_{n}" for n in missed]
+
+
+def test_the_headline_has_the_other_engine_with_the_lowest_p99() -> None:
+    loads = {"dbos-sqlite": {100: [1.0, 1, 900]}, "restate-single": {100: [5.0, 5, 700]}}
+
+    assert "| 5 µs / 700 µs (Restate)" in headline_table(results_of(loads))
 
 
 @pytest.mark.parametrize("count", [1, 2, 5, 9])

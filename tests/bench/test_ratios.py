@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from bench import costs, cpu, paired, ratios
+from bench.__main__ import GAINS as NAMES
 from bench.deployment import ROOT, BenchmarkError, ChildProcess, Deployment, resolve_commit
 from bench.loads import Load, Sample
 from bench.paired import Side, Window, measure_pair
@@ -23,17 +24,17 @@ needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="pins processes
 @pytest.mark.parametrize(
     ("baseline_us", "is_reference", "verdict"),
     [
-        (349, True, "NOT REACHED"),
-        (350, True, "reached"),
+        (179, True, "NOT REACHED"),
+        (180, True, "reached"),
         (96, False, "NOT REACHED"),
         (97, False, "reached"),
     ],
 )
 def test_the_bound_depends_on_the_other_commit(baseline_us, is_reference, verdict) -> None:
-    row = GAINS["pydantic"].row(100, baseline_us, is_reference=is_reference)
+    row = GAINS["frozen_100kb"].row(100, baseline_us, is_reference=is_reference)
 
     assert row.verdict == verdict
-    assert ("aim" in row.figures) == is_reference
+    assert ("aim" in GAINS["empty"].row(1, 1, is_reference=is_reference).figures) == is_reference
 
 
 def test_a_ratio_divides_the_medians_and_shows_the_range_of_the_rounds() -> None:
@@ -49,8 +50,8 @@ def test_more_throughput_is_a_gain_and_more_latency_is_a_loss() -> None:
     def verdict(name, current) -> str:
         return RATIOS[name].row([[current]], [[100]], 1.1, is_reference=True).verdict
 
-    assert verdict("replicated_throughput", 119) == "NOT REACHED"
-    assert verdict("replicated_throughput", 120) == "reached"
+    assert verdict("replicated_throughput", 89) == "NOT REACHED"
+    assert verdict("replicated_throughput", 90) == "reached"
     assert verdict("local_chain", 104) == "NOT REACHED"
 
 
@@ -67,7 +68,7 @@ def test_memory_is_compared_after_equal_work_and_for_each_load() -> None:
 def test_the_readme_names_every_row() -> None:
     readme = (ROOT / "bench" / "README.md").read_text()
 
-    assert [name for name in (*cpu.NAMES, *ratios.NAMES) if f"`{name}`" not in readme] == []
+    assert [name for name in NAMES if f"`{name}`" not in readme] == []
 
 
 def test_payloads_have_the_sizes_that_their_rows_state() -> None:

@@ -135,6 +135,12 @@ def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
     assert [text for text in (">= 0.9", "NOT REACHED", "aim 3") if text in pages[PAGE]] == []
 
 
+def test_a_table_of_gains_names_the_commit_that_its_run_compared_with(tmp_path: Path) -> None:
+    save(tmp_path / "ratios.json", MACHINE | {"against": "def5678"}, ROWS["ratios"])
+
+    assert "compared commit `abc1234` with `def5678`" in rewrite(tmp_path)["bench/BOUNDS.md"]
+
+
 def test_a_section_without_results_says_how_to_measure_them(tmp_path: Path) -> None:
     save_engines(tmp_path)
 

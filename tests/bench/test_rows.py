@@ -9,7 +9,7 @@ import pytest
 
 from bench.machine import IN_MEMORY, NotADisk, check_disk, warning
 from bench.raw import RawWrites
-from bench.rows import Limit, Row, checked, exit_code, failed_row, table
+from bench.rows import Limit, Row, checked, exit_code, failed_row, no_worse, table
 from bench.stats import gaps, p50, p99, unrest
 from fusee.io.disk.mounts import find_mount
 
@@ -58,6 +58,13 @@ def test_a_row_without_bounds_is_reported_and_one_that_broke_fails_the_run() -> 
     assert broken.verdict == "FAILED"
     assert exit_code([reported, broken]) == 1
     assert "KeyError" in table([reported, broken])
+
+
+@pytest.mark.parametrize(("is_rate", "accepted", "worse"), [(False, 110, 111), (True, 90, 89)])
+def test_a_reported_figure_may_not_get_worse(is_rate: bool, accepted: int, worse: int) -> None:
+    limits = [no_worse("figure", 100, is_rate=is_rate)]
+    rows = [Row("", "", "", {"figure": value}, limits) for value in (accepted, worse)]
+    assert [row.verdict for row in rows] == ["reported", "NOT REACHED"]
 
 
 def test_the_table_says_which_of_several_bounds_was_missed() -> None:

@@ -1,0 +1,81 @@
+"""The bytes that the run store writes and keeps for the order, against those of another commit.
+
+As a program, this module is one side: `python -m bench.store_bytes DIRECTORY WAVES`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import json
+import sys
+import tempfile
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+
+import fusee
+from bench.deployment import ROOT, BenchmarkError, ChildProcess, check_source
+from bench.gains import ELAPSED_FLOOR, Gain
+from bench.loads import chain
+from bench.payloads import ORDER_LINES
+from bench.preload import preloading
+from bench.rows import Row, failed_row, progress
+
+NAME = "store_bytes"
+WAVES, WAVE_RUNS, STEPS = 20, 100, 10
+_BYTES = "{:,.0f} B a step"
+GAINS = (
+    # How often a page is written again depends on the timing of the transactions.
+    Gain("store_written", "bytes that the store writes for the order", 2, 4, _BYTES, ELAPSED_FLOOR),
+    Gain("store_kept", "bytes that the store keeps for the order", 2, 4, _BYTES),
+)
+
+
+async def run_waves(directory: Path, waves: int) -> None:
+    """Execute the runs and close the engine, which moves all pages to the store's main file."""
+    async with fusee.Engine.open(directory, workflows=[chain]) as engine:
+        for wave in range(waves):
+            ids = (f"{wave:04}-{number:04}" for number in range(WAVE_RUNS))
+            await asyncio.gather(
+                *(engine.run(chain, one, "pydantic", STEPS, ORDER_LINES) for one in ids)
+            )
+        await engine.count("id = 'none'")  # The run store must catch up to answer.
+
+
+def bytes_per_step(tree: Path, place: Path, waves: int) -> list[float]:
+    """Return what a tree's store writes and keeps."""
+    variables = preloading("store_writes", place)
+    with tempfile.TemporaryDirectory(dir=place) as name:
+        data, log = Path(name, "data"), Path(name, "engine.log")
+        arguments = ["-m", "bench.store_bytes", str(data), str(waves)]
+        with closing(ChildProcess(tree, arguments, log, variables=variables)) as process:
+            source, written = process.receive()
+        kept = sum(path.stat().st_size for path in data.glob("runs.db*"))
+    check_source(source, tree)
+    if not 0 < kept <= written:
+        raise BenchmarkError(f"the store has {kept} bytes, but {written} were counted as written")
+    return [total / (waves * WAVE_RUNS * STEPS) for total in (written, kept)]
+
+
+def measure(
+    names: Sequence[str], baseline: Path, place: Path, *, is_reference: bool, quick: bool
+) -> list[Row]:
+    """Return both rows if they are selected."""
+    if NAME not in names:
+        return []
+    with progress(NAME):
+        try:
+            sides = [bytes_per_step(t, place, 1 if quick else WAVES) for t in (ROOT, baseline)]
+        except BenchmarkError as error:
+            return [failed_row(NAME, str(error))]
+    return [
+        gain.row(ours, theirs, is_reference=is_reference)
+        for gain, ours, theirs in zip(GAINS, *sides, strict=True)
+    ]
+
+
+if __name__ == "__main__":
+    asyncio.run(run_waves(Path(sys.argv[1]), int(sys.argv[2])))
+    counter = ctypes.c_longlong.in_dll(ctypes.CDLL(None), "store_written_bytes")
+    print(json.dumps([str(Path(fusee.__file__).parents[1]), counter.value]), flush=True)
