@@ -31,7 +31,7 @@ class Store:
     def __init__(self, place: Path, rows: int) -> None:
         place.mkdir()
         self._database: Database = open_database(FileLocation(place), GROUP_ID, base_op=0)
-        self._database.pause = Environment().yield_to_loop
+        self._database.pause = Environment().pacer.pause
         self._log = RunLog()
         self._rows = rows
 

@@ -114,6 +114,7 @@ class Archiver:
         self._buffer = buffer
         self._hold = hold
         self._measurements = measurements
+        self._pause = environment.pacer.pause
         self._start_job = environment.start_long_job
         self._monotonic_ns = environment.clock.monotonic_ns
         self._archive: Archive | None = None
@@ -432,7 +433,12 @@ class Archiver:
             segment = max(head.segment, self._broken_segment) + 1
         begun_us = max(view.now_us, wanted_us)
         upload = BaseUpload(
-            archive, self._source.store, op_min=op_min, segment=segment, begun_us=begun_us
+            archive,
+            self._source.store,
+            op_min=op_min,
+            segment=segment,
+            begun_us=begun_us,
+            pause=self._pause,
         )
         self._start_job(partial(upload.run, self.wake), "fusee-backup-base")
         self.upload = upload

@@ -41,6 +41,7 @@ class BaseUpload:
         op_min: int,
         segment: int,
         begun_us: int,
+        pause: Callable[[], None],
     ) -> None:
         """The base will include batch `op_min`. Later batches are in `segment` or after it."""
         self._archive = archive
@@ -48,6 +49,7 @@ class BaseUpload:
         self._op_min = op_min
         self._segment = segment
         self._begun_us = begun_us
+        self._yield_to_runs = pause
         self._lock = threading.Lock()
         """Guards the connection, which `abort` closes from another thread."""
         self._connection: sqlite3.Connection | None = None
@@ -101,12 +103,17 @@ class BaseUpload:
             if state.applied_op < self._op_min:
                 self._close_snapshot()
                 return None
-            return state, connection.execute(_USED_BYTES).fetchone()[0], read_chunks(connection)
+            chunks = read_chunks(connection, self._pause)
+            return state, connection.execute(_USED_BYTES).fetchone()[0], chunks
 
     def _next_chunk(self, chunks: Iterator[bytes]) -> bytes | None:
         with self._lock:
             self._check_wanted()
             return next(chunks, None)
+
+    def _pause(self) -> None:
+        self._check_wanted()  # `abort` waits for the lock.
+        self._yield_to_runs()
 
     def _check_wanted(self) -> None:
         if self._aborted.is_set():

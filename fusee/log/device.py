@@ -14,6 +14,9 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
+FLUSH = b""
+"""A chunk that makes `Device.create` flush the chunks before it."""
+
 
 class NotBegun(OSError):
     """No file descriptor was available, so nothing was written. The call may be retried."""

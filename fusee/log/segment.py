@@ -36,7 +36,10 @@ from fusee.base.limits import (
 from fusee.log.tags import tag_base, tag_units
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
+
+    Fill = Callable[["SegmentHeader"], Iterator[bytes | memoryview]]
+    """Yields the content of a new segment file."""
 
 SEGMENT_FORMAT: Final = 1
 HEADER_COPIES: Final = 2
@@ -52,6 +55,8 @@ _SEGMENT: Final = "segment-"
 _SPARE: Final = "spare-"
 _CHUNK_BYTES: Final = 1 * MIB
 _FIRST_PIECE_BYTES: Final = MIB // 4
+_GROWING_BYTES: Final = 16 * MIB, 32 * MIB
+"""The sizes of the segments after the first. Each holds the largest frame."""
 
 assert _HEADER_SIZE + HASH_SIZE <= 512, "a header must land whole or not at all"
 
@@ -85,7 +90,16 @@ class SegmentSizes(msgspec.Struct, frozen=True, gc=False):
     """
 
     def of(self, number: int) -> int:
-        """Return the size of segment `number`."""
+        """Return the size of a new segment `number`.
+
+        The sizes grow in steps, because a segment is filled while the log crosses the one before.
+        """
+        if 1 < number <= 1 + len(_GROWING_BYTES):
+            return min(_GROWING_BYTES[number - 2], self.next_bytes)
+        return self.largest(number)
+
+    def largest(self, number: int) -> int:
+        """Return the largest size that any release gives segment `number`."""
         return self.first_bytes if number == 1 else self.next_bytes
 
 
@@ -224,16 +238,21 @@ def choose_header(blocks: list[bytes | None]) -> SegmentHeader:
 
 
 def fill(header: SegmentHeader) -> Iterator[memoryview]:
-    """Yield the content of a new segment file: the header, then tagged empty units.
+    """Yield the content of a new segment file."""
+    chunk_bytes = header.piece_bytes(_CHUNK_BYTES)
+    for start in range(0, header.size_bytes, chunk_bytes):
+        yield empty_piece(header, start, chunk_bytes)
+
+
+def empty_piece(header: SegmentHeader, start: int, bytes_max: int) -> memoryview:
+    """Return a part of a new segment file, which has the header and then tagged empty units.
 
     The tags carry the local_seq just below the file's first, so every frame ever written
     here is newer than the unit it overwrites.
     """
     base = tag_base(header.first_seq - 1, header.file_key)
-    chunk_bytes = header.piece_bytes(_CHUNK_BYTES)
-    for start in range(0, header.size_bytes, chunk_bytes):
-        chunk = bytearray(min(chunk_bytes, header.size_bytes - start))
-        tag_units(chunk, start, base)
-        if start == 0:
-            chunk[:DATA_START] = encode_header(header)
-        yield memoryview(chunk)
+    chunk = bytearray(min(bytes_max, header.size_bytes - start))
+    tag_units(chunk, start, base)
+    if start == 0:
+        chunk[:DATA_START] = encode_header(header)
+    return memoryview(chunk)

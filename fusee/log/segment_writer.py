@@ -84,6 +84,8 @@ class SegmentWriter:
         self.size_bytes = header.size_bytes
         self.due_offset = DATA_START + (header.size_bytes - DATA_START) // 4
         """From this offset on, the next segment should be made."""
+        self.is_full = False
+        """Whether a frame waits for the next segment."""
 
     def has_room(self, size_bytes: int) -> bool:
         """Whether a frame of this size still fits into the segment."""
@@ -118,6 +120,14 @@ class SegmentWriter:
     def is_preparing(self) -> bool:
         """Whether the next segment is being made."""
         return self._planned is not None
+
+    @property
+    def due_share(self) -> float:
+        """The share of the next segment that should be filled by now (S-24).
+
+        It reaches 1 when this segment is three quarters full, or when a frame waits.
+        """
+        return 1.0 if self.is_full else 2 * (self.offset - self.due_offset) / self.size_bytes
 
     def roll(self) -> None:
         """Move to the next segment. The unused rest of the current one is left as it is."""

@@ -237,6 +237,7 @@ class Runtime:
             turns_max=environment.turns_max,
             after_iteration=self._after_iteration,
         )
+        environment.pacer.is_busy = self.pump.is_busy
         self.ticks = TickScheduler(
             self.loop, backend.node, partial(self.pump.guarded, self._tick_services)
         )

@@ -32,6 +32,8 @@ COALESCE_NS = 10_000_000
 """The longest time for which flushes are put off, however many turns are ready."""
 TURNS_NS = 200_000_000
 """If the turns of an iteration take longer than this, the next iterations take fewer (T-3)."""
+BUSY_NS = 600_000
+"""For this long after a turn, its write, its step or its caller is likely to be running."""
 _NO_PLACE_DELAY_S = 1.0
 """The pause before a seal is retried that found its segment full."""
 
@@ -101,6 +103,7 @@ class Pump:
         self._turns_in_time = turns_max
         """How many of the recent turns fit into `TURNS_NS`."""
         self._monotonic_ns = clock.monotonic_ns
+        self._turned_ns = clock.monotonic_ns()
         self._after_iteration = after_iteration
         self._wakeup = scheduler.core.wakeup
         self._closed = False
@@ -109,6 +112,11 @@ class Pump:
         self._seal: asyncio.TimerHandle | None = None
         self._sealed_at_batch = 0
         scheduler.core.attach_pump(self.wake)
+
+    def is_busy(self) -> bool:
+        """Return whether a run needs the GIL now, or is about to. Any thread may call this."""
+        is_recent = self._monotonic_ns() - self._turned_ns < BUSY_NS
+        return is_recent or self._wakeup.is_awake or self._node.uncommitted
 
     def wake(self) -> None:
         """Schedule an iteration, unless one is scheduled. Not thread-safe."""
@@ -178,7 +186,8 @@ class Pump:
                 turns = scheduler.run_batch(turns_left, self._yield_gil if node.busy else None)
             finally:
                 _set_running_loop(self._loop)  # Each turn leaves its run's loop current.
-            took_ns += monotonic_ns()
+            self._turned_ns = monotonic_ns()
+            took_ns += self._turned_ns
             # Count at least one a round: retries without a delay take no turn.
             turns_left -= turns or 1
             if core.starting:

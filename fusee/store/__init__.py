@@ -1,6 +1,7 @@
 """The run store: one SQLite database per replica, built from the committed batches of its log.
 
 - Writing: `applier` schedules transactions, `database` runs them, and `rows` has the statements.
+- Pacing: `write_back` writes pages to the disk before SQLite flushes them.
 - Compressing: `compression` chooses the parts of journals that `deflate` compresses.
 - Streams: `items` writes and reads their items.
 - Deriving: `derived` keeps the tables that replicas do not compare: `summaries` and `rollups`.

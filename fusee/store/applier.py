@@ -30,8 +30,11 @@ from fusee.base.limits import (
 )
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import no_pause
+from fusee.io.host.pacer import NoPacer, Pacer
 from fusee.log.batch import BatchKind
 from fusee.store.failures import classify_write_error, error_for_waiters, is_flush_failure
+from fusee.store.location import DatabaseLocation, FileLocation
+from fusee.store.write_back import WriteBack
 
 if TYPE_CHECKING:
     import asyncio
@@ -66,6 +69,9 @@ Each savepoint costs a flush, but the log must keep its segments until one cover
 MARK_S = 5.0
 """How long to wait for a checkpoint mark when another replica needs a checkpoint."""
 HASTE_BYTES = 16 * MIB
+"""A store that is this far behind is no longer paced."""
+WRITE_BACK_S_MAX = 3.0
+"""The longest write-back of one transaction. It is shorter than `STORE_STUCK_S`."""
 CLOSE_S_MAX = 10.0
 
 AppliedCallback = Callable[["BaseException | None"], object]
@@ -134,7 +140,8 @@ class BatchApplier:
         on_savepoint: Callable[[OpNumber, bytes], object],
         on_applied: Callable[[], object] = lambda: None,
         at_mark: Callable[[StoreState], object] = lambda state: None,
-        pause: Callable[[], None] = no_pause,
+        pacer: Pacer | None = None,
+        place: DatabaseLocation | None = None,
         scrub: Callable[[], None] = no_pause,
     ) -> None:
         """Create an applier for an open database.
@@ -144,9 +151,10 @@ class BatchApplier:
         (RS-5).
 
         The other callbacks run on the transaction thread. `at_mark` is called when the store is
-        flushed at a checkpoint mark. `pause` yields the GIL to the engine's thread. `scrub` is
-        called after a transaction that no caller is waiting for (RS-22). `at_mark` and `scrub` must
-        not raise.
+        flushed at a checkpoint mark. `scrub` is called after a transaction that no caller is
+        waiting for (RS-22). Neither may raise.
+
+        If the database's `place` is in files, its pages are written back early (RS-35).
         """
         self.index = index
         self.failure: BaseException | None = None
@@ -158,7 +166,8 @@ class BatchApplier:
         self._read = read
         self._on_savepoint, self._on_applied = on_savepoint, on_applied
         self._at_mark = at_mark
-        self._pause, self._scrub = pause, scrub
+        self._pacer, self._scrub = pacer or NoPacer(), scrub
+        self._write_back = WriteBack(database, place) if isinstance(place, FileLocation) else None
         self._queue: deque[Batch] = deque()
         self._queue_bytes = 0
         applied_op = database.state.applied_op
@@ -360,7 +369,7 @@ class BatchApplier:
         def work() -> None:
             error: BaseException | None = None
             try:
-                self._database.apply(batches, is_savepoint=is_savepoint)
+                self._apply(batches, is_savepoint=is_savepoint, is_urgent=is_urgent)
                 if not self._is_abandoned:
                     if is_mark:
                         self._at_mark(self._database.state)
@@ -379,6 +388,37 @@ class BatchApplier:
 
         self._working = working = self._start_short_job(work, "fusee-store")
         return working
+
+    @property
+    def _is_hurried(self) -> bool:
+        """Whether a caller waits for the running transaction, or the next one is half full."""
+        return bool(self._waiting) or self._queue_bytes >= STORE_TRANSACTION_BYTES // 2
+
+    def _pause(self) -> None:
+        self._pacer.pause(is_hurried=self._is_hurried or self._is_closed)
+
+    def _apply(self, batches: Sequence[Batch], *, is_savepoint: bool, is_urgent: bool) -> None:
+        """Apply batches, on the transaction's thread."""
+        if batches:  # An earlier attempt may have applied some before its savepoint failed.
+            batches = batches[max(0, self._database.state.applied_op + 1 - batches[0].op) :]
+        if self._write_back is None or is_urgent:
+            self._database.apply(batches, is_savepoint=is_savepoint)
+            return
+        deadline_ns = self._monotonic_ns() + WRITE_BACK_S_MAX * 1e9
+
+        def pace(flush: Callable[[], None]) -> bool:
+            left_s = (deadline_ns - self._monotonic_ns()) / 1e9
+            if self._is_closed or left_s < 0 or self.bytes_behind > HASTE_BYTES:
+                return False
+            if self._waiting and not is_savepoint:
+                return False  # A later transaction goes on from here.
+            if self._is_hurried or left_s < WRITE_BACK_S_MAX / 2:
+                flush()
+            else:
+                self._pacer.flush(flush)
+            return True
+
+        self._write_back.apply(batches, pace, is_savepoint=is_savepoint)
 
     def _receive(self) -> None:
         """Handle the outcome of a transaction, on the engine's thread."""

@@ -9,7 +9,6 @@ Use a `Database` from one thread at a time.
 from __future__ import annotations
 
 import sqlite3
-from contextlib import suppress
 from itertools import groupby, islice
 from operator import attrgetter
 from typing import TYPE_CHECKING
@@ -17,11 +16,12 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.checksum import hash_of_id
-from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause, with_content
+from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause, paced, with_content
 from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, forget
 from fusee.log.batch import BatchKind
 from fusee.store.compression import ChunkCompressor
 from fusee.store.derived import DERIVED, note_applied
+from fusee.store.failures import is_flush_failure
 from fusee.store.location import sync_directory_of
 from fusee.store.rows import (
     delete_runs,
@@ -59,6 +59,8 @@ class Database:
         self.pause = no_pause
         """Called periodically while batches are applied, to yield the GIL."""
         self.compressor: ChunkCompressor | None = ChunkCompressor()
+        self.copied_frames = 0
+        """How many frames of the WAL a partial copy has put into the main file without a flush."""
         self._file_op = file_op
         """The last op that the main file holds without its WAL."""
         self._hot: dict[RunKey, tuple[RunRow, int]] = {}
@@ -67,7 +69,8 @@ class Database:
         """Apply the next committed batches atomically.
 
         If `is_savepoint` is true, this transaction and all earlier ones are durable on return.
-        Raises `RunStoreDamaged`, `sqlite3.Error` or `OSError`, and then nothing has changed.
+        Raises `RunStoreDamaged`, `sqlite3.Error` or `OSError`. Then nothing has changed, unless a
+        flush has failed.
         """
         execute = self.connection.execute
         # Set it before each transaction, instead of resetting it after a savepoint: nothing may
@@ -88,19 +91,26 @@ class Database:
             raise
         self.state = state
         if is_savepoint:
-            self._write_back()
+            self.copy_wal()
 
-    def _write_back(self) -> None:
+    def copy_wal(self) -> None:
         """Copy the WAL into the main file. The next transaction records that it did (RS-19).
 
-        Errors are ignored, since the WAL is durable. The transaction has succeeded, and reporting a
-        failure now would make the caller apply its batches twice.
+        Call this only after a savepoint. Errors are ignored, since the WAL is durable and SQLite
+        copies the same frames again. But it does not repeat an earlier, partial copy, so a flush
+        that may have lost one raises `sqlite3.Error` (RS-37).
         """
-        with suppress(sqlite3.Error, MemoryError):
+        try:
             found = self.connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
-            _, frames, copied = found
-            if frames == copied >= 0:
-                self._file_op = self.state.applied_op
+        except (sqlite3.Error, MemoryError) as error:
+            if self.copied_frames and is_flush_failure(error):
+                raise
+            return
+        _, frames, copied = found
+        if frames == copied >= 0:
+            self._file_op, self.copied_frames = self.state.applied_op, 0
+        elif copied >= 0:
+            self.copied_frames = copied
 
     def close(self) -> None:
         """Close the connection."""
@@ -148,7 +158,9 @@ class Database:
     def _delete_old(self, state: StoreState) -> StoreState:
         """Delete the runs whose retention has expired (RS-9)."""
         left = GONE_AT_ONCE_MAX
-        while old := read_expired(self.connection, state.ts_us, min(left, ROWS_AT_ONCE_MAX)):
+        while old := read_expired(
+            self.connection, state.ts_us, min(left, ROWS_AT_ONCE_MAX), self.pause
+        ):
             state = self._delete(state, old, [row for row, _ in old])
             left -= len(old)
         return state
@@ -162,8 +174,10 @@ class Database:
         """
         if not runs:
             return state
-        gone = read_gone(self.connection, {hash_of_id(row.id) for row, _ in runs})
-        state, left = forget(state, runs, gone)
+        gone = read_gone(
+            self.connection, {hash_of_id(row.id) for row, _ in paced(runs, self.pause)}
+        )
+        state, left = forget(state, paced(runs, self.pause), gone)
         rows = [row for row, _ in runs]
         for table in DERIVED:
             table.delete(self.connection, stored)

@@ -11,6 +11,12 @@ _WRONG_TYPE_MESSAGES = "Could not decode to UTF-8", "JSON cannot hold BLOB"
 """SQLite's messages for a value whose type was corrupted. Neither has its own error code."""
 
 
+class WriteBackFailed(sqlite3.OperationalError):
+    """An early write-back failed. It counts as a failure of SQLite's own flush (RS-36)."""
+
+    sqlite_errorcode = sqlite3.SQLITE_IOERR_FSYNC
+
+
 def is_damage(error: BaseException) -> bool:
     """Whether the file is corrupt. An I/O error or a lack of descriptors does not show that."""
     if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_WRONG_TYPE_MESSAGES):

@@ -20,12 +20,15 @@ import sqlite3
 import sys
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, BinaryIO, Protocol
 from urllib.parse import quote
 
 from fusee.io.disk.directory import sync_directory
+from fusee.io.disk.range_flush import flush_range
 from fusee.io.disk.write_methods import sync_file
+from fusee.io.host.pacer import PIECE_BYTES
 from fusee.store import fork_guard
+from fusee.store.failures import WriteBackFailed
 from fusee.store.sqlite_version import check_version
 
 if TYPE_CHECKING:
@@ -35,6 +38,7 @@ if TYPE_CHECKING:
 if sys.platform != "win32":
     import fcntl
 
+PAGE_BYTES = 4096
 FILE = "runs.db"
 OLD = ".old"
 _DAMAGED = "-damaged"
@@ -109,6 +113,11 @@ class DatabaseLocation(Protocol):
 
 class FileLocation:
     """A database file in an engine's locked directory."""
+
+    piece_pages = PIECE_BYTES // PAGE_BYTES
+    """How many pages are written back at once."""
+    _fd: int | None = None
+    """One of SQLite's descriptors of the main file."""
 
     def __init__(self, directory: Path, file: str = FILE) -> None:
         self._directory = directory
@@ -205,7 +214,7 @@ class FileLocation:
         That connection would keep using the old WAL, and copy it into the file with the new WAL's
         index.
         """
-        if _is_open_here(self._path):
+        if list(_descriptors_of(self._path)):
             # Do not even open the file: closing any descriptor releases all of the process's locks
             # on it.
             raise OSError("another connection in this process has it open")
@@ -215,6 +224,38 @@ class FileLocation:
             except (BlockingIOError, PermissionError) as error:
                 raise OSError("another program has it open") from error
             yield
+
+    def open_wal(self) -> BinaryIO:
+        """Open the WAL. SQLite holds no lock on it that a close would release."""
+        return self._side("-wal").open("r+b", buffering=0)
+
+    def write_back(self, offset: int, size_bytes: int, wal: BinaryIO | None = None) -> None:
+        """Write a range of the WAL, or else of the main file, to the disk before SQLite does.
+
+        A connection must be open. Raises `WriteBackFailed` if pages may be lost.
+        """
+        try:
+            self._flush_range(offset, size_bytes, wal)
+        except OSError as error:
+            raise WriteBackFailed(f"a flush of {self.name} failed: {error}") from error
+
+    def _flush_range(self, offset: int, size_bytes: int, wal: BinaryIO | None) -> None:
+        if (fd := self._borrow_descriptor() if wal is None else wal.fileno()) is not None:
+            flush_range(fd, offset, size_bytes)
+
+    def _borrow_descriptor(self) -> int | None:
+        """Return SQLite's descriptor, since closing another one would release SQLite's locks.
+
+        For the same reason, SQLite closes none while a connection is open in WAL mode.
+        """
+        with suppress(OSError):
+            if self._fd is not None and os.path.samestat(os.fstat(self._fd), self._path.stat()):
+                return self._fd
+        self._fd = None
+        with suppress(OSError):
+            found = _descriptors_of(self._path)
+            self._fd = next((fd for fd in found if _flags(fd) & os.O_RDWR), None)
+        return self._fd
 
     def _side(self, ending: str) -> Path:
         return self._path.with_name(self._path.name + ending)
@@ -291,24 +332,25 @@ def sync_directory_of(connection: sqlite3.Connection) -> None:
         sync_directory(connection.directory)
 
 
-def _is_open_here(path: Path) -> bool:
-    """Return whether this process has the file open, on systems that list descriptors."""
+def _descriptors_of(path: Path) -> Iterator[int]:
+    """Yield this process's descriptors of a file, on systems that list them."""
     wanted = path.stat()
     with suppress(FileNotFoundError):
         for listed in Path("/dev/fd").iterdir():
             with suppress(OSError):  # It is already closed, like the listing's own descriptor.
                 fd = int(listed.name)
                 if os.path.samestat(os.fstat(fd), wanted) and not _only_names(fd):
-                    return True
-    return False
+                    yield fd
+
+
+def _flags(fd: int) -> int:
+    return fcntl.fcntl(fd, fcntl.F_GETFL)
 
 
 def _only_names(fd: int) -> bool:
     """Whether `fd` is an `O_PATH` descriptor, which cannot read or lock and is not SQLite's."""
     # Some builds of Python for Linux lack the flag.
-    return sys.platform == "linux" and bool(
-        fcntl.fcntl(fd, fcntl.F_GETFL) & getattr(os, "O_PATH", 0)
-    )
+    return sys.platform == "linux" and bool(_flags(fd) & getattr(os, "O_PATH", 0))
 
 
 def _connect(name: str) -> Connection:

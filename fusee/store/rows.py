@@ -225,11 +225,11 @@ def _stored_turns(connection: sqlite3.Connection, row: RunRow) -> bytes:
 
 
 def read_expired(
-    connection: sqlite3.Connection, now_us: int, runs_max: int
+    connection: sqlite3.Connection, now_us: int, runs_max: int, pause: Callable[[], None] = no_pause
 ) -> list[tuple[RunRow, int]]:
     """Return the closed runs whose retention has expired, with their digests, earliest first."""
     found = connection.execute(_READ_EXPIRED, (now_us, runs_max)).fetchone()
-    return _checked(decoded(_decode_runs, found))
+    return _checked(paced(decoded(_decode_runs, found), pause))
 
 
 def first_expiry_us(connection: sqlite3.Connection) -> int | None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import errno
+from typing import TYPE_CHECKING, BinaryIO
 
 from fusee.store.location import FileLocation, file_of
 from fusee.store.stores import StoreFiles
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
 class VfsLocation(FileLocation):
     """One database."""
 
+    piece_pages = 4
+
     def connect(self) -> sqlite3.Connection:
         """Return a connection."""
         with vfs.connecting():
@@ -25,6 +28,10 @@ class VfsLocation(FileLocation):
         """Yield connections that change nothing."""
         with vfs.connecting():
             yield from super().peek()
+
+    def _flush_range(self, offset: int, size_bytes: int, wal: BinaryIO | None) -> None:
+        if vfs.write_back(self._side("" if wal is None else "-wal")):
+            raise OSError(errno.EIO, "the disk has failed")
 
 
 class VfsStores(StoreFiles):

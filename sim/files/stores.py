@@ -33,7 +33,14 @@ FILE_POINTS: Final = {
     "file-write": 0.0005, "file-sync": 0.03, "file-truncate": 0.05, "file-delete": 0.05,
 }  # fmt: skip
 """With the chance of dying before that operation."""
-FAILING: Final = {"read": 0.003, "write": 0.002, "sync": 0.2, "truncate": 0.2, "delete": 0.2}
+FAILING: Final = {
+    "read": 0.003,
+    "write": 0.002,
+    "sync": 0.2,
+    "truncate": 0.2,
+    "delete": 0.2,
+    "write-back": 0.02,
+}
 """Times `store_fail` of the machine: how often an operation fails."""
 FAILURES_MAX: Final = 30
 """Of a seed. Else one whose WAL is long may fail to open for days, and outlive retention."""

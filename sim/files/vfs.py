@@ -76,6 +76,10 @@ class Disk(Protocol):
         """Flush a file."""
         ...
 
+    def write_back(self, path: Path) -> int:
+        """Flush a part of a file early."""
+        ...
+
     def delete(self, path: Path) -> int:
         """A file is about to be removed."""
         ...
@@ -109,7 +113,7 @@ class _Shim:
         self._files: dict[int, _File] = {}
         self._methods: dict[int, _Methods] = {}
 
-    def _ask(self, path: Path, what: str, *details: Any, gone: Any = OK) -> Any:
+    def ask(self, path: Path, what: str, *details: Any, gone: Any = OK) -> Any:
         disk = self.disks.get(path.parent)
         try:
             return gone if disk is None else getattr(disk, what)(path, *details)
@@ -138,27 +142,27 @@ class _Shim:
         return self._methods[address]
 
     def _delete(self, vfs: int, name: bytes, _: int) -> int:
-        return self._ask(Path(name.decode()), "delete") or self.usual.delete(vfs, name, 0)
+        return self.ask(Path(name.decode()), "delete") or self.usual.delete(vfs, name, 0)
 
     def _close(self, file: int) -> int:
         return self._files.pop(file).usual.close(file)
 
     def _read(self, file: int, buffer: int, size_bytes: int, offset: int) -> int:
         path, usual = self._files[file]
-        return self._ask(path, "read") or usual.read(file, buffer, size_bytes, offset)
+        return self.ask(path, "read") or usual.read(file, buffer, size_bytes, offset)
 
     def _write(self, file: int, buffer: int, size_bytes: int, offset: int) -> int:
         path, usual = self._files[file]
         data = ctypes.string_at(buffer, size_bytes)
-        code, done_bytes = self._ask(path, "write", offset, data, gone=(OK, size_bytes))
+        code, done_bytes = self.ask(path, "write", offset, data, gone=(OK, size_bytes))
         return (done_bytes and usual.write(file, buffer, done_bytes, offset)) or code
 
     def _truncate(self, file: int, size_bytes: int) -> int:
         path, usual = self._files[file]
-        return self._ask(path, "truncate", size_bytes) or usual.truncate(file, size_bytes)
+        return self.ask(path, "truncate", size_bytes) or usual.truncate(file, size_bytes)
 
     def _sync(self, file: int, _: int) -> int:
-        return self._ask(self._files[file].path, "sync")
+        return self.ask(self._files[file].path, "sync")
 
 
 _shim = cache(_Shim)
@@ -170,6 +174,11 @@ def check() -> None:
     mistakes, shim.mistakes = shim.mistakes, []
     if mistakes:
         raise mistakes[0]
+
+
+def write_back(path: Path) -> int:
+    """Tell the disk of an early write-back, which does not pass through SQLite."""
+    return _shim().ask(path, "write_back")
 
 
 def mount(directory: Path, disk: Disk) -> None:

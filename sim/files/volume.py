@@ -33,6 +33,7 @@ _CODES: Final = {
     "write": sqlite3.SQLITE_IOERR_WRITE,
     "truncate": sqlite3.SQLITE_IOERR_TRUNCATE,
     "sync": sqlite3.SQLITE_IOERR_FSYNC,
+    "write-back": sqlite3.SQLITE_IOERR_FSYNC,
     "delete": sqlite3.SQLITE_IOERR_DELETE,
 }
 OPERATIONS: Final = tuple(_CODES)
@@ -114,7 +115,14 @@ class Volume:
 
     def sync(self, path: Path) -> int:
         """Make a file durable, or lose some of it."""
-        code = self._code("sync", path)
+        return self._flush(path, self._code("sync", path))
+
+    def write_back(self, path: Path) -> int:
+        """Let an early write-back pass, which promises nothing, or fail as a flush does."""
+        code = self._code("write-back", path)
+        return code and self._flush(path, code)
+
+    def _flush(self, path: Path, code: int) -> int:
         if not self._counts(path):
             return code
         file = self._file(path)

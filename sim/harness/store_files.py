@@ -34,6 +34,11 @@ class StoreFileHarness(FileWorld):
         self.commit(is_mark=is_saved)
         self.run_for(SECOND_US)
 
+    def add_large_run(self, workflow_id: str) -> None:
+        """Start a run that makes the files grow, and whose pages no later change writes again."""
+        self.log.start(workflow_id)
+        self.log.work(workflow_id, self._runs.randbytes(400_000))
+
     def at(self, operation: str, ending: str, *, loss: Loss | None = None) -> None:
         """Fail the next such operation on a file with this ending. With `loss`, cut the power."""
 

@@ -37,6 +37,7 @@ MARKS: Final = (
     *(f"hit:{doing}" for doing in ("open", "apply", "close", "give", "take")),
     *("disk:full", "checkpoint:given", "checkpoint:taken", "open:refused"),
 )
+_FLUSHES: Final = ("sync", "sync", "write-back")
 WORK: Final = {"batches": 20, "lives": 3}
 
 
@@ -168,13 +169,13 @@ class _Run(StoreSeed):
             return
         wanted = random.choice((*OPERATIONS, "write", "step"))
         if family == "flush-fail":
-            wanted = "sync"
+            wanted = random.choice(_FLUSHES)
             volume.flush_loss, volume.shows_lost_writes = (
                 random.choice(LOSSES),
                 random.random() < 0.5,
             )
         elif family == "error":
-            wanted = random.choice([one for one in OPERATIONS if one != "sync"])
+            wanted = random.choice([one for one in OPERATIONS if one not in _FLUSHES])
         left = random.randrange(random.choice((5, 40, 120)) if wanted in ("read", "write") else 3)
 
         def fails(operation: str, name: str) -> bool:

@@ -86,6 +86,7 @@ class StoreUnderTest:
             read=self._read,
             on_savepoint=self._trim_log,
             at_mark=self._at_mark,
+            place=self.disk,
         )
         self.keeper.queue_bytes_max = self._queue_bytes_max
         self.keeper.feed(self.log.batches[database.state.applied_op :])

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from fusee import Cluster, Engine
 from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.host.environment import Environment, run_inline
+from fusee.io.host.pacer import NoPacer
 from fusee.io.wal.files import read_superblock
 from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
@@ -104,7 +105,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
         clock=clock,
         start_short_job=run_inline,
         start_long_job=run_inline,
-        yield_to_loop=lambda: None,
+        pacer=NoPacer(),
     )
 
     async def assemble(_: Clock, wake: Wake) -> StandaloneBackend:

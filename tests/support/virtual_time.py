@@ -18,6 +18,7 @@ from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.environment import Environment, run_inline
+from fusee.io.host.pacer import NoPacer
 from fusee.io.host.thread_pool import StepThreads
 from fusee.log.segment import SegmentSizes
 from fusee.runtime.backends.standalone import open_device_backend
@@ -132,7 +133,7 @@ def run_in_virtual_time(
             make_threads=LoopThreads,
             start_short_job=run_inline,
             start_long_job=run_inline,
-            yield_to_loop=lambda: None,
+            pacer=NoPacer(),
         ),
     )
 

@@ -161,9 +161,9 @@ def request_tag(request_id: bytes) -> int:
 
 
 T = TypeVar("T")
-PACED_ROWS = 32
-GROUPS_AT_ONCE = 200
-"""This many groups, or `PACED_ROWS` rows, take about 300 µs."""
+PACED_ROWS = 16
+GROUPS_AT_ONCE = 100
+"""This many groups, or `PACED_ROWS` rows, take about 150 µs."""
 DECODED_BYTES = 16 * KIB
 """Small batches are decoded together up to this size, which takes about as long."""
 

@@ -37,10 +37,17 @@ def abandon_file(dir_fd: int, fd: int, name: str) -> None:
 
 
 def fill_file(dir_fd: int, fd: int, name: str, chunks: Iterable[bytes | memoryview]) -> None:
-    """Write, flush and close a file from `begin_file`. On failure, the file is removed."""
+    """Write, flush and close a file from `begin_file`. On failure, the file is removed.
+
+    An empty chunk asks for a flush of the chunks before it.
+    """
     try:
         for chunk in chunks:
-            _write_all(fd, chunk)
+            if chunk:
+                _write_all(fd, chunk)
+            else:
+                sync_file(fd)
+                drop_cache(fd)
         sync_file(fd)
         drop_cache(fd)
     except BaseException:

@@ -18,7 +18,7 @@ import msgspec
 
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.host.clock import SystemClock
-from fusee.io.host.gil import GilYielder
+from fusee.io.host.pacer import Pacer
 from fusee.io.host.thread_pool import StepThreads
 
 if TYPE_CHECKING:
@@ -136,8 +136,8 @@ class Environment(msgspec.Struct, frozen=True):
     start_short_job: Callable[[Callable[[], None], str], BackgroundJob] = start_thread_or_run_inline
     start_long_job: Callable[[Callable[[], None], str], BackgroundJob] = start_thread
     """Starts a job that may take minutes. It never runs inline: the caller retries instead."""
-    yield_to_loop: Callable[[], None] = msgspec.field(default_factory=GilYielder)
-    """Called by long background jobs to let the owner's thread take the GIL."""
+    pacer: Pacer = msgspec.field(default_factory=Pacer)
+    """Makes background jobs leave the GIL and the disk to the runs."""
     clock_check_s: float = 1.0
     """How often due times are compared with the wall clock, in case the clock was set."""
     park_after_s: float = 5.0

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
 
     from fusee.log.device import Device
+    from fusee.log.segment import Fill
     from fusee.log.segment_writer import SegmentPlan
 
     Saving = Generator[tuple[int, bytes], None, "T"]
@@ -257,7 +258,7 @@ def ensure_first_segment(device: Device, superblock: Superblock, sizes: SegmentS
 # ---------------------------------------------------------------- segments
 
 
-def make_segment(device: Device, preparation: SegmentPlan) -> None:
+def make_segment(device: Device, preparation: SegmentPlan, fill: Fill = fill) -> None:
     """Create a segment, or recycle a spare, as the plan says. May run on any thread.
 
     The segment gets its name last, so a crash leaves at most a spare with the old or the new

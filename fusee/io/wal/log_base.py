@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 from fusee.base.errors import EngineStopped, StorageFull
 from fusee.io.wal.files import is_storage_low, make_segment
 from fusee.log.archive_hold import ArchiveHold
+from fusee.log.segment import fill
 from fusee.log.segment_writer import SegmentWriter
 from fusee.log.superblock import FILE as SUPERBLOCK
 
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.log.device import Device, Submitter
+    from fusee.log.segment import Fill
     from fusee.log.segment_writer import SegmentPlan
     from fusee.log.superblock import Superblock, SuperblockVersion
 
@@ -86,10 +88,15 @@ class WriteAheadLog(Generic[W]):
         self._check_running()
         return self._writer.plan_next(is_needed=is_needed)
 
-    def carry_out(self, preparation: SegmentPlan) -> None:
+    @property
+    def due_share(self) -> float:
+        """The share of the next segment that should be filled by now. Any thread may read it."""
+        return self._writer.due_share
+
+    def carry_out(self, preparation: SegmentPlan, fill: Fill = fill) -> None:
         """Create the planned segment. This uses only the device, so it may run on any thread."""
         try:
-            make_segment(self._device, preparation)
+            make_segment(self._device, preparation, fill)
         except StorageFull:
             self._lacks_space = True
             raise

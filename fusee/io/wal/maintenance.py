@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import errno
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import StorageFull
 from fusee.base.logging import logger
+from fusee.io.wal.paced_fill import paced_fill
 from fusee.log.device import NotBegun
 
 if TYPE_CHECKING:
@@ -46,7 +48,8 @@ class LogMaintenance:
         self._stop = stop
         self._start_long_job = environment.start_long_job
         self._monotonic_ns = environment.clock.monotonic_ns
-        self._working = False
+        self._pacer = environment.pacer
+        self._working = self._is_closing = False
         self._job: BackgroundJob | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._warned = False
@@ -104,10 +107,15 @@ class LogMaintenance:
         assert self._log is not None
         failure: BaseException | None = None
         try:
-            self._log.carry_out(preparation)
+            fill = partial(paced_fill, due_share=self._due_share, pacer=self._pacer)
+            self._log.carry_out(preparation, fill)
         except BaseException as error:
             failure = error
         self._wake(lambda: self._on_segment_made(preparation, failure))
+
+    def _due_share(self) -> float:
+        log = self._log
+        return 1.0 if log is None or self._is_closing else log.due_share
 
     def _on_segment_made(self, preparation: SegmentPlan, failure: BaseException | None) -> None:
         log = self._log
@@ -139,6 +147,7 @@ class LogMaintenance:
 
     def close(self) -> None:
         """Wait a bounded time for a segment that is being created in the directory."""
+        self._is_closing = True
         for timer in (self._space_timer, self._retry):
             if timer is not None:
                 timer.cancel()

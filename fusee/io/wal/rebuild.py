@@ -103,7 +103,7 @@ def _old_segments(device: Device, superblock: Superblock, sizes: SegmentSizes) -
         if size_bytes < 0 and number > max(superblock.segment_max, superblock.base.segment):
             break
         header = load_header(device.read, number, superblock) if size_bytes >= 0 else None
-        size_bytes = max(size_bytes // BLOCK_SIZE * BLOCK_SIZE, sizes.of(number))
+        size_bytes = max(size_bytes // BLOCK_SIZE * BLOCK_SIZE, sizes.largest(number))
         stand_in = SegmentHeader(number, 0, size_bytes, 1, 0, b"", b"")
         segments.append(OldSegment(header or stand_in, has_header=header is not None))
     return segments

@@ -455,6 +455,7 @@ class ReplicaLog(QueuedLog):
         while not writer.has_room(frame.size_bytes):
             if not writer.is_prepared:
                 if writer.is_preparing or not self._prepare_here():
+                    writer.is_full = True
                     yield None
             else:
                 yield from self._note_segment()

@@ -201,6 +201,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
             held = (batch, durable_op, on_done)
             if writer.is_preparing or not self._is_next_made():
                 self._held = held
+                writer.is_full = True
                 return
             if writer.would_skip_uncertain_frame:
                 self.submit_seal(durable_op, partial(self._covered, held))

@@ -118,6 +118,7 @@ async def open_replicated_backend(
             ReplicaLogOwner, device, environment, on_space=space.report, archive_hold=hold
         )
         store = ReplicaStore(stores, superblock, wake)
+        store.shelf.pause = environment.pacer.pause
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
             me, open_log, environment, wake, tls, checkpoints=store.shelf, history_file=history

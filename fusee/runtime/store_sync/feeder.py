@@ -158,7 +158,8 @@ class StoreFeeder:
             on_savepoint=link.on_savepoint,
             on_applied=self._on_applied,
             at_mark=link.on_mark,
-            pause=no_pause if stored.is_in_memory else environment.yield_to_loop,
+            pacer=None if stored.is_in_memory else environment.pacer,
+            place=stored.place,
             scrub=no_pause if stored.is_in_memory else _scrubber(stored, environment, wake).step,
         )
         self.search = SearchService(
@@ -254,5 +255,5 @@ def _scrubber(stored: OpenedStore, environment: Environment, wake: Wake) -> Stor
         wake(lambda: stored.index.note(error))
 
     return StoreScrubber(
-        stored.database.connection, environment.clock, environment.yield_to_loop, report
+        stored.database.connection, environment.clock, environment.pacer.pause, report
     )

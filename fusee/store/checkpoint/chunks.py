@@ -1,6 +1,7 @@
 """Store the chunks of checkpoints, each under its hash.
 
-Nothing is flushed. A chunk that a crash has torn no longer matches its hash, and counts as missing.
+Chunks need not be durable. One that a crash has torn no longer matches its hash, and counts as
+missing.
 """
 
 from __future__ import annotations
@@ -9,6 +10,8 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.checksum import hash128
 from fusee.base.logging import logger
+from fusee.io.disk.range_flush import flush_range
+from fusee.io.host.pacer import PIECE_BYTES
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -40,10 +43,14 @@ class ChunkFiles:
         self._directory = directory
 
     def put(self, data: bytes) -> bytes:
-        """Write a chunk."""
+        """Write a chunk to the disk in pieces, since the system would write many chunks at once."""
         known = hash128(data)
         self._directory.mkdir(mode=0o700, exist_ok=True)
-        (self._directory / known.hex()).write_bytes(data)
+        with (self._directory / known.hex()).open("w+b") as file:
+            file.write(data)
+            file.flush()
+            for end in range(PIECE_BYTES, len(data) + PIECE_BYTES // 2, PIECE_BYTES):
+                flush_range(file.fileno(), end - PIECE_BYTES, PIECE_BYTES)
         return known
 
     def get(self, known: bytes) -> bytes | None:

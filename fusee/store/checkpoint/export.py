@@ -27,6 +27,8 @@ from fusee.engine.projection.fold import (
     RunRow,
     StoreState,
     digest_of,
+    no_pause,
+    paced,
 )
 from fusee.engine.projection.retention import GoneRow
 from fusee.log.superblock import Checkpoint
@@ -38,7 +40,7 @@ from fusee.store.validation import create_database, read_state, set_journal
 
 if TYPE_CHECKING:
     import sqlite3
-    from collections.abc import Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     from fusee.engine.projection.fold import RunKey
     from fusee.store.database import Database
@@ -47,7 +49,7 @@ if TYPE_CHECKING:
 CHUNK_BYTES = 1 * MIB
 _ROW_BYTES = 256
 """The size that a row counts for, apart from its journal. Replicas must agree on it."""
-_PAGE_ROWS = 500
+_PAGE_ROWS = 200
 
 
 class StoreChunk(msgspec.Struct, array_like=True, gc=False):
@@ -80,10 +82,13 @@ def checkpoint_at(state: StoreState) -> Checkpoint:
     return Checkpoint(state.applied_op, state.applied_hash, content_id(state), state.ts_us)
 
 
-def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
+def read_chunks(
+    connection: sqlite3.Connection, pause: Callable[[], None] = no_pause
+) -> Iterator[bytes]:
     """Yield the chunks of the store that a read transaction sees."""
     chunk, size_bytes = StoreChunk(read_state(connection)), 0
     for row, turns in _all_runs(connection):
+        pause()
         for start in range(0, len(turns), CHUNK_BYTES):
             piece = turns[start : start + CHUNK_BYTES]
             if size_bytes and size_bytes + _ROW_BYTES + len(piece) > CHUNK_BYTES:
@@ -95,15 +100,17 @@ def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
     after = -1
     while gone := read_all_gone(connection, after, CHUNK_BYTES // _ROW_BYTES):
         yield _encode(StoreChunk(gone=[row for row, _ in gone]))
+        pause()
         after = gone[-1][0].id_hash
-    yield from _item_chunks(connection)
+    yield from _item_chunks(connection, pause)
 
 
-def _item_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
+def _item_chunks(connection: sqlite3.Connection, pause: Callable[[], None]) -> Iterator[bytes]:
     chunk, size_bytes = ItemChunk(), 0
     for row in all_rows(connection):
         groups: list[bytes] = []
         for group in all_groups(connection, row):
+            pause()
             if not groups:
                 chunk.items.append((row.id, row.ordinal, groups))
                 size_bytes += _ROW_BYTES
@@ -187,7 +194,7 @@ class StoreBuilder:
         self._rest: tuple[RunRow, int, int] | None = None
         """A run whose journal is incomplete, with the bytes so far and their checksum."""
 
-    def add(self, data: bytes) -> None:
+    def add(self, data: bytes, pause: Callable[[], None] = no_pause) -> None:
         """Add the next chunk. Raises `RunStoreDamaged` if `read_chunks` cannot have produced it."""
         try:
             chunk = _decode(data)
@@ -202,11 +209,11 @@ class StoreBuilder:
             self._database.connection.execute("PRAGMA synchronous = OFF")
         assert self._database is not None
         connection = self._database.connection
-        changes = [self._run(*run) for run in chunk.runs]
-        gone = [(row, digest_of(row)) for row in chunk.gone]
+        changes = [self._run(*run) for run in paced(chunk.runs, pause)]
+        gone = [(row, digest_of(row)) for row in paced(chunk.gone, pause)]
         self._content += sum(digest for _, digest in gone)
         connection.execute("BEGIN IMMEDIATE")
-        write_runs(connection, changes, compressor=self._database.compressor)
+        write_runs(connection, changes, pause, self._database.compressor)
         if gone:
             write_gone(connection, gone)
         if chunk.items:

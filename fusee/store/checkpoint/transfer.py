@@ -69,6 +69,8 @@ class CheckpointTransfer:
         """Called when a quorum disagrees with the active store's content."""
         self.on_damaged: Callable[[int], object] = _ignore
         """Called with the `store_op` of a store in which damage was found (RS-13)."""
+        self.pause: Callable[[], None] = _ignore
+        """Called often while a store is exported or built, to yield to the runs (RS-21)."""
         self._stores = stores
         self._room_look_s = room_look_s
         self._is_short = False
@@ -188,7 +190,9 @@ class CheckpointTransfer:
             (size_bytes,) = connection.execute(_SIZE).fetchone()
             if not self._has_room(size_bytes):
                 return None
-            hashes = tuple(put(one) for one in self._unless_closed(read_chunks(connection)))
+            hashes = tuple(
+                put(one) for one in self._unless_closed(read_chunks(connection, self.pause))
+            )
         except EngineStopped:
             return ()
         except (OSError, sqlite3.Error, RunStoreDamaged) as error:
@@ -238,7 +242,7 @@ class CheckpointTransfer:
         try:
             with closing(self._built(self._stores.place(checkpoint.op))) as database:
                 # Verify by reading back: the new store must export the same chunks.
-                written = self._unless_closed(read_chunks(database.connection))
+                written = self._unless_closed(read_chunks(database.connection, self.pause))
                 if tuple(map(hash128, written)) == self._incoming:
                     return content_id(database.state)
             raise RunStoreDamaged("the store built from its chunks exports different chunks")
@@ -251,7 +255,7 @@ class CheckpointTransfer:
         builder = StoreBuilder(place)
         for known in self._unless_closed(self._incoming):
             self._await_room()
-            builder.add(self._stores.taken.get(known) or b"")
+            builder.add(self._stores.taken.get(known) or b"", self.pause)
         return builder.finish()
 
     def _await_room(self) -> None:

@@ -21,6 +21,7 @@ from fusee.engine.lifecycle import reload
 from fusee.engine.run_state import RunState
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.environment import Environment
+from fusee.io.host.pacer import NoPacer
 from fusee.node.local_node import LocalNode
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig, WebConfig
@@ -205,7 +206,7 @@ class Process:
             make_threads=self._make_threads,
             start_short_job=self._start_short_job,
             start_long_job=self._start_short_job,
-            yield_to_loop=lambda: None,
+            pacer=NoPacer(),
             start_periodic_check=NoPeriodicCheck,
             clock_check_s=self.world.settings.clock_check_s,
             park_after_s=self.world.settings.park_after_s,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.io.host.gil import GilYielder
+from fusee.io.host.pacer import WAIT_S_MAX, Pacer
 
 
 class Neighbours:
@@ -12,7 +12,7 @@ class Neighbours:
         self.now_s = self.paused_s = 0.0
         self.pauses = 0
         self.loop_keeps_s = loop_keeps_s
-        self.yield_to_loop = GilYielder(self._sleep, lambda: self.now_s)
+        self.pacer = Pacer(self._sleep, lambda: self.now_s)
 
     def _sleep(self, time_s: float) -> None:
         self.pauses += 1
@@ -22,7 +22,7 @@ class Neighbours:
     def work(self, pieces: int) -> None:
         for _ in range(pieces):
             self.now_s += 0.0003
-            self.yield_to_loop()
+            self.pacer.pause()
 
 
 def test_a_loop_that_comes_back_from_its_disk_never_waits_long() -> None:
@@ -59,3 +59,42 @@ def test_a_loop_that_has_computed_is_given_way_to_again_soon() -> None:
     beside.work(pieces=100)
 
     assert beside.pauses == 100
+
+
+def test_a_job_works_only_between_the_runs_of_a_lightly_loaded_engine() -> None:
+    beside, overlaps = Neighbours(loop_keeps_s=0.0), 0
+    beside.pacer.is_busy = lambda: beside.now_s % 0.01 > 0.006
+
+    for _ in range(1_000):
+        beside.work(pieces=1)
+        overlaps += beside.pacer.is_busy()
+
+    assert overlaps == 0
+
+
+def test_a_job_waits_only_once_for_an_engine_that_is_never_idle() -> None:
+    idle, busy = Neighbours(loop_keeps_s=0.0), Neighbours(loop_keeps_s=0.0)
+    busy.pacer.is_busy = lambda: True
+
+    idle.work(pieces=1_000)
+    busy.work(pieces=1_000)
+
+    assert 0 < busy.now_s - idle.now_s < 1.1 * WAIT_S_MAX
+
+
+def test_rare_short_gaps_do_not_starve_a_job() -> None:
+    beside = Neighbours(loop_keeps_s=0.0)
+    beside.pacer.is_busy = lambda: beside.now_s % 0.019 > 0.001
+
+    beside.work(pieces=10_000)
+
+    assert beside.paused_s / beside.now_s < 0.5
+
+
+def test_a_hurried_job_does_not_wait() -> None:
+    beside = Neighbours(loop_keeps_s=0.0)
+    beside.pacer.is_busy = lambda: True
+
+    beside.pacer.pause(is_hurried=True)
+
+    assert beside.pauses == 1

@@ -1,0 +1,6 @@
+DESCRIPTION = "A new segment is filled at its idle pace, however fast the log grows (S-24)."
+MODULE = "fusee.io.wal.paced_fill"
+FRAGMENT = "if due_share() * size_bytes > done:"
+INSTEAD = "if False:"
+LEVEL = "byte"
+SCENARIO = "a_fill_keeps_up_with_the_log"
