@@ -422,6 +422,15 @@ ONE_REPLICA = Dashboard(
                 "fusee_event_loop_lag_seconds",
                 REPLICA,
             ),
+            Panel(
+                "Loop blocked by the engine",
+                "Should be a few milliseconds. Slow workflow code and large values raise it.",
+                "s",
+                {
+                    name: quantile(share, "fusee_event_loop_block_seconds", REPLICA, "instance")
+                    for name, share in (("p99", 0.99), ("longest", 1))
+                },
+            ),
         ],
     },
     selects_instance=True,

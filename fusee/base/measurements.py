@@ -177,6 +177,7 @@ class Measurements:
         self.replayed_events = 0
         self.timer_lateness = Histogram(SLOW_S)
         self.loop_lag = Histogram(FAST_S)
+        self.loop_block = Histogram(FAST_S)
         self.commit_duration = Histogram(FAST_S)
         self.step_gate_wait = Histogram(FAST_S)
         self.output_gate_wait = {"ack": Histogram(FAST_S), "result": Histogram(FAST_S)}

@@ -212,6 +212,8 @@ class LocalDispatcher:
         So is an `IndexMiss`, after which a worker executes the request again.
         """
         try:
+            if self.core.meter is not None:
+                return self.core.meter.time_block(call, *args, **kwargs)
             return call(*args, **kwargs)
         except (CommandRefusal, RunStoreDamaged, IndexMiss):
             raise

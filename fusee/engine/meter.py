@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from operator import itemgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
 import msgspec
 
@@ -42,6 +42,8 @@ if TYPE_CHECKING:
 
     Appended = tuple[Ticket, RunState, Sequence[AnyRecord]]
 
+P = ParamSpec("P")
+T = TypeVar("T")
 SAMPLES_MAX = 8
 """How many appends, and how many step functions, are timed after each `count_committed`."""
 _UNREPORTED = WorkflowMeasurements()
@@ -56,6 +58,7 @@ class Meter:
         "_append_samples_left",
         "_appended",
         "_gate",
+        "_is_blocking",
         "_monotonic_ns",
         "_not_steps",
         "add",
@@ -74,10 +77,22 @@ class Meter:
         self.add: Callable[[Appended], None] = self._add_timed
         """Takes each appended group. Between samples this is the list's own `append`."""
         self._gate = gate
+        self._is_blocking = False
         self._monotonic_ns = monotonic_ns
         self._appended: list[Appended] = []
         self._not_steps: dict[RunState, set[int]] = {}
         """Positions of sleeps, messages and updates, whose outcomes look like those of steps."""
+
+    def time_block(self, work: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call `work`, and count its time as one for which the engine has blocked the loop."""
+        if self._is_blocking:
+            return work(*args, **kwargs)
+        self._is_blocking, began_ns = True, self._monotonic_ns()
+        try:
+            return work(*args, **kwargs)
+        finally:
+            self._is_blocking = False
+            self.measurements.loop_block.observe((self._monotonic_ns() - began_ns) / 1e9)
 
     def count_committed(self) -> None:
         """Count the records that have committed since the last call, and take new samples."""

@@ -161,7 +161,10 @@ class Pump:
     def guarded(self, work: Callable[[*Args], None], *args: *Args) -> None:
         """Call `work`, and stop the engine if it raises."""
         try:
-            work(*args)
+            if self._core.meter is None:
+                work(*args)
+            else:
+                self._core.meter.time_block(work, *args)
         except BaseException as error:
             if self._closed:
                 raise  # Stopping may end the process, which a closed engine must not do.

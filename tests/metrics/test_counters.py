@@ -304,3 +304,25 @@ def test_a_value_on_a_bound_is_in_that_bucket():
         histogram.observe(value)
 
     assert (histogram.counts, histogram.total) == ([2, 1, 1], 5.0)
+
+
+@in_loop
+async def test_the_engine_is_blamed_for_workflow_code_but_not_for_the_application(monkeypatch):
+    blocked_ns = 0
+
+    def block(time_s: int) -> None:
+        nonlocal blocked_ns
+        blocked_ns += time_s * 10**9
+
+    @workflow
+    async def computes(ctx: Context) -> None:
+        block(2)
+
+    async with measured(Engine.open(":memory:", workflows=[computes])) as engine:
+        monkeypatch.setattr(engine.runtime.core.meter, "_monotonic_ns", lambda: blocked_ns)
+        before = scraped(engine).get("fusee_event_loop_block_seconds_sum")
+        block(5)
+        await engine.run(computes, "one")
+        after = scraped(engine).get("fusee_event_loop_block_seconds_sum")
+
+    assert after - before == pytest.approx(2)

@@ -453,6 +453,11 @@ HISTOGRAMS = (
         _single(lambda it: it.loop_lag),
     ),
     HistogramMetric(
+        "fusee_event_loop_block_seconds",
+        "How long the engine kept the application's event loop at a time, including workflow code.",
+        _single(lambda it: it.loop_block),
+    ),
+    HistogramMetric(
         "fusee_commit_duration_seconds",
         "Time from appending records until the engine learns that they have committed. Sampled.",
         _single(lambda it: it.commit_duration),
