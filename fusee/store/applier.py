@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
@@ -360,7 +361,9 @@ class BatchApplier:
         is_last = self._is_closed
         # A store that is falling behind stops yielding the GIL.
         is_urgent = is_last or self.bytes_behind > HASTE_BYTES
-        self._database.pause = no_pause if is_urgent else self._pause
+        self._database.pause = (
+            no_pause if is_urgent else partial(self._pacer.pause, self._is_hurried)
+        )
         has_mark = bool(batches) and batches[-1].kind == BatchKind.CHECKPOINT_MARK
         is_mark = has_mark or self._is_mark_due
         is_savepoint = is_savepoint or is_mark
@@ -389,13 +392,10 @@ class BatchApplier:
         self._working = working = self._start_short_job(work, "fusee-store")
         return working
 
-    @property
     def _is_hurried(self) -> bool:
         """Whether a caller waits for the running transaction, or the next one is half full."""
-        return bool(self._waiting) or self._queue_bytes >= STORE_TRANSACTION_BYTES // 2
-
-    def _pause(self) -> None:
-        self._pacer.pause(is_hurried=self._is_hurried or self._is_closed)
+        is_awaited = bool(self._waiting) or self._is_closed
+        return is_awaited or self._queue_bytes >= STORE_TRANSACTION_BYTES // 2
 
     def _apply(self, batches: Sequence[Batch], *, is_savepoint: bool, is_urgent: bool) -> None:
         """Apply batches, on the transaction's thread."""
@@ -412,7 +412,7 @@ class BatchApplier:
                 return False
             if self._waiting and not is_savepoint:
                 return False  # A later transaction goes on from here.
-            if self._is_hurried or left_s < WRITE_BACK_S_MAX / 2:
+            if self._is_hurried() or left_s < WRITE_BACK_S_MAX / 2:
                 flush()
             else:
                 self._pacer.flush(flush)

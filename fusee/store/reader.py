@@ -277,7 +277,8 @@ class Reader:
 
     def _ask(self, query: str, values: Sequence[object] | dict[str, object]) -> Any:
         """Run a query and return its only row, or None."""
-        self.check_trusted()
+        if self.has_flush_failed:  # Each start comes here, so it saves the call.
+            self.check_trusted()
         try:
             return self._connection.execute(query, values).fetchone()
         except sqlite3.Error as error:

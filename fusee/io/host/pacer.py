@@ -56,7 +56,7 @@ class Pacer:
         self._wait_left_s = WAIT_S_MAX
         self._was_idle = True
 
-    def pause(self, *, is_hurried: bool = False) -> None:
+    def pause(self, is_hurried: Callable[[], bool] = bool) -> None:
         """Give the GIL to the engine, and wait until it is idle unless the job `is_hurried`.
 
         Call this at least every 200 µs. A loop that returns from a disk write needs the GIL for
@@ -73,7 +73,7 @@ class Pacer:
             earned_s = WAIT_PARTS * (begun - self._resumed)
             self._wait_left_s = min(WAIT_S_MAX, self._wait_left_s + earned_s)
         deadline = now + self._wait_left_s
-        while (is_busy := self.is_busy()) and now < deadline and not is_hurried:
+        while (is_busy := self.is_busy()) and now < deadline and not is_hurried():
             self.sleep(POLL_S)
             now = self._clock()
         self._wait_left_s, self._was_idle, self._resumed = deadline - now, not is_busy, now
@@ -95,5 +95,5 @@ class NoPacer(Pacer):
     def __init__(self) -> None:
         super().__init__(sleep=lambda _: None, clock=lambda: 0.0)
 
-    def pause(self, *, is_hurried: bool = False) -> None:
+    def pause(self, is_hurried: Callable[[], bool] = bool) -> None:
         """Return at once."""

@@ -95,6 +95,6 @@ def test_a_hurried_job_does_not_wait() -> None:
     beside = Neighbours(loop_keeps_s=0.0)
     beside.pacer.is_busy = lambda: True
 
-    beside.pacer.pause(is_hurried=True)
+    beside.pacer.pause(is_hurried=lambda: True)
 
     assert beside.pauses == 1
