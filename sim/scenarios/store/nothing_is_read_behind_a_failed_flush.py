@@ -19,8 +19,9 @@ def play(play: StoreFileHarness) -> None:
     play.open()
     play.log.start("a")
     turn(is_saved=True)
+    turn(is_saved=False)
     turn(is_saved=True)
-    turn(is_saved=False)  # The same pages as the transaction before, in the same places.
+    turn(is_saved=False)  # The WAL restarts, with the same pages in the same places.
     applied = play.log.runs["a", 1].journal
     play.volume.shows_lost_writes = False
     play.at("sync", "-wal")
