@@ -188,6 +188,8 @@ SQLite's parser stack has 100 entries. Each level takes one, and a test of `star
 """
 
 # The runtime
+TIME_SLICE_NS = 3_000_000
+"""How long background work keeps the application's loop if no other run needs it (BG-1)."""
 TURNS_PER_ITERATION_MAX = 64
 ASYNC_STEPS_MAX = 1_000
 SYNC_THREADS_MAX = 32

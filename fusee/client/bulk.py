@@ -18,7 +18,7 @@ from fusee.admin.messages import RefusalKind
 from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.errors import BadQuery, KeyMissing, UpgradeRequired
-from fusee.base.limits import MIB, PAGE_RUNS_MAX, QUERY_BYTES_MAX
+from fusee.base.limits import MIB, PAGE_RUNS_MAX, QUERY_BYTES_MAX, TIME_SLICE_NS
 from fusee.client.actor import attributed
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import BulkFailure, BulkResult
@@ -48,6 +48,8 @@ CHECKED_RUNS_MAX = 500
 """How many runs one query checks again."""
 REQUESTS_MAX = 100
 """How many requests are in flight, and can share a commit."""
+BEGUN_MIN = 10
+"""How many requests begin in one pass of the loop, however busy that is."""
 SIGNAL_BYTES_MAX = MIB
 """The total size of the signals in flight, unless a single one is larger."""
 FAILURES_LISTED_MAX = 1_000
@@ -248,6 +250,7 @@ class BulkCall:
         size_bytes = len(template.payload) if isinstance(template, requests.SignalRequest) else 0
         width = min(REQUESTS_MAX, SIGNAL_BYTES_MAX // (size_bytes + 1) or 1)
         self._width, self._checked_max = (1, 1) if is_serial else (width, CHECKED_RUNS_MAX)
+        self._begun_max = BEGUN_MIN
         self._position = 0
         self._checked_to = 0
         self._matching: dict[str, int] = {}
@@ -286,7 +289,7 @@ class BulkCall:
         if len(runs) == 1:
             outcomes: list[Any] = [await self._act(runs[0])]
         else:
-            outcomes = await asyncio.gather(*map(self._act, runs), return_exceptions=True)
+            outcomes = await self._act_on_all(runs)
         failures = [outcome for outcome in outcomes if isinstance(outcome, BulkFailure)]
         self._failed += len(failures)
         self._failures += failures[: FAILURES_LISTED_MAX - len(self._failures)]
@@ -295,6 +298,23 @@ class BulkCall:
                 raise outcome
         self._position = end
         return failures
+
+    async def _act_on_all(self, runs: Sequence[RunRef]) -> list[Any]:
+        """Begin as many requests in each pass of the loop as fit into a time slice (BK-5)."""
+        loop = asyncio.get_running_loop()
+        tasks: list[asyncio.Task[BulkFailure | None]] = []
+        try:
+            while some := runs[len(tasks) : len(tasks) + self._begun_max]:
+                tasks += (loop.create_task(self._act(run)) for run in some)
+                began_s = loop.time()
+                await asyncio.sleep(0)
+                took_ns = max(1, round((loop.time() - began_s) * 1e9))
+                fitting = min(len(some) * TIME_SLICE_NS // took_ns, 2 * self._begun_max)
+                self._begun_max = max(BEGUN_MIN, min(fitting, REQUESTS_MAX))
+            return await asyncio.gather(*tasks, return_exceptions=True)
+        finally:
+            for task in tasks:
+                task.cancel()
 
     async def _check(self) -> None:
         """Find out which of the next runs still match. A run that has ended cannot change."""
