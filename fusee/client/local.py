@@ -7,7 +7,9 @@ committed. When the engine stops, every waiting call gets `EngineStopped`.
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from types import MethodType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
@@ -18,12 +20,15 @@ from fusee.base.errors import EngineStopped, FuseeError, NotPrimary, Overloaded,
 from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ticket
 from fusee.base.limits import INDEX_IDLE_S, WAITING_CALLS_MAX
+from fusee.client.journal_waits import READS_JOURNAL, JournalWaits
 from fusee.client.results import UnobservedFailures
 from fusee.client.waiters import fail_in_batches
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.commit_log import Pressure
+from fusee.engine.lifecycle import is_loading
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_index import IndexMiss
+from fusee.engine.run_state import RunState
 from fusee.record.kinds import NO_ACTOR, Actor
 
 if TYPE_CHECKING:
@@ -39,6 +44,8 @@ Handler = Callable[[Any], Coroutine[Any, Any, Any]]
 HandlerTable = Mapping[type, Callable[["LocalDispatcher", Any], Coroutine[Any, Any, Any]]]
 
 ADMISSION_TIMEOUT_S = 30.0
+BACKLOG_RUNS_MAX = 128
+"""While more runs wait for a turn, the calls that wake further runs are slowed down."""
 NOT_OWNED = "the shard of this ID has moved to another worker"
 _NO_PRESSURE = Pressure.NONE
 
@@ -91,12 +98,17 @@ class LocalDispatcher:
         self.unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
         """How many calls are waiting for the log's backpressure to end."""
+        self.waiting_for_turns: deque[tuple[int, asyncio.Future[None]]] = deque()
+        """The calls in `wait_for_backlog`, each with the number of the turn that it waits for."""
         self._waiting_for_runs = 0
         self._room: asyncio.Event = asyncio.Event()
         self.python = python
         """The version of Python that a start records."""
         self._journals: JournalReader | None = None
         self._journals_expiry: asyncio.TimerHandle | None = None
+        self._waits: JournalWaits | None = JournalWaits(
+            core, loop, self.wait, self.guarded, check_usable
+        )
         self._handlers: dict[type, Handler] = {
             kind: MethodType(handler, self) for kind, handler in handlers.items()
         }
@@ -110,7 +122,19 @@ class LocalDispatcher:
         """Execute a request on this engine; see `Caller.call`."""
         if self.core.encryption.refuses_data:
             check_call(self.core, request)
-        return self._handlers[type(request)](request)
+        kind: type = type(request)
+        waits = self._waits
+        if type(request) is requests.ResultRequest and waits and not waits.counts:
+            run = self.core.table.remembered(request.workflow_id)
+            if run is not None and run.ordinal == request.ordinal:
+                waits = None  # Nearly every run comes here, so spare it a call.
+        if waits and (kind in READS_JOURNAL or waits.counts) and waits.must_wait(request):
+            return waits.execute(self._handlers[kind], request)
+        return self._handlers[kind](request)
+
+    def skip_journal_waits(self) -> None:
+        """Call each handler at once, because a server passes most requests on to a worker."""
+        self._waits = None
 
     def register(self, request_type: type[requests.Request[Any]], handler: Handler) -> None:
         """Add or replace the handler of a type of request."""
@@ -181,6 +205,23 @@ class LocalDispatcher:
             return await future
         finally:
             self.waiters.discard(future)
+
+    async def in_slices(self, job: Callable[[], bool]) -> None:
+        """Wait for a background job. It ends with the call, and with the reign."""
+        future: asyncio.Future[None] = self.loop.create_future()
+        reign_began_us = self.core.reign_began_us
+
+        def advance() -> bool:
+            if not future.done() and job():
+                return True
+            self.answer(future, None)
+            return False
+
+        self.core.background.add(advance)
+        await self.wait_for(future)
+        self.check_usable()
+        if self.core.reign_began_us != reign_began_us:
+            raise NotPrimary("the primary has changed meanwhile; ask again")
 
     async def wait_for_index(self, miss: IndexMiss) -> None:
         """Wait for the answer to a worker's look-up. Raises `NotPrimary` for another's ID."""
@@ -318,6 +359,34 @@ class LocalDispatcher:
             del callers[wake]
             if not callers and by_id.get(workflow_id) is callers:
                 del by_id[workflow_id]
+
+    async def wait_for_backlog(self, workflow_id: str) -> None:
+        """Delay the answer to a call that has woken a run, if many runs wait for a turn (PK-10).
+
+        The wait ends when those runs have had one turn each. It never fails: the call has taken
+        effect.
+        """
+        core = self.core
+        if len(core.ready) <= BACKLOG_RUNS_MAX or not self._takes_turns():
+            return
+        run = core.table.remembered(workflow_id)
+        is_woken = isinstance(run, RunState) and is_loading(run)
+        if is_woken and len(self.waiting_for_turns) < WAITING_CALLS_MAX:
+            del run
+            future: asyncio.Future[None] = self.loop.create_future()
+            self.waiting_for_turns.append((core.watch.number + len(core.ready), future))
+            with suppress(EngineStopped, NotPrimary):
+                await self.wait_for(future)
+
+    def wake_after_turns(self) -> None:
+        """End the waits for turns that have been taken, or that cannot be taken now."""
+        waiting, number = self.waiting_for_turns, self.core.watch.number
+        while waiting and (waiting[0][0] <= number or not self._takes_turns()):
+            self.answer(waiting.popleft()[1], None)
+
+    def _takes_turns(self) -> bool:
+        core = self.core
+        return bool(core.ready) and not (core.draining or core.is_paused or core.log.is_full)
 
     async def ask_store(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
         """Ask the run store in a task, which ends if the engine stops or loses its role."""

@@ -52,6 +52,8 @@ def state_of(run: RunState) -> ControlState:
         return replace(run.control.state)
     if run.program is not None:
         return ControlState()  # Loading the run would have found its records.
+    if run.decoder is not None and (history := run.decoder.current()) is not None:
+        return replace(history.control or ControlState())
     try:
         return read_control(records_of(run))
     except (msgspec.MsgspecError, UnicodeDecodeError):

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import WEIGHED_BYTES_MIN
+from fusee.engine.background import BackgroundJobs, Job
 from fusee.engine.encryption_state import EncryptionState
 from fusee.engine.failing_steps import FailingSteps
 from fusee.engine.gate import Gate
@@ -185,6 +186,7 @@ class Core:
     """The engine's state. One per process and directory, owned by one thread."""
 
     __slots__ = (
+        "background",
         "checks_inputs",
         "child_limits",
         "closing",
@@ -213,6 +215,7 @@ class Core:
         "ready",
         "reign_began_us",
         "remote",
+        "replaying",
         "say",
         "shards",
         "signal_callers",
@@ -274,6 +277,9 @@ class Core:
         self.hidden = HiddenRuns(log, table, self.gate, self.wake)
         self.timers = Timers()
         self.ready: deque[RunState] = deque()
+        self.background = BackgroundJobs()
+        self.replaying: dict[RunState, Job] = {}
+        """The queued runs that are not in `ready`, each with the job that loads it (BG-3)."""
         self.starting: deque[tuple[Core, RunState, PendingOp]] = deque()
         """Steps that start after the current turns: they are read-only or already committed."""
         self.draining = False
@@ -354,10 +360,12 @@ class Core:
         """Run no turn and release no output until the next reign."""
         self.draining = True
         self.gate.end_reign()
+        self.requeue_replays()
 
     def drain(self) -> None:
         """Stop running turns and starting steps, permanently."""
         self.closing = self.draining = True
+        self.requeue_replays()
 
     def note_pause(self, is_paused: bool) -> None:
         """Record whether the directory is paused after a restore (AR-8)."""
@@ -450,6 +458,11 @@ class Core:
             self.ready.append(run)
             if not self.wakeup.is_awake:
                 self.wake()
+
+    def requeue_replays(self) -> None:
+        """End the jobs of long replays, so that `ready` has every run that waits for a turn."""
+        self.ready.extend(self.replaying)
+        self.replaying.clear()
 
     def queue_when_known(self, run: RunState, miss: IndexMiss) -> None:
         """Repeat a run's turn once the look-up that interrupted it can be answered."""

@@ -66,6 +66,7 @@ def _forget(core: Core, run: RunState) -> None:
         _withdraw_messages(run)
     run.signals = None
     run.control = None
+    run.decoder = None
     run.attempts = NO_ENTRIES
     run.finishing = False
 

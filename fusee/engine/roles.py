@@ -92,6 +92,7 @@ class Roles:
         if self._core.crash_guard is not None:
             self._core.crash_guard.acquit_all()
         self.is_leaving = self._core.draining = True
+        self._core.requeue_replays()
         # Every run with an outcome in its inbox is in the ready queue.
         for run in self._core.ready:
             if run.is_open:

@@ -35,6 +35,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from fusee.engine.journal_decoder import JournalDecoder
     from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
@@ -306,6 +307,7 @@ class RunState:
         "codec",
         "completions",
         "control",
+        "decoder",
         "end",
         "finishing",
         "groups",
@@ -370,6 +372,8 @@ class RunState:
         self.end: Closed | None = None
         """The run's last record, if its code has just ended it. It spares `closed` the decoding."""
         self.program: Program | None = None
+        self.decoder: JournalDecoder | None = None
+        """Set while a long journal is decoded in pieces, until the code is loaded from it."""
         self.held: Hold | None = None
         self.control: RunControl | None = None
         """Set when a run with start options or requests from outside is loaded, held or suspended.

@@ -10,6 +10,7 @@ yet (RS-2). Every other run is read from the store on demand.
 from __future__ import annotations
 
 from collections import deque
+from math import inf
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
@@ -548,12 +549,17 @@ class RunTable:
 
     # ------------------------------------------------------------ leaving memory
 
-    def release_finished(self) -> None:
-        """Drop the finished and deleted runs and the items that the store has applied (RS-2)."""
+    def release_finished(self, runs_max: float = inf) -> bool:
+        """Drop the finished and deleted runs and the items that the store has applied (RS-2).
+
+        Returns whether it has stopped after `runs_max` finished runs, with more to drop.
+        """
         leaving, gone_ops, applied_op = self._leaving, self._gone_ops, self.index.applied_op
         if self.tail is not None:
             self.tail.release(applied_op)
         while leaving and leaving[0][0] <= applied_op:
+            if (runs_max := runs_max - 1) < 0:
+                return True
             self._drop(leaving.popleft()[1])
         while gone_ops and gone_ops[0][0] <= applied_op:
             _, workflow_id, ordinal = gone_ops.popleft()
@@ -562,6 +568,7 @@ class RunTable:
             self._superseded.discard((workflow_id, ordinal - 1))
             if not gone:
                 self._gone.pop(workflow_id, None)
+        return False
 
     def _drop(self, run: RunState | FinishedRun) -> None:
         if self._latest.get(run.workflow_id) is run:

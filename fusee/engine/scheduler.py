@@ -19,6 +19,7 @@ from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
 from fusee.engine.journal_copy import finish_copies
 from fusee.engine.lifecycle import hold, hold_woken
+from fusee.engine.long_replay import replay_in_slices
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
 from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
 from fusee.engine.residency.park import RunParker
@@ -119,8 +120,11 @@ class RunScheduler:
                             self.parking.park_if_suspended(run)  # A delayed start need not wait.
                 elif program.woken:
                     hold_woken(core, run, program)
-                elif program.machine.history is not None:
-                    replay_one(core, run, program)
+                elif (history := program.machine.history) is not None:
+                    if history.is_long and len(history.deliveries) > 1:
+                        replay_in_slices(core, run, program, replay_one)
+                    else:
+                        replay_one(core, run, program)
                 elif run.inbox:
                     deliver(core, run, program)
                 if run.links is not None and run.links.is_due:

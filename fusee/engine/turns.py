@@ -5,8 +5,8 @@ that it did as one group. Outcomes that arrive together are still delivered one 
 in which tasks wake never depends on how records were batched (T-1).
 
 A run that is not in memory is loaded by replay: the same turns, with outcomes taken from the
-journal and calls compared instead of recorded. Each replayed outcome counts as a turn, so a long
-replay never blocks new work.
+journal and calls compared instead of recorded. Each replayed outcome counts as a turn, and a long
+replay runs in time slices (`long_replay`).
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ from fusee.engine.encryption import no_key_hold, unreadable_hold
 from fusee.engine.finishing import note_stage, report_unread
 from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, reload, unload
+from fusee.engine.long_replay import decode_in_slices, decoder_if_long
 from fusee.engine.next_start import begin_next_run
 from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
@@ -63,6 +64,7 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
+    from fusee.engine.journal_decoder import JournalDecoder
     from fusee.engine.program import PendingOp, Program, RunOutcome
     from fusee.journal.changed_inputs import ChangedInputs
     from fusee.journal.history import History
@@ -79,6 +81,7 @@ OUTBOX_GRACE_US = 1_000_000
 
 def load(core: Core, run: RunState) -> None:
     """Load the code of a run and run its first turn, live or as a replay."""
+    decoder, run.decoder = run.decoder, None
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
     if run.control is not None and not control.may_load(core, run):
@@ -104,21 +107,8 @@ def load(core: Core, run: RunState) -> None:
     if run.control is not None and run.control.plain_groups == len(run.groups):
         first_turn_us = max(first_turn_us, run.control.state.admitted_us)  # Nothing else to read.
     elif len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
-        try:
-            history = build_history(records_of(run, strict=True))
-            history.check_copy()
-            is_inheriting = continue_as_new.inherit(core, run, history.signals)
-        except DamagedJournal as error:
-            hold(core, run, Hold("damaged-journal", str(error)))
-            return
-        except UnreadableTurn as error:
-            hold(core, run, unreadable_hold(run, error.unreadable))
-            return
-        except IndexMiss as miss:
-            core.queue_when_known(run, miss)
-            return
-        if is_inheriting:
-            core.queue(run)
+        history = _read_history(core, run, decoder or decoder_if_long(core, run))
+        if history is None:
             return
         if history.has_links and run.closed_status is None:
             links = links_of(run)
@@ -143,6 +133,29 @@ def load(core: Core, run: RunState) -> None:
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
     _begin(core, run, machine)
+
+
+def _read_history(core: Core, run: RunState, decoder: JournalDecoder | None) -> History | None:
+    """Return the history of a run, or None if the run is held or needs another turn for it."""
+    if decoder is not None and not decoder.is_done:
+        decode_in_slices(core, run, decoder)
+        return None
+    try:
+        history = decoder.finish() if decoder else build_history(records_of(run, strict=True))
+        history.check_copy()
+        if not continue_as_new.inherit(core, run, history.signals):
+            return history
+    except DamagedJournal as error:
+        hold(core, run, Hold("damaged-journal", str(error)))
+    except UnreadableTurn as error:
+        hold(core, run, unreadable_hold(run, error.unreadable))
+    except IndexMiss as miss:
+        run.decoder = decoder  # The answer might expire during another decoding.
+        core.queue_when_known(run, miss)
+    else:
+        run.decoder = decoder
+        core.queue(run)
+    return None
 
 
 def _restore(run: RunState, signals: Signals, history: History) -> None:

@@ -59,4 +59,5 @@ class SkippingClock:
 
 def _is_idle(runtime: Runtime) -> bool:
     core, runner = runtime.core, runtime.runner
-    return not (core.wakeup.is_awake or core.ready or runner.in_flight or runner.has_waiting)
+    has_turns = core.wakeup.is_awake or core.ready or core.background.is_busy
+    return not (has_turns or runner.in_flight or runner.has_waiting)

@@ -148,6 +148,8 @@ class History(msgspec.Struct):
     """How many outcomes the code had received when its last recorded turn began."""
     accepted_to: int = 0
     """Inputs up to this position are not compared, because an operator has accepted them (J-15)."""
+    is_long: bool = False
+    """Whether the engine replays it in time slices (BG-3)."""
 
     def check_copy(self) -> None:
         """Raise `DamagedJournal` if the run lacks an operation that a reset should have copied."""
@@ -182,7 +184,11 @@ class History(msgspec.Struct):
 
 def build_history(turns: Iterable[Sequence[AnyRecord]]) -> History:
     """Arrange the records of a run, turn by turn. Raises `DamagedJournal` on contradictions."""
-    history: History | None = None
+    return finish_history(add_turns(None, turns))
+
+
+def add_turns(history: History | None, turns: Iterable[Sequence[AnyRecord]]) -> History | None:
+    """Add the next turns of a run to its history, which is None before the first record."""
     for records in turns:
         for record in records:
             if history is None:
@@ -191,6 +197,11 @@ def build_history(turns: Iterable[Sequence[AnyRecord]]) -> History:
                 history = History(record)
             else:
                 add_record(history, record)
+    return history
+
+
+def finish_history(history: History | None) -> History:
+    """Prepare a history for its replay, once it has all turns."""
     if history is None:
         raise DamagedJournal("a journal without records")
     history.delivery_count = history.last_turn = len(history.deliveries)

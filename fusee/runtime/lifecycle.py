@@ -40,6 +40,7 @@ from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
 from fusee.runtime.service_list import ServiceList
 from fusee.runtime.tick_scheduler import TickScheduler
+from fusee.runtime.time_slicer import TimeSlicer
 from fusee.sdk.registry import Registry
 from fusee.sdk.run_log import emit
 
@@ -238,6 +239,14 @@ class Runtime:
             after_iteration=self._after_iteration,
         )
         environment.pacer.is_busy = self.pump.is_busy
+        self._slicer = TimeSlicer(
+            self.core,
+            self.loop,
+            environment.clock,
+            turns_max=environment.turns_max,
+            is_writing=lambda: backend.node.busy,
+            guarded=self.pump.run_slice,
+        )
         self.ticks = TickScheduler(
             self.loop, backend.node, partial(self.pump.guarded, self._tick_services)
         )
@@ -251,6 +260,8 @@ class Runtime:
             self.runner.start_waiting()
         if self.local.waiting_for_room:
             self.local.wake_if_room()
+        if self.local.waiting_for_turns:
+            self.local.wake_after_turns()
 
     def _tick_services(self) -> None:
         for service in self._services.started:
@@ -387,6 +398,7 @@ class Runtime:
                 releases.callback(service.close)
             releases.callback(self._threads.close)
             self.pump.close()
+            self._slicer.close()
             self.ticks.close()
             self.runner.stop()
             # A run that is replayed only for a query is in the ready queue, but not in the table.

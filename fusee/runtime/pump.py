@@ -158,6 +158,11 @@ class Pump:
         self._hooks.ensure()
         self.guarded(self._iterate)
 
+    def run_slice(self, work: Callable[[], None]) -> None:
+        """Like `guarded`, for background work that may run workflow code."""
+        self._hooks.ensure()
+        self.guarded(work)
+
     def guarded(self, work: Callable[[*Args], None], *args: *Args) -> None:
         """Call `work`, and stop the engine if it raises."""
         try:

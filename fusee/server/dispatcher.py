@@ -69,6 +69,7 @@ class ServerHandlers:
     def register(self) -> None:
         """Have the dispatcher use these handlers."""
         local = self._local
+        local.skip_journal_waits()
         local.wrap(self._route)
         local.wrap(self._in_reign, requests.AppendAuditRequest)
         local.wrap(self._in_reign, requests.ChangeLimitRequest)

@@ -30,11 +30,18 @@ if TYPE_CHECKING:
     from fusee.engine.projection.fold import RunRow, StoreState
     from fusee.store.items import ItemReader
 
+    Prefetched = dict[tuple[str, int], tuple[RunRow, StoredRun]]
+    """By ID and ordinal, a run with the row that it had when it was read."""
+
 P = ParamSpec("P")
 T = TypeVar("T")
 
 _NEWEST = "SELECT * FROM runs WHERE id = ? ORDER BY ordinal DESC LIMIT 1"
 _ONE = "SELECT * FROM runs WHERE id = ? AND ordinal = ?"
+_LONG = """
+SELECT json_group_array(ordinal) FROM runs WHERE id = :id AND journal_bytes > :bytes
+    AND ordinal IN (:ordinal, (SELECT max(ordinal) FROM runs WHERE id = :id))
+"""
 
 
 def _twice(what: str, where: str = "1") -> str:
@@ -108,6 +115,8 @@ class Reader:
         self._connection = connection
         self._on_damage = on_damage
         self._items: ItemReader | None = None
+        self.prefetched: Prefetched = {}
+        """What `read_ahead` has last returned."""
         self.has_flush_failed = False
         """Set on the writer's thread after a failed flush. No row is trusted after that (RS-30)."""
 
@@ -168,16 +177,35 @@ class Reader:
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
         """Return one run of an ID, the newest when no ordinal is given."""
         if ordinal is not None:
-            run = self._one(_ONE, (workflow_id, ordinal))
+            run = self._prefetched(workflow_id, ordinal) or self._one(_ONE, (workflow_id, ordinal))
             if run is None:
                 self._ask_twice(_HAS, workflow_id, ordinal)  # One of the indexes may have lost it.
             return run
-        run = self._one(_NEWEST, (workflow_id,))
+        run = self._prefetched(workflow_id, None) or self._one(_NEWEST, (workflow_id,))
         if run is None or not run.closed_status:
             return run
         # A newer run may have been deleted, because its retention was shorter than this one's.
         is_newest = run.ordinal >= self._last_of_used(workflow_id, hash_of_id(workflow_id))
         return run if is_newest else None
+
+    def long_runs(self, workflow_id: str, ordinal: int | None, bytes_max: int) -> list[int]:
+        """Return the ordinals of one run and of the ID's newest, if their journals are larger."""
+        values: dict[str, object] = {"id": workflow_id, "ordinal": ordinal, "bytes": bytes_max}
+        return self._read(decoded, _decode_ordinals, self._ask(_LONG, values))
+
+    def has_prefetched(self, workflow_id: str, ordinal: int) -> bool:
+        """Return whether a closed run is prefetched. An open one may have changed since."""
+        found = self.prefetched.get((workflow_id, ordinal))
+        return found is not None and bool(found[0].status)
+
+    def _prefetched(self, workflow_id: str, ordinal: int | None) -> StoredRun | None:
+        """Return a run that a thread has read, unless its row has changed since (BG-5)."""
+        for key, (row, run) in self.prefetched.items():
+            if key[0] == workflow_id:
+                wanted = self.last_ordinal(workflow_id) if ordinal is None else ordinal
+                if key[1] == wanted and self.row(*key) == row:
+                    return run
+        return None
 
     def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
         """Return the row of a run, without reading its journal."""
@@ -287,6 +315,17 @@ class Reader:
     def _unreadable(self, error: sqlite3.Error) -> RunStoreDamaged:
         self.note(error)
         return RunStoreDamaged(f"the run store cannot be read: {error}")
+
+
+def read_ahead(
+    connection: sqlite3.Connection, workflow_id: str, ordinals: Sequence[int]
+) -> Prefetched:
+    """Read runs for `Reader.prefetched`, on any thread."""
+    return {
+        (workflow_id, ordinal): (row, _stored(row, turns))
+        for ordinal in ordinals
+        for row, turns in read_journals(connection, _ONE, (workflow_id, ordinal))
+    }
 
 
 def _stored(row: RunRow, turns: bytes) -> StoredRun:

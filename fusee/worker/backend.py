@@ -231,8 +231,7 @@ class WorkerService(Service):
 
     def tick(self) -> None:
         log = self._log
-        self._scheduler.core.table.release_finished()
-        self._scheduler.parking.release_stored()
+        self.eviction.release_stored()
         if log.committed != self._seen_ticket:
             self._seen_ticket = log.committed
             self.eviction.schedule()

@@ -241,6 +241,7 @@ class ShardOwner:
             self._releases[run.shard].runs.append(run)
             if run.in_flight:
                 self._releases[run.shard].busy.append(run)
+        core.requeue_replays()
         kept = [run for run in core.ready if run.queued]
         core.ready.clear()
         core.ready.extend(kept)

@@ -40,7 +40,7 @@ def compare_with_rebuilt(
 def _left_over(core: Core) -> Iterator[str]:
     """Yield a message for each piece of state that only a primary's engine may have."""
     for name, things in (
-        ("runs wait for a turn", core.ready),
+        ("runs wait for a turn", core.ready or core.replaying),
         ("steps are about to start", core.starting),
         ("outputs wait at the gate", core.gate),
         ("timers are armed", core.timers),

@@ -363,7 +363,8 @@ class Group:
 
     def _is_busy(self, replica: InMemoryReplica) -> bool:
         runtime = replica.engine.runtime
-        return bool(runtime.core.ready or runtime.core.wakeup.is_awake or replica.busy)
+        core = runtime.core
+        return bool(core.ready or core.background.is_busy or core.wakeup.is_awake or replica.busy)
 
     async def finish(self, awaitable: Awaitable[T]) -> T:
         """Await a result. Whenever the engines are idle, skip to the next timer."""

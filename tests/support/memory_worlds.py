@@ -183,7 +183,7 @@ class World:
         due_us = core.timers.next_due_us()
         has_work = core.ready or (due_us is not None and due_us <= self.clock.now_us)
         may_turn = not core.draining and not core.log.is_full
-        return bool(has_work and may_turn) or pump._wakeup.is_awake
+        return bool((has_work and may_turn) or core.background.is_busy) or pump._wakeup.is_awake
 
     def advance(self, seconds: float) -> None:
         """Let time pass."""

@@ -44,7 +44,9 @@ async def control_run(local: LocalDispatcher, request: requests.ControlRequest) 
         by=local.actor_of(request.by, "").by,
     )
     await local.committed(ticket)
-    if not result.has_changed:
+    if result.has_changed:
+        await local.wait_for_backlog(request.workflow_id)
+    else:
         await local.confirmed()
     return result
 

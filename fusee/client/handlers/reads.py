@@ -11,15 +11,20 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import astuple
 
 from fusee.api import requests
-from fusee.base.errors import FuseeError
+from fusee.base.errors import FuseeError, NotPrimary
 from fusee.base.ids import Ticket
+from fusee.client.local import NOT_OWNED
 from fusee.client.results import within
+from fusee.engine.commands.query import view_of
 from fusee.engine.encryption import check_readable, without_data
+from fusee.engine.long_replay import decoder_if_long
 from fusee.engine.lookup import not_found
 from fusee.engine.reports import describe
 from fusee.engine.reports.list_types import ListRequest
-from fusee.engine.run_state import FinishedRun, RunState
-from fusee.record.kinds import Closed, Status
+from fusee.engine.run_index import IndexMiss
+from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.journal.history import History, build_history
+from fusee.record.kinds import AnyRecord, Closed, Status
 
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
@@ -80,25 +85,48 @@ async def show(
     local: LocalDispatcher, request: requests.ShowRequest
 ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
     """Describe a run, and list its operations if the caller wants them."""
-
-    def read(
-        found: RunState | FinishedRun,
-    ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
-        if request.hides_data:
-            found = without_data(found)
-        info = describe.describe(found, local.core.journal_limits, local.core.table)
-        if not request.with_journal:
-            return info, []
-        return info, describe.journal(found, full_inputs=request.full_inputs)
-
     if request.signal_id is not None and (brief := await _signal_state(local, request)):
         return brief, []
-    info, entries = await read_run(
-        local, request.workflow_id, request.ordinal, read, hides_data=request.hides_data
+    local.check_usable()
+    core, workflow_id, hides_data = local.core, request.workflow_id, request.hides_data
+    found = core.table.find(workflow_id, request.ordinal)
+    if found is None:
+        raise await missing_run(local, workflow_id, request.ordinal, hides_data=hides_data)
+    history, turns = await _decode(local, without_data(found) if hides_data else found)
+    shown, ticket = without_data(found) if hides_data else found, ticket_of(found)
+    info = describe.describe_history(shown, history, turns, core.journal_limits)
+    entries = (
+        describe.journal(shown, full_inputs=request.full_inputs) if request.with_journal else []
     )
-    if info.later_runs:
-        await local.committed(local.core.log.appended)
+    info = await _with_later_runs(local, info)
+    await local.committed(core.log.appended if info.later_runs else ticket)
+    await local.confirmed()
     return info, entries
+
+
+async def _decode(
+    local: LocalDispatcher, run: RunState | FinishedRun
+) -> tuple[History, list[list[AnyRecord]]]:
+    """Return the history and the turns that a run has when this returns (BG-4)."""
+    whole = run if isinstance(run, RunState) else view_of(local.core, run)
+    decoder = decoder_if_long(local.core, whole, is_report=True)
+    if decoder is None:
+        turns = records_of(run)
+        return build_history(turns), turns
+    await local.in_slices(decoder.advance)
+    if not local.core.owns(run.workflow_id):
+        raise NotPrimary(NOT_OWNED)
+    return decoder.finish(), decoder.turns or []
+
+
+async def _with_later_runs(local: LocalDispatcher, info: describe.RunInfo) -> describe.RunInfo:
+    """Add the later runs. A worker's look-ups might expire again during a second decoding."""
+    while True:
+        try:
+            return describe.with_later_runs(info, local.core.table)
+        except IndexMiss as raised:
+            miss = raised.with_traceback(None)
+        await local.wait_for_index(miss)
 
 
 async def _signal_state(

@@ -74,7 +74,8 @@ def control(
         text = f"run {run.key} was asked to cancel again{why}"
         core.gate.when(ticket, core.say, [(_INFO, text)])
     held = None if run.held is None else run.held.reason
-    return ControlResult(run.ordinal, has_changed, state_of(run).is_paused, held), ticket
+    is_paused = state_of(run).is_paused if action is Action.CANCEL else action is Action.PAUSE
+    return ControlResult(run.ordinal, has_changed, is_paused, held), ticket
 
 
 def _set_paused(core: Core, run: RunState, record: Controlled) -> Ticket:

@@ -218,7 +218,11 @@ def signals_of(core: Core, run: RunState) -> Signals:
     """Return the signals of a run, reading them from its journal when it is not loaded."""
     if run.signals is None:
         signals = Signals()
-        received, consumed, signals.stage = read_signals(run)
+        if run.decoder is not None and (history := run.decoder.current()) is not None:
+            received, consumed = dict(history.signals), history.consumed
+            signals.stage = history.stage
+        else:
+            received, consumed, signals.stage = read_signals(run)
         for signal in missing_signals(core.table, run, received):
             received[signal.number] = signal
         for number in sorted(received):

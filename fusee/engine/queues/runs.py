@@ -237,7 +237,7 @@ class QueuedRuns:
         core, last = self._core, self._last_admitted
         if not self._has_code or core.encryption.lacks_key or core.is_paused:
             return None
-        if last is not None and last.queued and last.program is None:
+        if last is not None and last.queued and last.program is None and last.decoder is None:
             return False
         self._last_admitted = None
         return True

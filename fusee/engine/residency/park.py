@@ -10,6 +10,8 @@ Parking is recorded (RS-8), so a later process does not replay the run before it
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
+from math import inf
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
@@ -50,6 +52,7 @@ class RunParker:
         "_prefetch_is_due",
         "_prefetch_key",
         "_read_to",
+        "_reading",
         "due",
         "wants_pass",
         "window_runs_max",
@@ -73,6 +76,8 @@ class RunParker:
         """The timers of parked runs that have fired, oldest first. The deque is never replaced."""
         self._loading: deque[tuple[TimerKey, RunState]] = deque()
         """The due runs that are being replayed, in the same order."""
+        self._reading: set[TimerKey] = set()
+        """The due runs whose long journals a thread is reading."""
         self.wants_pass = False
         """Whether another scan may find work even if nothing else happens."""
 
@@ -93,6 +98,7 @@ class RunParker:
         self.due.clear()
         self._leaving.clear()
         self._loading.clear()
+        self._reading.clear()
         self._core.timers.clear()
 
     def mark_due(self, key: TimerKey) -> None:
@@ -110,9 +116,26 @@ class RunParker:
             # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
             self.first_loading()
         while due and self._loading_count() < LOADING_MAX:
-            self._wake(due.popleft())
+            key = due.popleft()
+            # In a takeover, the runs must be loaded in the order of their timers (LD-5).
+            if in_takeover or not self._reads_ahead(key):
+                self._wake(key)
         if self._prefetch_is_due and not due:
             self.prefetch_timers()
+
+    def _reads_ahead(self, key: TimerKey) -> bool:
+        """Have a long journal read in a thread; return whether its run must wait for that."""
+        prefetcher = self._core.background.prefetcher
+        if prefetcher is None or not (ordinals := prefetcher.missing(key.workflow_id, key.ordinal)):
+            return False
+        self._reading.add(key)
+        prefetcher.read(key.workflow_id, ordinals, partial(self._on_read, key))
+        return True
+
+    def _on_read(self, key: TimerKey) -> None:
+        if key in self._reading and not self._core.draining:
+            self._reading.remove(key)
+            self._wake(key)
 
     def _loading_count(self) -> int:
         return len(self._loading)
@@ -262,11 +285,14 @@ class RunParker:
             run.parked_op = self._core.log.committed_op
             self._leaving.append((run.parked_op, run))
 
-    def release_stored(self) -> None:
-        """Drop from memory the parked runs that the store has applied by now."""
+    def release_stored(self, runs_max: float = inf) -> bool:
+        """Drop some parked runs that the store has applied by now; return whether more are left."""
         leaving, applied_op = self._leaving, self._core.table.index.applied_op
         while leaving and leaving[0][0] <= applied_op:
+            if (runs_max := runs_max - 1) < 0:
+                return True
             self.release(leaving.popleft()[1])
+        return False
 
     def release(self, run: RunState) -> bool:
         """Drop a parked run if the store has it and nothing uses it; return whether it is gone."""
@@ -278,6 +304,9 @@ class RunParker:
         if run.held is not None:
             return False  # A hold exists only in memory, and operators must see it (PK-5).
         if run.parked_op > core.table.index.applied_op:
+            self.wants_pass = True
+            return False
+        if run.decoder is not None:  # A call waits for it.
             self.wants_pass = True
             return False
         if run.program is not None or run.queued or run.queries or _is_sending(run):

@@ -1,8 +1,9 @@
 """Schedule the scans that take runs out of memory once the run store has them.
 
 A parking scan runs every few seconds and parks the runs that only wait. A budget scan runs when the
-runs in memory may exceed `memory_bytes`. Both handle a few runs in each callback, so that the
-application's loop stays responsive. `fusee.engine.residency` decides which runs leave.
+runs in memory may exceed `memory_bytes`. Parking scans and releases are background jobs (BG-1). A
+budget scan works in every pass of the loop, because it must outpace the work that fills the memory.
+`fusee.engine.residency` decides which runs leave.
 """
 
 from __future__ import annotations
@@ -20,7 +21,9 @@ if TYPE_CHECKING:
     from fusee.io.host.environment import Environment
 
 RUNS_AT_ONCE = 50
-"""How many runs one callback examines. Parking one takes about 0.1 ms."""
+"""How many runs one callback of a budget scan parks, at about 0.1 ms each."""
+SCANNED_AT_ONCE = 4
+"""How many runs one piece of a parking scan examines."""
 
 
 class EvictionScanner:
@@ -47,7 +50,8 @@ class EvictionScanner:
         self._evicted_max = min(RUNS_AT_ONCE, environment.turns_max)
         self._timer: asyncio.TimerHandle | None = None
         """Set while a parking scan is scheduled or in progress."""
-        self._is_closed = False
+        self._released_max = 2 * environment.turns_max
+        self._is_releasing = self._is_closed = False
         self._previous_hook, core.table.on_recalled = core.table.on_recalled, self._on_recalled
 
     def schedule(self) -> None:
@@ -59,6 +63,18 @@ class EvictionScanner:
         """Begin a budget scan if one is due, now that the store has been fed `fed_bytes`."""
         if self.budget.begin(fed_bytes):
             self._continue_budget_scan()
+
+    def release_stored(self) -> None:
+        """Drop the finished and the parked runs that the store has: some now, the rest later."""
+        if not self._is_releasing and self._release_some():
+            self._core.background.add(self._release_some)
+
+    def _release_some(self) -> bool:
+        if self._is_closed:
+            return False
+        has_finished = self._core.table.release_finished(self._released_max)
+        self._is_releasing = self._parking.release_stored(self._released_max) or has_finished
+        return self._is_releasing
 
     def close(self) -> None:
         """Stop scanning."""
@@ -84,18 +100,19 @@ class EvictionScanner:
         self._feed_store()
         self._parking.begin_pass()
         self.budget.recheck()
-        self._continue_parking_scan()
+        if self._continue_parking_scan():
+            self._core.background.add(self._continue_parking_scan)
 
-    def _continue_parking_scan(self) -> None:
+    def _continue_parking_scan(self) -> bool:
         if self._is_closed:
-            return
-        parking = self._parking
-        if parking.scan(RUNS_AT_ONCE):
-            self._loop.call_soon(self._guarded, self._continue_parking_scan)
-        elif parking.wants_pass:
+            return False
+        if self._parking.scan(SCANNED_AT_ONCE):
+            return True
+        if self._parking.wants_pass:
             self._set_timer()
         else:
             self._timer = None
+        return False
 
     def _continue_budget_scan(self) -> None:
         if self._is_closed:

@@ -12,6 +12,7 @@ import msgspec
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
+from fusee.client.journal_prefetch import JournalPrefetcher
 from fusee.client.search import SearchService
 from fusee.engine.projection.fold import no_pause
 from fusee.io.host.environment import FinishedJob, run_inline
@@ -142,7 +143,6 @@ class StoreFeeder:
         environment, wake = parts.environment, parts.wake_loop
         self._core, self._read, self._known_op = core, node.read, link.known_op
         self.stored = stored
-        self._parking = parts.scheduler.parking
         self._is_ours = parts.is_ours
         self.backpressure = StoreBackpressure(loop, node.slow, link.on_stuck)
         self._marks = MarkScheduler(node, stored.index, loop, link.mark_bytes, link.is_mark_wanted)
@@ -171,6 +171,10 @@ class StoreFeeder:
             wake,
             parts.runnable,
         )
+        self._prefetcher = JournalPrefetcher(
+            core, stored.index, stored.place, self._start_short_job, wake
+        )
+        core.background.use_prefetcher(self._prefetcher)
         store.feed(stored.pop_tail())
         self._fed_op = stored.recovery.op
         self.eviction = EvictionScanner(
@@ -191,8 +195,7 @@ class StoreFeeder:
         """The store has committed a transaction."""
         if self._is_closed:
             return
-        self._core.table.release_finished()
-        self._parking.release_stored()
+        self.eviction.release_stored()
         self._marks.on_store_changed(self.store.fed_bytes, self.store.marked_bytes)
         self.backpressure.clear_stuck()
         self._check_lag()
@@ -245,6 +248,7 @@ class StoreFeeder:
         self.search.interrupt()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():
+            self._prefetcher.close()
             self.search.close()
 
 

@@ -152,7 +152,10 @@ class Process:
         if not self.is_open or self.loop.has_ready or self._closing.done():
             return False
         runtime = self.engine.runtime
-        return not (runtime.core.ready or runtime.core.starting or runtime.backend.node.busy)
+        core = runtime.core
+        return not (
+            core.ready or core.background.is_busy or core.starting or runtime.backend.node.busy
+        )
 
     @property
     def is_at_rest(self) -> bool:
@@ -186,7 +189,7 @@ class Process:
         with self.world.unwinding(), modules_of(self.registry):
             if self.has_opened:
                 core = self.engine.runtime.core
-                for run in [*core.table.in_memory(), *core.ready]:
+                for run in [*core.table.in_memory(), *core.ready, *core.replaying]:
                     if isinstance(run, RunState) and run.program is not None:
                         run.program.evict()
             for close in list(self.loose.values()):

@@ -1,0 +1,6 @@
+DESCRIPTION = "A load ignores the records that its run got after the last decoded piece (BG-4)."
+MODULE = "fusee.engine.journal_decoder"
+FRAGMENT = "        self._add(self._groups[self._count :])\n"
+INSTEAD = ""
+LEVEL = "full"
+SCENARIO = "calls_wait_for_a_long_journal"
