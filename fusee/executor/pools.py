@@ -59,6 +59,7 @@ from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.run_state import AttemptState
 from fusee.engine.streams.writes import REFUSALS, count_of, take_items
 from fusee.record.codec.exact import plain_payload
+from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.plan import JsonSource
 from fusee.sdk.step import spec_of
 from fusee.wire.calls import Offer, StepReport
@@ -575,7 +576,7 @@ def _error_in(failure: StepFailure) -> Exception:
 def _value_in(attempt: Attempt, result: StepResult) -> Any:
     """Return the value of an outcome. Raises `DecodeError`, which names the wrong field."""
     spec, payload = spec_of(attempt.spec.fn), payload_in(result.value)
-    if spec.is_elsewhere and not spec.result.is_plain_json(payload):
+    if spec.is_elsewhere and rewrite_wide(spec.result.plan, payload) is None:
         # A misspelled field must not silently take its default.
         spec.result.decode_from(JsonSource.OPERATOR, payload)
     return spec.result.decode(payload)

@@ -10,7 +10,8 @@ import msgspec
 
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
-from fusee.record.codec.parsed_json import is_deeper, write_parsed
+from fusee.record.codec.exact import may_have_tag
+from fusee.record.codec.parsed_json import is_too_deep, parse
 from fusee.record.codec.payload import codec_for, too_large
 from fusee.sdk.current import encode_details
 
@@ -20,10 +21,13 @@ _ESCAPE = re.compile(rb"\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)", re.IGNOREC
 
 
 def parse_json(data: bytes) -> Any:
-    """Return the value of a JSON text. Raises `ValueError` if it is invalid or too deep."""
+    """Return the value of a JSON text. Raises `ValueError` if it is invalid or too deep.
+
+    Its arrays may be tuples, so encode it with the functions below, and not with a codec.
+    """
     too_deep = f"the JSON is nested more than {WEB_NESTING_MAX} levels deep; flatten it"
     try:
-        value = msgspec.json.decode(data.removeprefix(codecs.BOM_UTF8))
+        value = parse(data.removeprefix(codecs.BOM_UTF8))
     except RecursionError:
         raise ValueError(too_deep) from None
     except (msgspec.DecodeError, UnicodeError) as error:
@@ -31,15 +35,17 @@ def parse_json(data: bytes) -> Any:
         if any(escape[1] for escape in _ESCAPE.finditer(data)):
             advice = "a string has half of a surrogate pair; in JavaScript, use toWellFormed()"
         raise ValueError(f"this is not JSON in UTF-8 ({error}); {advice}") from None
-    if is_deeper(value, WEB_NESTING_MAX):
+    if is_too_deep(value):
         raise ValueError(too_deep)
     return value
 
 
 def payload_of(value: Any, format_level: int) -> bytes:
     """Return the payload of a parsed JSON value: the same bytes as that value sent from Python."""
-    if value is None or (data := write_parsed(value)) is None:
-        return call_at_level(format_level, codec_for(Any, where=_VALUE).encode, value)
+    data = b"" if value is None else msgspec.json.encode(value)
+    if may_have_tag(data):  # The codec escapes a key that looks like a tag.
+        encode = codec_for(Any, where=_VALUE).encode
+        return call_at_level(format_level, encode, msgspec.json.decode(data))
     return _within(PAYLOAD_BYTES_MAX, data, _VALUE)
 
 
@@ -51,8 +57,9 @@ def completion_payload_of(value: Any) -> bytes:
 
 def details_of(value: Any) -> bytes:
     """Return the payload of a heartbeat's parsed details. Large ones are refused at once."""
-    _within(HEARTBEAT_DETAILS_BYTES_MAX, msgspec.json.encode(value), "the details of a heartbeat")
-    return encode_details(value)
+    data = msgspec.json.encode(value)
+    _within(HEARTBEAT_DETAILS_BYTES_MAX, data, "the details of a heartbeat")
+    return encode_details(msgspec.json.decode(data))
 
 
 def _within(limit: int, data: bytes, where: str) -> bytes:

@@ -1,10 +1,12 @@
 """A body of many small items costs no Python call for each, and keeps its bytes (PV-4)."""
 
+import gc
 import json
 from datetime import date
-from typing import Any
+from typing import Annotated, Any
 
 import httpx
+import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -14,9 +16,10 @@ from fusee.api.completion_values import encode_value
 from fusee.base.errors import PayloadMismatch
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, call_at_level
 from fusee.base.limits import WEB_NESTING_MAX
+from fusee.record.codec.parsed_json import WIDE_BYTES_MIN
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import CallSignature
-from fusee.web.values import completion_payload_of, parse_json, payload_of
+from fusee.web.values import completion_payload_of, details_of, parse_json, payload_of
 from tests.support.aio import in_loop
 from tests.support.call_counts import counted_calls
 from tests.support.waiting import until
@@ -24,6 +27,7 @@ from tests.support.web import TEA, Item
 
 ITEMS = [[], {}, [[0]], 0, "", {"a": {}}]
 COUNT = 20_000
+PADDING = " " * WIDE_BYTES_MIN
 TEXTS = st.text(max_size=3) | st.sampled_from(["$fusee", "\uffff", "😀"])
 NUMBERS = st.integers() | st.floats(allow_nan=False, allow_infinity=False)
 VALUES = st.recursive(
@@ -65,6 +69,7 @@ async def send_everywhere(client, name, rows):
     assert (await client.get(f"{run}/result?wait=300")).json()["result"] == 3 * len(rows)
 
 
+@pytest.mark.slow
 @in_loop
 async def test_no_route_makes_a_python_call_for_each_item():
     async with Engine.open(":memory:", workflows=[take]) as engine:
@@ -81,11 +86,15 @@ async def test_no_route_makes_a_python_call_for_each_item():
 
 
 @pytest.mark.slow
-@given(VALUES)
-def test_a_parsed_value_has_the_bytes_of_one_from_python(value):
-    parsed, encode = parse_json(json.dumps(value).encode()), codec_for(Any, where="value").encode
+@given(VALUES, st.booleans())
+def test_a_parsed_value_has_the_bytes_of_one_from_python(value, is_wide):
+    parsed, encode = (
+        parse_json((json.dumps(value) + PADDING * is_wide).encode()),
+        codec_for(Any, where="value").encode,
+    )
 
     assert completion_payload_of(parsed) == encode_value(value)
+    assert details_of(parsed) == encode(value)
     for level in (INITIAL_LEVEL, NEWEST_LEVEL):
         assert payload_of(parsed, level) == call_at_level(level, encode, value)
 
@@ -99,6 +108,14 @@ def test_the_limit_of_nesting_is_exact(opening, closing):
         parse_json(opening + deepest + closing)
 
 
+def test_the_garbage_collector_forgets_the_arrays_of_a_wide_body():
+    rows = parse_json(json.dumps({"input": {"rows": [[0], []] * COUNT}}).encode())["input"]["rows"]
+
+    gc.collect()
+
+    assert not any(map(gc.is_tracked, rows))
+
+
 def signature_for(annotation):
     async def start(ctx, first: Item, rows: annotation, day: date = date.min):
         pass
@@ -107,7 +124,7 @@ def signature_for(annotation):
 
 
 def wide_call(item, first=TEA):
-    return f'{{"rows": [{", ".join([item] * 1500)}], "first": {json.dumps(first)}}}'.encode()
+    return f'{{"rows": [{", ".join([item] * 3)}{PADDING}], "first": {json.dumps(first)}}}'.encode()
 
 
 @pytest.mark.parametrize(
@@ -117,6 +134,8 @@ def wide_call(item, first=TEA):
         (Any, '{"$fusee": ["set", [2, 1]]}'),
         (Any, '{"\\u0024fusee": ["set", [2, 1]]}'),
         (list[float], "1"),
+        (Any, f"[{10**40}, {-(2**63) - 1}, 1.0]"),
+        (list[float | int], str(10**40)),
         (tuple[dict[str, int | None], ...], '{"a": null}'),
         (list[set[int]], "[8, 10]"),
     ],
@@ -133,3 +152,16 @@ def test_a_wide_argument_is_stored_as_if_python_had_sent_it(annotation, item):
 def test_a_wide_call_is_still_checked(data):
     with pytest.raises(PayloadMismatch):
         signature_for(list[int]).check_json(data)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "item"),
+    [
+        (list[Annotated[int, msgspec.Meta(ge=1)]], "0"),
+        (Annotated[list[int], msgspec.Meta(max_length=1)], "0"),
+        (list[dict[Annotated[str, msgspec.Meta(min_length=1)], int]], '{"": 1}'),
+    ],
+)
+def test_constraints_apply_to_a_wide_argument(annotation, item):
+    with pytest.raises(PayloadMismatch):
+        signature_for(annotation).check_json(wide_call(item))

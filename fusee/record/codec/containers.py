@@ -203,13 +203,15 @@ def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
 class DictPlan(Plan):
     """A dict. JSON keys are strings, and the annotation converts them to ints, enums or dates."""
 
-    __slots__ = ("key", "key_type", "value")
+    __slots__ = ("key", "key_type", "takes_any_text", "value")
 
     def __init__(self, label: str, key: Plan, key_type: Any, value: Plan) -> None:
         super().__init__(label, OBJECT)
         self.key = key
         self.key_type = key_type
         """The type that msgspec converts keys to; None if they are strings."""
+        self.takes_any_text = False
+        """Whether the keys are strings without a constraint, which only msgspec would check."""
         self.value = value
         if isinstance(key, Choice) and "int" in key.kinds:  # msgspec reads the key "2" as a number.
             texts = (text for text in key.values if type(text) is str)

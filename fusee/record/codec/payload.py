@@ -25,7 +25,6 @@ from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.objects import ObjectPlan
-from fusee.record.codec.parsed_json import has_only_json_types
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.pydantic_models import PydanticPlan
 from fusee.record.codec.scalars import SCALAR_PLANS, write
@@ -120,10 +119,6 @@ class Codec:
             return _decoder(self._lift, self._lift, self.plan, self.label, self.where, adapt)(data)
         finally:
             json_source.reset(token)
-
-    def is_plain_json(self, data: bytes) -> bool:
-        """Return whether a payload decodes to JSON's own types, so its source needs no checks."""
-        return not may_have_tag(data) and has_only_json_types(self.plan)
 
     def review(self, value: Any, data: bytes, *, is_own: bool = False) -> Any:
         """Return the value that a replay has decoded, and warn if it may differ from the original.

@@ -290,7 +290,9 @@ def _item(args: tuple[Any, ...], state: _BuildState) -> Plan:
 def _build_dict(label: str, key: Any, value: Plan, state: _BuildState) -> Plan:
     plan = _build(key, state)
     if isinstance(plan, AnyPlan) or (isinstance(plan, Scalar) and plan.base is str):
-        return DictPlan(label, SCALAR_PLANS[str], None, value)
+        by_text = DictPlan(label, SCALAR_PLANS[str], None, value)
+        by_text.takes_any_text = not plan.constrained
+        return by_text
     one_kind = len(plan.kinds - {"int"}) <= 1 and not plan.kinds & {"null", "bool"}
     is_key = isinstance(plan, (Scalar, EnumScalar, Choice)) and plan.native
     if not (one_kind and is_key):

@@ -33,9 +33,9 @@ import msgspec
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
-from fusee.base.limits import KIB, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
+from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.members import edge_members, read_members
-from fusee.record.codec.parsed_json import is_deeper, write_parsed
+from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
 from fusee.record.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
@@ -43,7 +43,7 @@ from fusee.record.codec.snapshots import Snapshotter
 from fusee.record.codec.tags import ANY
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
 UNVALIDATED_RELEASE = "0.3.0"
 """The release that stored a workflow's simple arguments without running the validators of attrs."""
@@ -53,8 +53,6 @@ _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 _LAYERS_MAX = 100
 """Ends the search through a proxy object that has every attribute, `__wrapped__` too."""
-_WIDE_BYTES_MIN = 4 * KIB
-"""Plain JSON of this size is written as it was parsed, without its plan (PV-4)."""
 _AWAITABLE_NAMES = ("Future", "Task")
 _value_of = itemgetter(1)
 _Placed = list[tuple["_Param", Any]]
@@ -256,15 +254,19 @@ class CallSignature:
             is_named = param.kind not in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
             if is_named and param.default is Parameter.empty and param.key not in given:
                 raise self._mismatch(f"the argument {param.name!r} is missing")
+        wide = {
+            param.key: msgspec.Raw(payload)
+            for param in self._params
+            if param.key in given and param.key == param.name
+            if (payload := rewrite_wide(param.codec.plan, bytes(given[param.key])))
+        }
         try:
-            call = self.decode_call(data)
-            placed = self._place(*call) if len(data) >= _WIDE_BYTES_MIN else []
-            wide = _wide_arguments(placed, given)
+            call = self.decode_call(data, undecoded=wide)
             for param in self._params:
                 if param.key in given and param.key not in wide:
                     # This refuses misspelled fields, which `decode_call` ignores.
                     param.codec.decode_from(JsonSource.OPERATOR, bytes(given[param.key]))
-            return self._check_others(placed, wide) if wide else self.check(*call)
+            return self._check_others(self._place(*call), wide) if wide else self.check(*call)
         except DecodeError as exc:
             raise self._mismatch(str(exc)) from exc
 
@@ -393,17 +395,21 @@ class CallSignature:
         release: str = "",
         on_rename: Callable[[str], None] | None = None,
         is_replay: bool = False,
+        undecoded: Container[str] = (),
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return the arguments of a call that a release has recorded. Raises `DecodeError`.
 
         `on_rename` gets a message if a parameter takes its default, but seems to have been renamed.
-        `is_replay` says that the code has received these arguments before.
+        `is_replay` says that the code has received these arguments before. The arguments whose
+        keys are in `undecoded` stay JSON.
         """
         members = self._members(data)
         placed: _Placed = []
         for param in self._params:
             raw = members.get(param.key)
-            if raw is not None and is_replay:
+            if param.key in undecoded:
+                placed.append((param, raw))
+            elif raw is not None and is_replay:
                 placed.append((param, _replayed(param.codec, bytes(raw))))
             elif raw is not None:
                 codec = param.codec
@@ -693,17 +699,6 @@ def layers_of(fn: Any) -> list[Any]:
     return layers
 
 
-def _wide_arguments(placed: _Placed, given: Mapping[str, msgspec.Raw]) -> dict[str, Any]:
-    """Return the JSON of the large arguments that were decoded from plain JSON, by key."""
-    wide: dict[str, Any] = {}
-    for param, value in placed:
-        raw = bytes(given.get(param.key, b""))
-        is_wide = len(raw) >= _WIDE_BYTES_MIN and param.codec.is_plain_json(raw)
-        if is_wide and not is_deeper(value, WEB_NESTING_MAX) and (data := write_parsed(value)):
-            wide[param.key] = msgspec.Raw(data)
-    return wide
-
-
 def _for_retries(args: tuple[Any, ...], placed: _Placed, payload: bytes) -> tuple[Any, ...]:
     """Return simple arguments with their payload, unless decoding it could give other values."""
     for param, value in placed:
@@ -719,10 +714,17 @@ def _restored(
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
     members = read_members(args.payload or b"{}")
     placed = [
-        (p, value if type(value) in p.plain else p.codec.decode_stored(bytes(members[p.key])))
+        (p, value if type(value) in p.plain else _reread(p.codec, bytes(members[p.key])))
         for p, value in args.placed
     ]
     return _as_given(placed, kwargs)
+
+
+def _reread(codec: Codec, data: bytes) -> Any:
+    try:
+        return codec.decode_stored(data)
+    except DecodeError:  # The snapshot has not checked the constraints of a dict's keys.
+        return codec.decode_from(JsonSource.PAYLOAD, data)
 
 
 def _snapshot(param: _Param, value: Any, shares: bool = True) -> tuple[bytes, Any] | None:

@@ -12,6 +12,7 @@ from fusee.base.errors import CompletionClosed, DecodeError
 from fusee.base.names import check_name
 from fusee.engine.commands.complete import CHECK_QUERY
 from fusee.engine.ops.completion import answer_in, finish_start, with_answer
+from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.payload import Codec, codec_for, register_classes
 from fusee.record.codec.plan import JsonSource
 from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_input
@@ -141,11 +142,12 @@ def check_value(activation: Activation, query_name: str, payload: bytes) -> None
     if not isinstance(op, CompletionOp):
         raise CompletionClosed("the completion has ended")  # The caller looks up how.
     assert op.codec is not None, "a completion has a type"
+    if rewrite_wide(op.codec.plan, payload) is not None:
+        return
     # The type's validators run like a query's handler, so they may ask for `current_context()`.
     call = activation.queries.call_read_only
     call(op.codec.decode, (payload,), _IN_CHECK)
-    if not op.codec.is_plain_json(payload):
-        call(op.codec.decode_from, (JsonSource.OPERATOR, payload), _IN_CHECK)
+    call(op.codec.decode_from, (JsonSource.OPERATOR, payload), _IN_CHECK)
 
 
 def _start_spec(start: Callable[..., object], codec: Codec) -> StepSpec:

@@ -2,7 +2,9 @@
 
 import functools
 from dataclasses import dataclass
+from typing import Annotated
 
+import msgspec
 import pydantic
 import pytest
 
@@ -63,6 +65,10 @@ async def not_simple(order: Order, tagged: Tagged) -> None:
     spoil(order, tagged)
 
 
+async def constrained(counts: dict[Annotated[str, msgspec.Meta(min_length=1)], int]) -> None:
+    spoil(counts)
+
+
 async def untyped(rows=None) -> None:
     spoil(rows)
 
@@ -79,6 +85,7 @@ CALLS = {
     "variadic": (in_thread, (ROWS, ROWS), {"b": ORDER, "a": ORDER}),
     "not simple": (not_simple, (ORDER, Tagged({1})), {}),
     "untyped": (untyped, (ROWS,), {}),
+    "unchecked key": (constrained, ({"": 1},), {}),
     "none": (untyped, (), {}),
     "decorated": (decorated, (ORDER,), {}),
 }
