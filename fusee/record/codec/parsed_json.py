@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from functools import lru_cache, reduce
 from gc import get_referents
-from operator import or_
 from types import GenericAlias, NoneType
 from typing import TYPE_CHECKING, Any, Final
 
@@ -84,13 +83,17 @@ def _type_of(plan: Plan, depth: int) -> Any:
             return Any
         item = _type_of(ANY, depth - 1)
         containers = GenericAlias(tuple, (item, ...)), GenericAlias(dict, (str, item))
-        return reduce(or_, (*_SCALARS.values(), *containers))
+        return reduce(_union, (*_SCALARS.values(), *containers))
     if isinstance(plan, ListPlan):
         return GenericAlias(tuple, (_type_of(plan.item, depth - 1), ...))
     if isinstance(plan, DictPlan):
         require(plan.takes_any_text)
         return GenericAlias(dict, (str, _type_of(plan.value, depth - 1)))
     if isinstance(plan, UnionPlan):
-        return reduce(or_, (_type_of(member, depth) for member in plan.members))
+        return reduce(_union, (_type_of(member, depth) for member in plan.members))
     require(plan in _SCALARS)
     return _SCALARS[plan]
+
+
+def _union(one: Any, other: Any) -> Any:
+    return one | other
