@@ -9,6 +9,7 @@ from __future__ import annotations
 from types import CodeType, FunctionType
 from typing import Any
 
+_LIBRARY_CLASSES = ("builtins.object", "typing.Generic", "pydantic.main.BaseModel")
 _WRITING_NAMES = frozenset(("setattr", "delattr", "vars", "model_fields_set"))
 
 
@@ -23,7 +24,7 @@ def never_changes(cls: Any) -> bool:
 
 
 def _is_library_class(cls: type) -> bool:
-    return cls is object or f"{cls.__module__}.{cls.__name__}" == "pydantic.main.BaseModel"
+    return f"{cls.__module__}.{cls.__name__}" in _LIBRARY_CLASSES
 
 
 def _may_write(name: str, member: Any) -> bool:
