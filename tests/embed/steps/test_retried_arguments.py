@@ -89,6 +89,10 @@ CALLS = {
     "none": (untyped, (), {}),
     "decorated": (decorated, (ORDER,), {}),
 }
+MARKS = {
+    "unchecked key": pytest.mark.since_level(3, "an argument is copied without being read back"),
+    "decorated": pytest.mark.since_level(3, "a decorator may supply an argument"),
+}
 
 
 @workflow
@@ -97,7 +101,7 @@ async def calls(ctx: Context, name: str) -> None:
     await ctx.options(retry=RETRY).step(function, *args, **kwargs)
 
 
-@pytest.mark.parametrize("name", CALLS)
+@pytest.mark.parametrize("name", [pytest.param(one, marks=MARKS.get(one, ())) for one in CALLS])
 @in_loop
 async def test_no_attempt_sees_what_an_earlier_one_has_changed(name):
     seen.clear()
