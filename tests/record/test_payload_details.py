@@ -483,3 +483,11 @@ def test_an_enum_member_is_written_the_same_at_every_level():
 def test_a_value_without_details_has_no_tag():
     assert encode(Patch, Patch(nickname="a", phone="1")) == b'{"nickname":"a","phone":"1"}'
     assert encode(datetime, datetime(2027, 1, 1, tzinfo=UTC)) == b'"2027-01-01T00:00:00Z"'
+
+
+def test_a_key_that_passed_its_constraint_unchecked_is_read_on_replay():
+    codec = codec_for(dict[Annotated[str, msgspec.Meta(max_length=2)], int], where="the result")
+
+    data, live = codec.roundtrip({"abc": 1})
+
+    assert codec.decode_stored(data) == live == {"abc": 1}

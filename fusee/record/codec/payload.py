@@ -20,7 +20,7 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec import schema, varying_defaults
-from fusee.record.codec.containers import TuplePlan
+from fusee.record.codec.containers import DictPlan, TuplePlan
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
@@ -332,9 +332,16 @@ def _has_fields(plan: Plan) -> bool:
 
 
 def _has_only_validators(plan: Plan) -> bool:
-    """Return whether msgspec checks more than `lift` does, and only by validators of attrs."""
+    """Return whether msgspec checks more than `lift` does, and only what a live value has skipped.
+
+    That is the validators of attrs, and the constraints of a dict's text keys.
+    """
     nodes = reachable(plan)
-    has_validators = any(isinstance(node, ObjectPlan) and node.has_validators for node in nodes)
+    has_validators = any(
+        (isinstance(node, ObjectPlan) and node.has_validators)
+        or (isinstance(node, DictPlan) and node.key_type is None and not node.takes_any_text)
+        for node in nodes
+    )
     return has_validators and not any(node.constrained for node in nodes)
 
 

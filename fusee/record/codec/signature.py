@@ -714,17 +714,10 @@ def _restored(
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
     members = read_members(args.payload or b"{}")
     placed = [
-        (p, value if type(value) in p.plain else _reread(p.codec, bytes(members[p.key])))
+        (p, value if type(value) in p.plain else p.codec.decode_stored(bytes(members[p.key])))
         for p, value in args.placed
     ]
     return _as_given(placed, kwargs)
-
-
-def _reread(codec: Codec, data: bytes) -> Any:
-    try:
-        return codec.decode_stored(data)
-    except DecodeError:  # The snapshot has not checked the constraints of a dict's keys.
-        return codec.decode_from(JsonSource.PAYLOAD, data)
 
 
 def _snapshot(param: _Param, value: Any, shares: bool = True) -> tuple[bytes, Any] | None:
