@@ -102,7 +102,15 @@ async def reader(ctx: Context) -> str:
     return note.written
 
 
-WORKFLOWS = [payment, payroll, growing, speaker, announcer, catcher, reader]
+@workflow(retention=app.KEPT)
+async def repetitive(ctx: Context) -> list[str]:
+    """Write a journal that the run store compresses."""
+    stamped = [await ctx.step(stamp, f"{number} " * 500) for number in range(TURNS)]
+    await ctx.wait_for(app.go)
+    return [text.split()[-1] for text in stamped]
+
+
+WORKFLOWS = [payment, payroll, growing, speaker, announcer, catcher, reader, repetitive]
 
 
 async def at_rest(run):
@@ -115,6 +123,9 @@ async def at_rest(run):
 
 
 async def record_runs(engine):
+    await at_rest(await engine.start(repetitive, "compressed"))
+    await engine.count()  # The run store has the journal before the kill.
+
     accounts.reverse()
     for definition, names in (
         (payroll, ["moved", "accepted", "accepted-and-reset"]),
@@ -171,6 +182,7 @@ async def check_runs_finish(engine):
     for name in ("accepted", "accepted-and-reset"):
         assert await finish(engine.get(payroll, name)) == ["north then", "south then"]
 
+    assert await finish(engine.get(repetitive, "compressed")) == ["then"] * TURNS
     assert await finish(engine.get(reader, "plain-json")) == "then"
     assert await finish(engine.get(catcher, "mixed-bases")) == "late then"
     await finish(run := first_run(engine, announcer, "continued-stream"))

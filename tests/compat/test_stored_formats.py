@@ -6,9 +6,10 @@ import asyncio
 import fcntl
 import json
 import socket
+import sqlite3
 import tarfile
 import tempfile
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, closing
 from pathlib import Path
 
 import msgspec
@@ -201,6 +202,17 @@ async def test_the_runs_of_level_6_finish(stored, kind):
     key = level_4_runs.KEY if kind == "encrypted-6" else None
     async with Engine.open(stored / kind, workflows=level_6_runs.WORKFLOWS, key=key) as engine:
         await level_6_runs.check_runs_finish(engine)
+
+
+@from_version(6)
+def test_a_stored_journal_is_compressed(stored):
+    with closing(sqlite3.connect(stored / "level-6" / "runs.db")) as store:
+        kept_bytes, journal_bytes = store.execute(
+            "SELECT sum(length(data)), journal_bytes FROM runs JOIN chunks USING (number)"
+            " WHERE id = 'compressed'"
+        ).fetchone()
+
+    assert kept_bytes < journal_bytes / 2
 
 
 def test_an_export_replays_with_its_code_and_with_no_other(stored):
