@@ -3,7 +3,8 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-newest-agents test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
+	test-server test-levels levels test-floors test-newest-agents test-loops test-loops-engine test-loops-system \
+	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
@@ -177,13 +178,18 @@ test-newest-agents: $(DEV) ## replay the stored agent runs on the newest version
 # If test-pythons has set up 3.14, use it: test-pythons leaves tests/embed and tests/compat to this run.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
 # The tests of the store and of the log's writer create no event loop.
-LOOP_TESTS := $(addprefix tests/,admin cli client compat embed engine executor io node offline \
-	runtime telemetry test_loop_option.py) --ignore tests/io/wal
+LOOP_ENGINE_TESTS := $(addprefix tests/,client embed engine executor runtime telemetry test_loop_option.py)
+LOOP_SYSTEM_TESTS := $(addprefix tests/,admin cli compat io node offline) --ignore tests/io/wal
 GROUP_TESTS := $(addprefix tests/,node cli/cluster/test_real_processes.py \
 	embed/group/test_replicas.py test_loop_option.py)
 
-test-loops: $(DEV) ## run the engine, group and CLI tests on uvloop, and the group tests without it
-	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_TESTS)
+test-loops: test-loops-engine test-loops-system ## run the engine, group and CLI tests on uvloop, and the group tests without it
+
+test-loops-system: $(DEV)
+	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_SYSTEM_TESTS)
+
+test-loops-engine: $(DEV)
+	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_ENGINE_TESTS)
 	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop asyncio $(GROUP_TESTS)
 
 # A tracer changes the most on 3.11. If that is not the default, test-pythons has set it up.

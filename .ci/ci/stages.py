@@ -39,6 +39,8 @@ ALWAYS = (
 
 _REPLAY = "fusee/engine fusee/journal fusee/loop fusee/sdk tests/embed"
 _INTERPRETER = "fusee/loop fusee/record tests/loop tests/record .ci/other-pythons"
+_LOOPS = f"{_INTERPRETER} fusee/io fusee/runtime"
+_SET_UP_LOOPS = "make test-pythons VERSIONS=3.14 SET_UP_ONLY=1"
 _DURABILITY = "fusee/io fusee/log fusee/node fusee/store fusee/vr"
 _SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worker {_DURABILITY}"
 
@@ -90,12 +92,8 @@ ROTATING = (
     Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
     Stage("ansible", 3.7, "make test-ansible", "ansible"),
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
-    Stage(
-        "loops",
-        6.0,
-        "make test-pythons VERSIONS=3.14 SET_UP_ONLY=1 && make test-loops",
-        f"{_INTERPRETER} fusee/io fusee/runtime",
-    ),
+    Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
+    Stage("loops-system", 5.5, f"{_SET_UP_LOOPS} && make test-loops-system", _LOOPS),
     Stage("floors", 3.6, "make test-floors", "pyproject.toml .ci/floors .ci/agent-floors"),
     Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
     Stage("python-3.15", 4.2, "make test-pythons VERSIONS=3.15", _INTERPRETER),
