@@ -84,6 +84,7 @@ class JournalPrefetcher:
 
     def read(self, workflow_id: str, ordinals: list[int], then: Callable[[], object]) -> None:
         """See `Prefetcher.read`."""
+        is_resumed = False
 
         def resume() -> None:
             nonlocal is_resumed
@@ -92,7 +93,6 @@ class JournalPrefetcher:
                 is_resumed = True
                 then()
 
-        is_resumed = False
         timer = asyncio.get_running_loop().call_later(WAIT_S_MAX, self._wake, resume)
         self._waiting.append((workflow_id, ordinals, resume))
         if len(self._waiting) == 1:
