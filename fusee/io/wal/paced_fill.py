@@ -15,11 +15,8 @@ if TYPE_CHECKING:
     from fusee.log.segment import SegmentHeader
 
 PIECES_AT_ONCE_MAX = 16
-LATE_PARTS = 16
-"""A late fill writes this fraction of its backlog at once, so that it keeps up on a slow disk."""
-POLL_S = 0.005
-POLLS_MAX = 10
-"""A fill that is ahead still writes a piece after this many polls, so that its thread ends."""
+INTERVAL_S = 0.02
+"""The time between two flushes. More and smaller ones would raise the median of a fast log."""
 
 
 def paced_fill(
@@ -28,21 +25,22 @@ def paced_fill(
     """Yield the content of a new segment for `Device.create`.
 
     `due_share` returns the share of the file that should be written by now. From 1 on, the rest is
-    written at full speed.
+    written at full speed. While it does not change, the log is idle, and the pieces need no pause.
     """
-    done, size_bytes = 0, header.size_bytes
+    done, size_bytes, share = 0, header.size_bytes, None
+
+    def due_pieces() -> int:
+        return int(due_share() * size_bytes - done) // PIECE_BYTES
+
     while done < size_bytes:
-        for _ in range(POLLS_MAX):
-            if due_share() * size_bytes > done:
-                break
-            pacer.sleep(POLL_S)
-        share = due_share()
-        late_pieces = int(share * size_bytes - done) // (LATE_PARTS * PIECE_BYTES)
-        if late_pieces <= 0 and share < 1:
-            pacer.pause()
-        count = min(max(1, late_pieces), PIECES_AT_ONCE_MAX)
+        if due_share() < 1 and due_pieces() < PIECES_AT_ONCE_MAX:
+            is_idle, share = due_share() == share, due_share()
+            if not is_idle:
+                pacer.sleep(INTERVAL_S)
+            pacer.pause(is_hurried=lambda: due_pieces() > 1)
+        count = min(max(1, due_pieces()), PIECES_AT_ONCE_MAX)
         piece = empty_piece(header, done, count * PIECE_BYTES)
         done += len(piece)
         yield piece
-        if share < 1:
+        if due_share() < 1:
             yield FLUSH

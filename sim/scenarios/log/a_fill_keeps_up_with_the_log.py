@@ -1,4 +1,4 @@
-"""A paced fill ends before the log has reached the end of its segment (S-24)."""
+"""The fill of a segment does not pause while a batch waits for it (S-24)."""
 
 from __future__ import annotations
 
@@ -11,18 +11,17 @@ from sim.scenarios import ScenarioFailed
 
 
 def play(play: StandaloneLogHarness) -> None:
-    def append_meanwhile(_: float) -> None:
-        play.append()
-        if play.log.busy:
-            raise ScenarioFailed("a batch waits for a fill that was pausing")
+    def sleep(_: float) -> None:
+        raise ScenarioFailed("a batch waits for a fill that pauses")
 
     play.open()
     pacer = NoPacer()
-    pacer.sleep = append_meanwhile
+    pacer.sleep = sleep
     plan = play.log.plan_ahead(is_needed=True)
     assert plan is not None
+    play.append(40_000)  # It does not fit into the first segment, which is still empty.
+    assert play.log.busy
     play.log.carry_out(plan, partial(paced_fill, due_share=lambda: play.log.due_share, pacer=pacer))
-    assert play.log.head_op > 0
     play.log.adopt(plan)
     play.fill()
     play.open()

@@ -34,11 +34,27 @@ def fill_beside_a_log(mib_per_s, flush_s):
     return flushes, 0.25 + now_s * mib_per_s / 64
 
 
-@pytest.mark.parametrize("mib_per_s", [0, 1, 20])
+@pytest.mark.parametrize("mib_per_s", [0, 1, 5])
 def test_the_flushes_are_small(mib_per_s):
     flushes, _ = fill_beside_a_log(mib_per_s, flush_s=0.001)
 
     assert max(flushes) <= 2 * PIECE_BYTES
+
+
+def test_a_fast_log_meets_fewer_and_larger_flushes():
+    flushes, _ = fill_beside_a_log(20, flush_s=0.001)
+
+    assert len(flushes) < 80
+    assert max(flushes) <= MIB
+
+
+def test_the_fill_of_an_idle_log_waits_only_once():
+    pacer, waits = NoPacer(), []
+    pacer.sleep = waits.append
+
+    sizes = {len(chunk) for chunk in paced_fill(header_of(4 * MIB), lambda: 0.0, pacer)}
+
+    assert (len(waits), sizes) == (1, {0, PIECE_BYTES})
 
 
 @pytest.mark.parametrize(("mib_per_s", "flush_s"), [(100, 0.0001), (100, 0.001), (20, 0.02)])
