@@ -104,7 +104,7 @@ REPLICATED = (
     Ratio(_elapsed("replicated_chain", "replicated chain p50", 0.97, 1.1), chain_us, 8),
     Ratio(
         _elapsed(
-            "replicated_throughput", "replicated throughput", 0.9, 1,
+            "replicated_throughput", "replicated throughput", 0.97, 1,
             template="{:,.0f} steps/s", is_rate=True,
         ),
         steps_per_s, 6,
