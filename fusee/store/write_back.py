@@ -46,7 +46,7 @@ class WriteBack:
     def __init__(self, database: Database, place: FileLocation) -> None:
         self._database = database
         self._place = place
-        self._salt = b""
+        self._salt: bytes = b""
         self._pages = array("I")
         """The page in each frame of the WAL that has been written back."""
 
