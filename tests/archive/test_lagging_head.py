@@ -90,7 +90,7 @@ class Writer:
             self.buffer,
             SimpleNamespace(op=0),
             ArchiveMeasurements(),
-            SimpleNamespace(clock=clock, start_long_job=start_thread),
+            SimpleNamespace(clock=clock, start_long_job=start_thread, pacer=NoPacer()),
         )
 
     def __enter__(self):
