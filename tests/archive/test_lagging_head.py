@@ -15,6 +15,7 @@ from fusee.archive.archiver import HEAD_LAG_S_MAX, IDLE_ROUND_S, ArchivePolicy, 
 from fusee.archive.buffer import BatchBuffer
 from fusee.archive.client_settings import StoreAddress
 from fusee.base.measurements import ArchiveMeasurements
+from fusee.io.host.pacer import NoPacer
 from tests.archive.helpers import archive_at, archived, document, fusee, open_engine, runs_in
 from tests.archive.shop import order
 from tests.support.aio import in_loop

@@ -123,7 +123,7 @@ def test_the_content_id_is_the_same_on_every_machine(monkeypatch) -> None:
 
     The ID follows from the bytes of the log, so the log is written as it was when it was pinned.
     """
-    monkeypatch.setattr("sim.store.run_log.Started", StartedOfFormat1)
+    monkeypatch.setattr("sim.store.run_log.Started", lambda *fields, **_: StartedOfFormat1(*fields))
     monkeypatch.setattr("sim.store.run_log.Scheduled", ScheduledOfFormat1)
     monkeypatch.setattr("sim.store.run_log.Parked", ParkedOfFormat1)
     log = RunLog()
