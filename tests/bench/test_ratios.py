@@ -50,8 +50,8 @@ def test_more_throughput_is_a_gain_and_more_latency_is_a_loss() -> None:
     def verdict(name, current) -> str:
         return RATIOS[name].row([[current]], [[100]], 1.1, is_reference=True).verdict
 
-    assert verdict("replicated_throughput", 89) == "NOT REACHED"
-    assert verdict("replicated_throughput", 90) == "reached"
+    assert verdict("replicated_throughput", 96) == "NOT REACHED"
+    assert verdict("replicated_throughput", 98) == "reached"
     assert verdict("local_chain", 104) == "NOT REACHED"
 
 
