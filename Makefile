@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-newest-agents test-loops test-loops-engine test-loops-system \
+	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
@@ -168,8 +168,12 @@ test-levels: $(DEV) ## run a part of the tests of the public API on runs of earl
 test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
 	@VERSIONS="$(VERSIONS)" .ci/other-pythons $(BIN)/python $(PYTEST_OPTIONS)
 
-test-floors: $(DEV) ## test with the lowest supported version of each dependency and agent framework, and with SQLite 3.34
+test-floors: test-core-floors test-agent-floors ## test with the lowest supported version of each dependency and agent framework, and with SQLite 3.34
+
+test-core-floors: $(DEV)
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
+
+test-agent-floors: $(DEV)
 	@.ci/agent-floors $(BIN)/python $(PYTEST_OPTIONS)
 
 test-newest-agents: $(DEV) ## replay the stored agent runs on the newest version of each framework

@@ -94,7 +94,8 @@ ROTATING = (
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
     Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
     Stage("loops-system", 5.5, f"{_SET_UP_LOOPS} && make test-loops-system", _LOOPS),
-    Stage("floors", 3.6, "make test-floors", "pyproject.toml .ci/floors .ci/agent-floors"),
+    Stage("floors", 5.4, "make test-core-floors", "pyproject.toml .ci/floors"),
+    Stage("agent-floors", 2.9, "make test-agent-floors", "pyproject.toml .ci/agent-floors"),
     Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
     Stage("python-3.15", 4.2, "make test-pythons VERSIONS=3.15", _INTERPRETER),
     Stage(
