@@ -32,7 +32,7 @@ READS_JOURNAL = frozenset(
         *(requests.ResetRequest, requests.RetryRequest, requests.StoredTurnsRequest),
     )
 )
-"""The requests that wait for their journal. A start does not: it would cost each new ID a query."""
+"""The requests that always wait for their journal."""
 
 
 class JournalWaits:
@@ -56,13 +56,13 @@ class JournalWaits:
         """By ID, how many calls have begun to wait and have not reached their handler."""
         self._waiting: dict[str, list[tuple[Any, Resume]]] = {}
 
-    def must_wait(self, request: Any) -> bool:
+    def must_wait(self, request: Any, reads_journal: bool) -> bool:
         """Return whether a request must go through `execute`."""
         core = self._core
         if self.counts and getattr(request, "workflow_id", None) in self.counts:
             return True
         prefetcher = core.background.prefetcher
-        if type(request) not in READS_JOURNAL or prefetcher is None or core.draining:
+        if not reads_journal or prefetcher is None or core.draining:
             return False
         run, ordinal = core.table.remembered(request.workflow_id), getattr(request, "ordinal", None)
         if run is None or ordinal not in (None, run.ordinal):
@@ -127,11 +127,13 @@ class JournalWaits:
 
 
 def _needs_history(request: object, run: RunState) -> bool:
-    """Return whether a handler would decode a run's journal for its signals or control state."""
+    """Return whether a handler would decode a run's journal for a part of its state."""
     if run.program is not None or not run.is_open or (run.decoder and run.decoder.is_done):
         return False
-    if type(request) is requests.SignalRequest:
+    if type(request) in (requests.SignalRequest, requests.StartRequest):
         return run.signals is None
+    if type(request) in (requests.UpdateRequest, requests.UpdateResultRequest):
+        return run.updates is None
     return type(request) is requests.ControlRequest and run.control is None
 
 

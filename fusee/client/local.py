@@ -128,7 +128,13 @@ class LocalDispatcher:
             run = self.core.table.remembered(request.workflow_id)
             if run is not None and run.ordinal == request.ordinal:
                 waits = None  # Nearly every run comes here, so spare it a call.
-        if waits and (kind in READS_JOURNAL or waits.counts) and waits.must_wait(request):
+        if type(request) is requests.StartRequest:  # Other starts would cost each new ID a query.
+            reads_journal = request.message is not None
+        elif type(request) is requests.JournalPageRequest:
+            reads_journal = not (self._journals and self._journals.has_index(request.workflow_id))
+        else:
+            reads_journal = kind in READS_JOURNAL
+        if waits and (reads_journal or waits.counts) and waits.must_wait(request, reads_journal):
             return waits.execute(self._handlers[kind], request)
         return self._handlers[kind](request)
 
@@ -207,13 +213,16 @@ class LocalDispatcher:
             self.waiters.discard(future)
 
     async def in_slices(self, job: Callable[[], bool]) -> None:
-        """Wait for a background job. It ends with the call, and with the reign."""
+        """Wait for a job that only reads. It ends with the call, the reign or its own error."""
         future: asyncio.Future[None] = self.loop.create_future()
         reign_began_us = self.core.reign_began_us
 
         def advance() -> bool:
-            if not future.done() and job():
-                return True
+            try:
+                if not future.done() and job():
+                    return True
+            except Exception as error:
+                future.set_exception(error)
             self.answer(future, None)
             return False
 

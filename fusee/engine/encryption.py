@@ -161,7 +161,7 @@ def without_data(run: RunState | FinishedRun) -> RunState | FinishedRun:
     if isinstance(run, FinishedRun):
         return replace(run, codec=NO_KEYS)
     hidden = copy(run)
-    hidden.codec, hidden.started = NO_KEYS, None
+    hidden.codec, hidden.started, hidden.decoder = NO_KEYS, None, None
     if run.held is not None:
         hidden.held = replace(run.held, text=hold_text_without_data(run.held))
     return hidden

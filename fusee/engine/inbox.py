@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import records_of
+from fusee.engine.run_state import newest_records
 from fusee.record.kinds import CANCEL_POSITION, Completed, OpKind, Outcome, Scheduled
 
 if TYPE_CHECKING:
@@ -107,10 +107,9 @@ def _drop_late_timers(run: RunState) -> None:
 
 def _recorded_call(run: RunState, position: int) -> tuple[int, int]:
     """Return the kind and the due time of an operation from the journal, or zeros."""
-    for records in records_of(run):
-        for record in records:
-            if type(record) is Scheduled and record.position == position:
-                return record.op, record.due_us
+    for record in newest_records(run):
+        if type(record) is Scheduled and record.position == position:
+            return record.op, record.due_us
     return 0, 0
 
 

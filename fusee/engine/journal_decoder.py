@@ -35,6 +35,7 @@ class JournalDecoder:
         "_groups",
         "_head",
         "_history",
+        "_is_strict",
         "_piece",
         "turns",
     )
@@ -50,9 +51,11 @@ class JournalDecoder:
     ) -> None:
         """`groups` is the run's own list. A piece has at most `turns_max` turns.
 
-        For a report, the decoder keeps `turns`, and accepts values that cannot be decrypted.
+        For a report, the decoder accepts values that cannot be decrypted.
         """
-        self.turns: list[list[AnyRecord]] | None = [] if is_report else None
+        self.turns: list[list[AnyRecord]] = []
+        """The records of the groups that are decoded."""
+        self._is_strict = not is_report
         self._codec, self._head, self._groups = codec, head, groups
         self._piece = min(turns_max, PIECE_TURNS_MAX)
         self._count = 0
@@ -91,9 +94,8 @@ class JournalDecoder:
             self._count += len(turns)
             try:
                 journal = encode_journal(turns)
-                records = self._codec.decode_journal(self._head, journal, strict=self.turns is None)
-                if self.turns is not None:
-                    self.turns += records
+                records = self._codec.decode_journal(self._head, journal, strict=self._is_strict)
+                self.turns += records
                 self._history = add_turns(self._history, records)
             except _JOURNAL_ERRORS as error:
                 self._error = error

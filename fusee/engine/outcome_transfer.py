@@ -123,6 +123,7 @@ def withdraw_uncommitted(runs: Sequence[RunState], undecided: Sequence[AtomicGro
             run = by_key[group.workflow_id, group.ordinal]
             results += ((run, r) for r in run.turn(-1) if isinstance(r, Completed | AttemptFailed))
             run.groups.pop()
+            run.decoder = None
     for run in by_key.values():
         results += ((run, r) for r in run.inbox if isinstance(r, OpResult) and not r.recorded)
     return _uninterrupted(results)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -18,6 +19,7 @@ from fusee.record.group import (
     encode_journal,
     first_and_last,
     group_head,
+    split_journal,
 )
 from fusee.record.kinds import (
     AnyRecord,
@@ -516,11 +518,23 @@ class RunState:
         return self.ordinal if continues is None else continues.first
 
 
-def records_of(run: RunState | FinishedRun, *, strict: bool = False) -> list[list[AnyRecord]]:
-    """Return all records of a run, turn by turn.
+def records_of(
+    run: RunState | FinishedRun, decoder: JournalDecoder | None = None, *, strict: bool = False
+) -> list[list[AnyRecord]]:
+    """Return all records of a run, turn by turn. Reuse those of `decoder`, or of the run's own.
 
     A value that cannot be decrypted is an `Unreadable`, which is fit only for display. A caller
     that passes values on must use `strict`, which raises `UnreadableTurn` instead (EN-5).
     """
-    journal = run.journal if isinstance(run, FinishedRun) else encode_journal(run.groups)
-    return run.codec.decode_journal(run.head, journal, strict=strict)
+    if isinstance(run, FinishedRun):
+        return run.codec.decode_journal(run.head, run.journal, strict=strict)
+    decoder = decoder or run.decoder
+    decoded = [] if decoder is None else decoder.turns
+    rest = encode_journal(run.groups[len(decoded) :])
+    return decoded + run.codec.decode_journal(run.head, rest, strict=strict)
+
+
+def newest_records(run: RunState | FinishedRun) -> Iterator[AnyRecord]:
+    """Yield the records of `records_of` from the last one back, and decode only those turns."""
+    for turn in reversed(run.groups if isinstance(run, RunState) else split_journal(run.journal)):
+        yield from reversed(run.codec.decode(run.head, turn))

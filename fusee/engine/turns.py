@@ -111,7 +111,7 @@ def load(core: Core, run: RunState) -> None:
         if history is None:
             return
         if history.has_links and run.closed_status is None:
-            links = links_of(run)
+            links = links_of(run, decoder)
             links.is_due = links.has_unposted
             if links.must_notify and not run.viewing:
                 return  # The receipt queues the run again (CH-7).
@@ -129,7 +129,7 @@ def load(core: Core, run: RunState) -> None:
         if not history.has_turns and history.closed is None:
             history = None  # Signals came before the first turn: there is nothing to replay.
     if started.parent is not None and run.links is None:
-        links_of(run)
+        links_of(run, decoder)
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
     _begin(core, run, machine)

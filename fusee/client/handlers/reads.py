@@ -95,9 +95,13 @@ async def show(
     history, turns = await _decode(local, without_data(found) if hides_data else found)
     shown, ticket = without_data(found) if hides_data else found, ticket_of(found)
     info = describe.describe_history(shown, history, turns, core.journal_limits)
-    entries = (
-        describe.journal(shown, full_inputs=request.full_inputs) if request.with_journal else []
-    )
+    entries: list[describe.JournalEntry] = []
+    if request.with_journal:
+        pieces = describe.fill_journal(entries, turns, full_inputs=request.full_inputs)
+        if history.is_long:
+            await _in_slices(local, workflow_id, partial(next, pieces, False))
+        else:
+            all(pieces)
     info = await _with_later_runs(local, info)
     await local.committed(core.log.appended if info.later_runs else ticket)
     await local.confirmed()
@@ -113,10 +117,14 @@ async def _decode(
     if decoder is None:
         turns = records_of(run)
         return build_history(turns), turns
-    await local.in_slices(decoder.advance)
-    if not local.core.owns(run.workflow_id):
+    await _in_slices(local, run.workflow_id, decoder.advance)
+    return decoder.finish(), decoder.turns
+
+
+async def _in_slices(local: LocalDispatcher, workflow_id: str, job: Callable[[], bool]) -> None:
+    await local.in_slices(job)
+    if not local.core.owns(workflow_id):
         raise NotPrimary(NOT_OWNED)
-    return decoder.finish(), decoder.turns or []
 
 
 async def _with_later_runs(local: LocalDispatcher, info: describe.RunInfo) -> describe.RunInfo:

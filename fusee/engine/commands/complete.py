@@ -22,7 +22,7 @@ from fusee.engine.heartbeats import record_heartbeat, record_interval_s
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.ops.completion import record_outcome
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.engine.run_state import FinishedRun, RunState, newest_records
 from fusee.record.completion_token import decode_input
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
@@ -111,20 +111,16 @@ def _find(core: Core, token: Token) -> _Completion:
 
 
 def _read(run: RunState | FinishedRun, position: int) -> _Completion | None:
-    found: _Completion | None = None
-    for turn in records_of(run):
-        for record in turn:
-            if type(record) is Scheduled and record.position == position:
-                if record.op != OpKind.COMPLETION:
-                    return None
-                found = _Completion(run, record, None, None)
-            elif found is None:
-                continue
-            elif type(record) is Completed and record.position == position:
-                found.completed = record
-            elif type(record) is Heartbeat and record.position == position:
-                found.heartbeat = record
-    return found
+    completed, heartbeat = None, None
+    for record in newest_records(run):
+        if type(record) is Scheduled and record.position == position:
+            is_completion = record.op == OpKind.COMPLETION
+            return _Completion(run, record, completed, heartbeat) if is_completion else None
+        if type(record) is Completed and record.position == position:
+            completed = completed or record
+        elif type(record) is Heartbeat and record.position == position:
+            heartbeat = heartbeat or record
+    return None
 
 
 def _open_run(core: Core, found: _Completion) -> RunState:

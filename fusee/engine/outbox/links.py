@@ -17,18 +17,19 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from fusee.engine.journal_decoder import JournalDecoder
     from fusee.engine.run_state import FinishedRun, RunState
     from fusee.record.kinds import AnyRecord
 
 
-def read_links(run: RunState | FinishedRun) -> Links:
+def read_links(run: RunState | FinishedRun, decoder: JournalDecoder | None = None) -> Links:
     """Build the links of a run from its journal. A damaged journal gives those before the damage.
 
     The run is held for the damage, and an operator must still be able to terminate it.
     """
     links = Links(run.ordinal)
     try:
-        for records in records_of(run):
+        for records in records_of(run, decoder):
             links.add(records)
     except (msgspec.MsgspecError, UnicodeDecodeError, KeyError):
         links.unsent.clear()
@@ -36,10 +37,10 @@ def read_links(run: RunState | FinishedRun) -> Links:
     return links
 
 
-def links_of(run: RunState) -> Links:
+def links_of(run: RunState, decoder: JournalDecoder | None = None) -> Links:
     """Return the links of a run, and keep them for as long as the run is in memory."""
     if run.links is None:
-        run.links = read_links(run)
+        run.links = read_links(run, decoder)
     return run.links
 
 

@@ -3,9 +3,10 @@
 A live engine and the offline tools use the same functions, so both report the same about one log.
 """
 
-from collections.abc import Sequence
+from collections.abc import Generator, Iterator, Sequence
 from datetime import datetime
 from enum import StrEnum
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 import msgspec
@@ -56,6 +57,7 @@ ATTEMPTS_CHARS_MAX = 200_000
 """How many failed attempts a description lists, and how much text their tracebacks may have."""
 JOURNAL_FAILURES_CHARS_MAX = 2_000_000
 """How much text the tracebacks of a whole journal may have. The newest get it."""
+_PIECE_RECORDS = 256
 
 
 class RunStatus(StrEnum):
@@ -618,8 +620,17 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
     With `full_inputs`, the newest inputs that are stored as deltas are rebuilt, up to
     `REBUILT_INPUT_BYTES_MAX`. All others are abbreviated; see `JournalEntry.input_base`.
     """
-    records = [record for turn in records_of(run) for record in turn]
-    entries = entries_of(records, full_inputs=full_inputs)
+    entries: list[JournalEntry] = []
+    all(fill_journal(entries, records_of(run), full_inputs=full_inputs))
+    return entries
+
+
+def fill_journal(
+    entries: list[JournalEntry], turns: Sequence[Sequence[AnyRecord]], *, full_inputs: bool
+) -> Iterator[bool]:
+    """Put the result of `journal` into an empty list. Yield True after each piece of the work."""
+    records = list(chain.from_iterable(turns))
+    yield from _fill_entries(entries, records, full_inputs=full_inputs)
     failed = [
         (record.position, record.failure if isinstance(record, AttemptFailed) else record.payload)
         for record in records
@@ -632,18 +643,29 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
         for position, payload in reversed(failed):
             if failure := reader.read(payload):
                 by_position[position].append(failure)
+            yield True
         for failures in by_position.values():
             failures.reverse()
+
+
+def entries_of(records: list[AnyRecord]) -> list[JournalEntry]:
+    """Return the entries of consecutive operations, with abbreviated inputs."""
+    entries: list[JournalEntry] = []
+    all(_fill_entries(entries, records, full_inputs=False))
     return entries
 
 
-def entries_of(records: list[AnyRecord], *, full_inputs: bool) -> list[JournalEntry]:
-    """Return the entries of consecutive operations; `full_inputs` needs all records of the run."""
+def _fill_entries(
+    entries: list[JournalEntry], records: list[AnyRecord], *, full_inputs: bool
+) -> Iterator[bool]:
+    operations: dict[int, Scheduled | Immediate] = {}
     completed: dict[int, Completed] = {}
     errors: dict[int, list[str]] = {}
     delivered: set[int] = set()
     signals: dict[int, SignalReceived] = {}
-    for record in records:
+    for number, record in enumerate(records, start=1):
+        if number % _PIECE_RECORDS == 0:
+            yield True
         match record:
             case Completed():
                 completed[record.position] = record
@@ -656,12 +678,12 @@ def entries_of(records: list[AnyRecord], *, full_inputs: bool) -> list[JournalEn
             case SignalReceived():
                 signals[record.number] = record
             case _:
-                pass
-    operations = {r.position: r for r in records if isinstance(r, Scheduled | Immediate)}
-    delta_texts = _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
-    entries = [
-        _entry(r, completed, delivered, errors, signals, delta_texts) for r in operations.values()
-    ]
+                if isinstance(record, Scheduled | Immediate):
+                    operations[record.position] = record
+    delta_texts = yield from _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
+    for operation in operations.values():
+        entries.append(_entry(operation, completed, delivered, errors, signals, delta_texts))
+        yield True
     for marker in records:
         if isinstance(marker, Patched) and marker.position in operations:
             patches = entries[marker.position - entries[0].position].patches
@@ -669,7 +691,6 @@ def entries_of(records: list[AnyRecord], *, full_inputs: bool) -> list[JournalEn
                 patches.append(marker.patch_id)
     if CANCEL_POSITION in delivered:
         _insert_cancellation(entries, records)
-    return entries
 
 
 def _insert_cancellation(entries: list[JournalEntry], records: list[AnyRecord]) -> None:
@@ -689,7 +710,7 @@ def _insert_cancellation(entries: list[JournalEntry], records: list[AnyRecord]) 
 
 def _delta_texts(
     operations: dict[int, Scheduled | Immediate], rebuilt_bytes_max: int
-) -> dict[int, tuple[str, int | None]]:
+) -> Generator[bool, None, dict[int, tuple[str, int | None]]]:
     """Return `input` and `input_base` for each position whose input is stored as a delta."""
     texts: dict[int, tuple[str, int | None]] = {}
     to_rebuild: list[Scheduled] = []
@@ -708,9 +729,11 @@ def _delta_texts(
             added = [piece.decode(errors="replace") for piece in delta.inserted]
             summary = {"base": delta.base, "size_bytes": delta.size_bytes, "added": added}
             texts[record.position] = msgspec.json.encode(summary).decode(), delta.base
+            yield True
     inputs = InputCache()
     for record in reversed(to_rebuild):
         texts[record.position] = text_of(inputs.read(record, operations)), None
+        yield True
     return texts
 
 

@@ -391,7 +391,7 @@ class JournalIndex:
         }
         ordinals = {one.position: one.ordinal for one in records if isinstance(one, ChildStarted)}
         operations: list[PageOperation] = []
-        for entry in entries_of(records, full_inputs=False):
+        for entry in entries_of(records):
             position, outcome = entry.position, entry.outcome
             # The newest failures get the room.
             reader = FailureReader(PAGE_CHARS_MAX if position == focus else chars_max)

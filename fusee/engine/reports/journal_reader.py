@@ -41,6 +41,10 @@ class JournalReader:
         """Release all indexes."""
         self._indexes.clear()
 
+    def has_index(self, workflow_id: str) -> bool:
+        """Return whether a run of an ID has been read lately."""
+        return any(key[0] == workflow_id for key in self._indexes)
+
     def find(
         self, table: RunTable, workflow_id: str, ordinal: int | None, *, hides_data: bool
     ) -> RunState | None:

@@ -12,7 +12,7 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.run_state import records_of
+from fusee.engine.run_state import newest_records
 from fusee.engine.streams.append import append_with_record, totals_of
 from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, batch_length, check_room, writes_of
 from fusee.record.kinds import Immediate, Scheduled, TurnWritten
@@ -74,8 +74,7 @@ class TurnItems:
 
     def _has_new_call(self) -> bool:
         """Return whether the journal has an operation that follows the recorded items."""
-        for records in reversed(records_of(self._run)):
-            for record in reversed(records):
-                if isinstance(record, Scheduled | Immediate | TurnWritten):
-                    return type(record) is not TurnWritten
+        for record in newest_records(self._run):
+            if isinstance(record, Scheduled | Immediate | TurnWritten):
+                return type(record) is not TurnWritten
         return False
