@@ -34,8 +34,6 @@ def decode_in_slices(core: Core, run: RunState, decoder: JournalDecoder) -> None
     """Decode the journal of the run whose turn it is."""
 
     def job() -> bool:
-        if core.replaying.get(run) is not job:
-            return False
         return (run.decoder is decoder and decoder.advance()) or _give_back(core, run)
 
     run.decoder = decoder
@@ -53,8 +51,6 @@ def replay_in_slices(
     watch, machine = core.watch, program.machine
 
     def job() -> bool:
-        if core.replaying.get(run) is not job:
-            return False
         history, links = machine.history, run.links
         is_over = history is None or len(history.deliveries) <= 1 or run.program is not program
         needs_scheduler = program.woken or watch.blocked or (links is not None and links.is_due)
@@ -74,7 +70,8 @@ def replay_in_slices(
 def _begin(core: Core, run: RunState, job: Callable[[], bool]) -> None:
     run.queued = True
     core.replaying[run] = job
-    core.background.add(job)
+    # A job that made this check itself would be a reference cycle, and keep the decoded journal.
+    core.background.add(lambda: core.replaying.get(run) is job and job())
 
 
 def _give_back(core: Core, run: RunState) -> bool:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 
 import pytest
 
 from fusee import Context, Query, WorkflowCancelled, WorkflowTerminated, workflow
+from fusee.engine.journal_decoder import JournalDecoder
 from fusee.engine.lifecycle import reload
 from fusee.io.host.environment import Environment
 from tests.support.aio import in_loop, until
@@ -114,3 +116,25 @@ async def test_a_run_in_a_sliced_load_behaves_like_any_other(act, is_decoded):
 
         await until(lambda: not core.background.jobs)
         assert not core.replaying
+
+
+@in_loop
+async def test_a_finished_load_frees_its_decoder_without_a_collection():
+    def decoders():
+        return sum(type(one) is JournalDecoder for one in gc.get_objects())
+
+    events[:], released[:] = [], [asyncio.Event()]
+    clock = ManualClock()
+    async with opened(long, clock=clock, environment=Environment(clock, turns_max=1)) as world:
+        run = await world.engine.start(long, "long")
+        await until(lambda: run.query(total), lambda count: count == STEPS)
+        gc.disable()
+        try:
+            before = decoders()
+            reload(world.core, world.run_of("long"))
+            assert await run.query(total) == STEPS
+            await until(lambda: not world.core.background.jobs)
+
+            assert decoders() == before
+        finally:
+            gc.enable()
