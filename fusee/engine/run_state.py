@@ -451,6 +451,8 @@ class RunState:
 
     def turn(self, index: int) -> list[AnyRecord]:
         """Return the records of one item of `groups`, decrypted; see `TurnCodec.decode`."""
+        if self.decoder is not None and 0 <= index < len(self.decoder.turns):
+            return self.decoder.turns[index]
         return self.codec.decode(self.head, self.groups[index])
 
     def read_parked(self) -> None:

@@ -150,8 +150,7 @@ def index_of(core: Core, run: RunState | FinishedRun) -> UpdateIndex:
         return index
     if run.updates is None:
         run.updates = UpdateIndex()
-    turn = run.turn if run.decoder is None else records_of(run).__getitem__
-    for entry in run.updates.read_groups(len(run.groups), turn):
+    for entry in run.updates.read_groups(len(run.groups), run.turn):
         answer_callers(core, run, entry)
     return run.updates
 
