@@ -12,7 +12,8 @@ import pytest
 from fusee import Context, Engine, Signal, workflow
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, RunStoreDamaged
 from fusee.base.limits import KIB, LOG_KEPT_BYTES, PAYLOAD_BYTES_MAX, SEGMENT_SIZE_FIRST
-from fusee.engine.reports.describe import describe, journal
+from fusee.engine.reports.describe import describe
+from fusee.engine.reports.journal_entries import journal
 from fusee.io.disk.directory import Directory
 from fusee.io.wal.files import read_copies
 from fusee.log.segment import segment_name

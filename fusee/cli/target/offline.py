@@ -12,7 +12,8 @@ from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
 from fusee.base.errors import FuseeError, RunNotFound
 from fusee.engine.lookup import not_found
-from fusee.engine.reports.describe import RunStatus, describe, journal
+from fusee.engine.reports.describe import RunStatus, describe
+from fusee.engine.reports.journal_entries import journal
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.tree import grow
 from fusee.engine.run_state import records_of

@@ -97,7 +97,9 @@ async def show(
     info = describe.describe_history(shown, history, turns, core.journal_limits)
     entries: list[describe.JournalEntry] = []
     if request.with_journal:
-        pieces = describe.fill_journal(entries, turns, full_inputs=request.full_inputs)
+        from fusee.engine.reports.journal_entries import fill_journal  # A late import (LI-1).
+
+        pieces = fill_journal(entries, turns, full_inputs=request.full_inputs)
         if history.is_long:
             await _in_slices(local, workflow_id, partial(next, pieces, False))
         else:

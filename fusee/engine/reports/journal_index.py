@@ -26,12 +26,12 @@ from fusee.base.limits import (
 from fusee.engine.reports.control_info import EVENTS_MAX, event_of
 from fusee.engine.reports.describe import (
     describe_history,
-    entries_of,
     failed_attempt,
     shortened,
     signalled_by,
     text_of,
 )
+from fusee.engine.reports.journal_entries import entries_of
 from fusee.engine.reports.link_info import ChildInfo, children_in
 from fusee.engine.reports.page_types import JournalPage, PageOperation
 from fusee.journal.history import add_record, build_history

@@ -11,7 +11,7 @@ from fusee import Completion, Context, Engine, Update, workflow
 from fusee.api.requests import JournalPageRequest
 from fusee.engine.encryption import without_data
 from fusee.engine.long_replay import decoder_if_long
-from fusee.engine.reports import describe
+from fusee.engine.reports import journal_entries
 from fusee.engine.run_state import records_of
 from fusee.record.encryption import turns
 from tests.embed.stores.test_long_journals import reads_a_journal, statements_of
@@ -60,7 +60,7 @@ def count_by_callback(monkeypatch):
     monkeypatch.setattr(asyncio.Handle, "_run", lambda handle: handles.append(run(handle)))
     monkeypatch.setattr(turns, "decode_journal", counting(turns.decode_journal, len))
     monkeypatch.setattr(turns, "decode_records", counting(turns.decode_records, bool))
-    monkeypatch.setattr(describe, "_entry", counting(describe._entry, bool))
+    monkeypatch.setattr(journal_entries, "_entry", counting(journal_entries._entry, bool))
     return counts
 
 
@@ -102,9 +102,11 @@ def test_a_journal_in_slices_equals_the_whole_one_and_its_error_fails_only_the_c
     async def check(engine):
         run = await engine.start(long, "long", 100)
         await asyncio.sleep(60)
-        assert await run.journal() == describe.journal(engine.runtime.core.table.latest("long"))
+        assert await run.journal() == journal_entries.journal(
+            engine.runtime.core.table.latest("long")
+        )
 
-        monkeypatch.setattr(describe, "text_of", lambda payload: 1 / 0)
+        monkeypatch.setattr(journal_entries, "text_of", lambda payload: 1 / 0)
         with pytest.raises(ZeroDivisionError):
             await run.journal()
 
