@@ -34,7 +34,7 @@ from fusee.record.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, i
 from fusee.record.codec.zones import zone_details, zone_info_class
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
 _Node = dict[str, Any]
 Tags = dict[str, frozenset[str]]
@@ -96,6 +96,8 @@ class _Part(NamedTuple):
     """If values are their own copy and have no patch: whether `item` is simple."""
     tags: Tags | None = None
     """Set for a class with fields."""
+    body: Sequence[str] = ()
+    """If all its fields have a `test`: the lines that set `copy` and `patches` from `value`."""
 
 
 def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
@@ -251,10 +253,15 @@ class _Builder:
 
     def _container(self, cls: type, body: list[str], items: str, item: _Part, copy: str) -> _Part:
         name = self.source.name()
-        body += ["copies, patches = [], {}", f"for item in {items}:"]
-        body += [
-            f"    {line}" for line in (*_steps(item, "str(len(copies))"), "copies.append(item)")
-        ]
+        if item.body:  # A call for each item would add a tenth to its time.
+            lines = [unless(f"type(value) is {self.source.name(item.cls)}"), *item.body]
+            lines += ["if patches: found[str(len(copies))] = patches", "copies.append(copy)"]
+            body += ["whole, copies, found = value, [], {}", f"for value in {items}:"]
+            body += [*(f"    {line}" for line in lines), "value, patches = whole, found"]
+        else:
+            lines = [*_steps(item, "str(len(copies))"), "copies.append(item)"]
+            body += ["copies, patches = [], {}", f"for item in {items}:"]
+            body += [f"    {line}" for line in lines]
         self.source.define(name, cls, [*body, f"return {copy}, patches and {{'items': patches}}"])
         return _Part(f"{name}(item, depth)", cls)
 
@@ -336,6 +343,8 @@ class _Builder:
             self.is_direct &= not any(name.startswith("_") for name in fields)
             body.append("copy.__dict__.update(fields)")
         self.source.define(function, cls, [*body, "return copy, patches"])
+        if all(item.test for item in items.values()):
+            part = self._classes[id(node)] = part._replace(body=body)
         return part
 
     def _frozen_model(self, cls: type, items: dict[str, _Part]) -> list[str]:
@@ -358,9 +367,12 @@ class _Builder:
             "    patches = {**(patches or {}), 'set': sorted(given)}",
         ]
         if self._sharing is Sharing.INSTANCE:
+            if is_flat:
+                return [*body, "copy = value"]
             body.append("if fields is state: return value, patches")
-        body += ["if fields is not state: given = given.copy()", f"copy = new({name(cls)})"]
-        return body + self._set_state(cls, "None")
+        if not is_flat:
+            body.append("if fields is not state: given = given.copy()")
+        return [*body, f"copy = new({name(cls)})", *self._set_state(cls, "None")]
 
     def _field(self, node: _Node, outer: _Node, config: _Node) -> _Part:
         part = self.part(node, config)
