@@ -26,6 +26,8 @@ The job then skips its pauses for a while, and leaves the sharing to Python.
 TAKEN_PARTS = 9
 WORK_S = 0.00015
 """The shortest time between two pauses."""
+HURRIED_WORK_S = 0.0006
+"""The same for a job in a hurry. Each pause costs about 30 µs of CPU time, and 100 µs in all."""
 POLL_S = 0.001
 """How often a waiting job asks whether the engine is idle. Each time takes the GIL."""
 WAIT_S_MAX = 0.02
@@ -79,7 +81,8 @@ class Pacer:
         self._wait_left_s, self._was_idle, self._resumed = deadline - now, not is_busy, now
         took = yielded - begun if now == yielded else 0.0
         # Run for at least as long as the loop just did.
-        self._not_before = now + max(WORK_S, took if took < TAKEN_S else TAKEN_PARTS * took)
+        work_s = HURRIED_WORK_S if is_hurried() else WORK_S
+        self._not_before = now + max(work_s, took if took < TAKEN_S else TAKEN_PARTS * took)
 
     def flush(self, flush: Callable[[], object]) -> None:
         """Call a function that keeps the disk busy, and then leave the disk to the log."""

@@ -98,3 +98,13 @@ def test_a_hurried_job_does_not_wait() -> None:
     beside.pacer.pause(is_hurried=lambda: True)
 
     assert beside.pauses == 1
+
+
+def test_a_hurried_job_pauses_less_often() -> None:
+    beside = Neighbours(loop_keeps_s=0.0)
+
+    for _ in range(1_000):
+        beside.now_s += 0.00025
+        beside.pacer.pause(is_hurried=lambda: True)
+
+    assert beside.pauses == 334
