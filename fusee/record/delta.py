@@ -49,7 +49,11 @@ class Delta(msgspec.Struct, frozen=True, array_like=True, gc=False):
     @property
     def copied_bytes(self) -> int:
         """How much of the input comes from the base."""
-        return self.size_bytes - sum(map(len, self.inserted))
+        count = 0
+        for piece in self.pieces:
+            if not isinstance(piece, bytes):
+                count += piece[1]
+        return count
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -25,7 +25,10 @@ def edge_members(data: bytes, keys: Iterable[str]) -> dict[str, msgspec.Raw]:
     head, tail = data[:EDGE_BYTES], data[-EDGE_BYTES:]
     members: dict[str, msgspec.Raw] = {}
     for key in keys:
-        cuts = re.compile(re.escape(f',"{key}":'.encode())).finditer
+        mark = f',"{key}":'.encode()
+        if mark not in head and mark not in tail:
+            continue
+        cuts = re.compile(re.escape(mark)).finditer
         parts = [head[: cut.start()] + b"}" for cut in cuts(head)]
         parts += [b"{" + tail[cut.start() + 1 :] for cut in cuts(tail)]
         for part in parts:
