@@ -24,7 +24,7 @@ from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
-from fusee.engine.run_state import FinishedRun, records_of
+from fusee.engine.run_state import FinishedRun, newest_records
 from fusee.journal.texts import operation_text
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.group import STARTS
@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 
 _NAMES_MAX = 5
 """How many operations a warning names."""
+_SEARCHED_RECORDS_MAX = 1_000
+"""It searches only this many of the last records, since a long journal would block the loop."""
 
 
 class StartPolicy(msgspec.Struct, frozen=True):
@@ -133,20 +135,21 @@ def _input_differs(recorded: Started, repeated: Started) -> bool:
 def _repeat_warning(before: RunState | FinishedRun, status: Status, ordinal: int) -> str:
     """Return a warning if a run that did not complete may have had effects, else ""."""
     try:
-        turns = records_of(before)
+        records = list(islice(newest_records(before), _SEARCHED_RECORDS_MAX))
     except (msgspec.MsgspecError, UnicodeDecodeError):  # A damaged journal must not stop a start.
-        turns = None
+        records = []
+    is_whole = 0 < len(records) < _SEARCHED_RECORDS_MAX
     names = dict.fromkeys(
         operation_text(record.op, record.name)
-        for turn in turns or ()
-        for record in turn
+        for record in reversed(records)
         if isinstance(record, Scheduled) and _has_effects(record)
     )
     if names:
         shown = ", ".join(islice(names, _NAMES_MAX))
         more = len(names) - _NAMES_MAX
         effects = f"after calling {shown}" + (f" and {more} more" if more > 0 else "")
-    elif turns is None or before.continues is not None:
+        effects += "" if is_whole else ", and possibly others"
+    elif not is_whole or before.continues is not None:
         effects = "and may have had effects"
     else:
         return ""

@@ -26,6 +26,12 @@ async def order(ctx: Context, does: str) -> None:
     if does == "many":
         for number in range(7):
             await ctx.step(f"s{number}", charge)
+    if does in ("early", "late"):
+        await ctx.step("first", charge)
+        for _ in range(600):
+            await ctx.step(price)
+    if does == "late":
+        await ctx.step(charge)
     if does == "continue":
         return ctx.continue_as_new("read")
     if does == "complete":
@@ -50,6 +56,8 @@ async def warnings_of_a_second_start(does: str, caplog: pytest.LogCaptureFixture
     [
         ("charge", "The previous run, o/1, ended as failed after calling step 'charge'. "),
         ("many", "step 's3', step 's4' and 2 more. "),
+        ("early", "The previous run, o/1, ended as failed and may have had effects. "),
+        ("late", "ended as failed after calling step 'charge', and possibly others. "),
         ("continue", "The previous run, o/2, ended as failed and may have had effects. "),
     ],
 )
