@@ -8,8 +8,10 @@ import pydantic
 import pytest
 
 from fusee.base.errors import EncodeError
+from fusee.record.codec.model_snapshots import analyse
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import step_signature
+from fusee.record.codec.source import NotSimple, Sharing
 
 T = TypeVar("T")
 
@@ -139,3 +141,25 @@ def test_a_mutable_value_in_a_frozen_model_is_copied(passed):
 def test_a_frozen_model_is_still_checked(passed, value):
     with pytest.raises(EncodeError):
         passed(Line, value)
+
+
+@pytest.mark.parametrize("sharing", Sharing)
+@pytest.mark.parametrize("cls", [Line, Thawed])
+def test_each_item_of_a_container_keeps_its_own_unset_fields(cls, sharing):
+    class Basket(pydantic.BaseModel):
+        listed: list[cls]
+        fixed: tuple[cls, ...]
+        named: dict[str, cls]
+
+    lines = [cls(sku="tea", quantity=2), cls(sku="jam"), cls(sku="rye", quantity=3)]
+    basket = Basket(listed=lines, fixed=lines, named=dict(zip("abc", lines, strict=True)))
+    schema = analyse(Basket.__pydantic_core_schema__, by_alias=False)
+
+    copy, patch = schema.copy_and_patch[sharing](basket)
+
+    assert copy == basket
+    second = {"items": {"1": {"set": ["sku"]}}}
+    assert patch == {"fields": dict.fromkeys(["listed", "fixed", "named"], second)}
+    basket.listed.append(Cached(sku="ham"))
+    with pytest.raises(NotSimple):
+        schema.copy_and_patch[sharing](basket)
