@@ -6,7 +6,7 @@ import asyncio
 import os
 import socket
 import sys
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -16,7 +16,7 @@ from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
 from fusee.cli.exit_codes import ExitCode
-from fusee.cli.server import raise_file_limit
+from fusee.cli.server import exporting_spans, raise_file_limit
 from fusee.cli.stop_requests import StopRequests
 from fusee.cli.supervisor import Supervisor, exit_after_s
 from fusee.embed.arguments import is_server_url
@@ -72,7 +72,8 @@ def run_workers(
     if server is not None:
         what = f"a server in {config.dir} and {what}"
     raise_file_limit()
-    with asyncio.Runner(loop_factory=new_loop) as runner:
+    spans = nullcontext() if server is None else exporting_spans(config)
+    with spans, asyncio.Runner(loop_factory=new_loop) as runner:
         return runner.run(
             _supervise(supervisor, server, config, f"{what} at {shared['FUSEE_DIR']}")
         )

@@ -8,7 +8,7 @@ import os
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -21,6 +21,12 @@ from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.embed.arguments import cluster_of
 from fusee.node.node_thread import new_loop
 from fusee.server import Server
+from fusee.telemetry.export import exporting
+
+if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
+    from fusee.runtime.config import EngineConfig
 
 LOGGER = logger("fusee")
 
@@ -73,9 +79,20 @@ def server(ctx: click.Context, directory: Path | None, listen: str | None, log_l
         )
 
     raise_file_limit()
-    with asyncio.Runner(loop_factory=new_loop) as runner:
+    with exporting_spans(config), asyncio.Runner(loop_factory=new_loop) as runner:
         if runner.run(run_until_stopped(opened, report_open)):
             ctx.exit(ExitCode.INTERRUPTED)
+
+
+def exporting_spans(config: EngineConfig) -> AbstractContextManager[None]:
+    """Export the spans of the starts and signals that a server takes over HTTP or from commands.
+
+    The workers report the metrics, and one of them may need the port of an exporter.
+    """
+    resource = {"service.name": "fusee"}
+    if (cluster := config.cluster) is not None:
+        resource |= {"fusee.cluster": cluster.name, "fusee.replica": cluster.me}
+    return exporting(resource, ("traces",))
 
 
 def raise_file_limit() -> None:

@@ -1,16 +1,35 @@
 """OpenTelemetry traces and metrics, through the provider that the application has set up.
 
-`calls` traces starts and signals, `runs` reports runs and step attempts, and `export` sets up the
-exporters of `fusee run`. The engine imports only this module unless there is a provider.
+`calls` traces starts and signals, `runs` reports runs and step attempts, `incoming` reads the trace
+of an HTTP request, and `export` sets up the exporters of the commands. The engine imports only this
+module unless there is a provider.
 """
 
 from __future__ import annotations
 
 import sys
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 
 from fusee.base.logging import logger
 
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.api.requests import Request
+
+    Send = Callable[[Request[Any]], Awaitable[Any]]
+
+R = TypeVar("R")
 LOGGER = logger("fusee")
+
+
+@runtime_checkable
+class Tracing(Protocol):
+    """The `Caller` of an engine that has a provider."""
+
+    def call_through(self, send: Send, request: Request[R]) -> Awaitable[R]:
+        """Trace a request as `call` does, but have `send` execute it."""
+        ...
 
 
 def has_provider() -> bool:

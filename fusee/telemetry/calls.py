@@ -9,13 +9,14 @@ from msgspec.structs import replace
 from opentelemetry import propagate, trace
 
 from fusee.api.requests import SignalRequest, StartRequest
-from fusee.base.limits import TRACE_CONTEXT_BYTES_MAX
 from fusee.base.version import __version__
+from fusee.telemetry.incoming import bounded
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator
 
     from fusee.api.requests import Caller, Request
+    from fusee.telemetry import Send
     from fusee.wire.calls import StartReply
 
 R = TypeVar("R")
@@ -27,7 +28,7 @@ class TracingCaller:
     def __init__(self, inner: Caller) -> None:
         self._inner = inner
         self._tracer = trace.get_tracer("fusee", __version__)
-        self._handlers: dict[type, Callable[[Any], Awaitable[Any]]] = {
+        self._handlers: dict[type, Callable[[Send, Any], Awaitable[Any]]] = {
             StartRequest: self._start,
             SignalRequest: self._signal,
         }
@@ -39,19 +40,25 @@ class TracingCaller:
 
     def call(self, request: Request[R]) -> Awaitable[R]:
         """Execute a request, inside a span if it is a start or a signal."""
-        return self._handlers.get(type(request), self._inner.call)(request)
+        handler = self._handlers.get(type(request))
+        return self._inner.call(request) if handler is None else handler(self._inner.call, request)
 
-    async def _start(self, request: StartRequest) -> StartReply:
+    def call_through(self, send: Send, request: Request[R]) -> Awaitable[R]:
+        """See `Tracing.call_through`."""
+        handler = self._handlers.get(type(request))
+        return send(request) if handler is None else handler(send, request)
+
+    async def _start(self, send: Send, request: StartRequest) -> StartReply:
         with self._span(f"start {request.workflow}", request.workflow_id) as span:
             span.set_attribute("fusee.workflow", request.workflow)
             traced = replace(request, trace_context=_current_context(), is_acknowledged=True)
-            began = await self._inner.call(traced)
+            began: StartReply = await send(traced)
             span.set_attribute("fusee.run.ordinal", began.ordinal)
             return began
 
-    async def _signal(self, request: SignalRequest) -> bool:
+    async def _signal(self, send: Send, request: SignalRequest) -> object:
         with self._span(f"signal {request.name}", request.workflow_id):
-            return await self._inner.call(request)
+            return await send(request)
 
     @contextmanager
     def _span(self, name: str, workflow_id: str) -> Generator[trace.Span, None, None]:
@@ -66,6 +73,4 @@ def _current_context() -> dict[str, str]:
     """Return the current trace context as headers. Baggage is left out if it is too large."""
     headers: dict[str, str] = {}
     propagate.inject(headers)
-    if sum(len(name) + len(value) for name, value in headers.items()) > TRACE_CONTEXT_BYTES_MAX:
-        return {name: headers[name] for name in ("traceparent",) if name in headers}
-    return headers
+    return bounded(headers)

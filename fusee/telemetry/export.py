@@ -1,4 +1,4 @@
-"""Set up export from the standard `OTEL_*` variables, for `fusee run`."""
+"""Set up export from the standard `OTEL_*` variables, for the commands that serve."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from fusee.telemetry import has_provider
 from fusee.telemetry.propagators import load_propagators
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping
+    from collections.abc import Callable, Generator, Mapping, Sequence
 
     from opentelemetry.sdk.resources import Resource
 
@@ -32,12 +32,14 @@ _PACKAGES = {
 
 
 @contextmanager
-def exporting(resource: Mapping[str, str]) -> Generator[None, None, None]:
+def exporting(
+    resource: Mapping[str, str], signals: Sequence[str] = ("traces", "metrics")
+) -> Generator[None, None, None]:
     """Export while the block runs, if the variables ask for it and there is no provider yet.
 
     What cannot be set up is left out with a warning, because telemetry must not stop an engine.
     """
-    shutdowns = _install_providers(resource)
+    shutdowns = _install_providers(resource, signals)
     try:
         yield
     finally:
@@ -75,9 +77,11 @@ def _exporter_names(signal: str) -> list[str]:
     return list(dict.fromkeys(aliases.get(name, name) for name in listed))
 
 
-def _install_providers(attributes: Mapping[str, str]) -> list[Callable[[], object]]:
+def _install_providers(
+    attributes: Mapping[str, str], signals: Sequence[str]
+) -> list[Callable[[], object]]:
     """Set the global providers; return the functions that flush and end them."""
-    wanted = {signal: names for signal in _INSTALLERS if (names := _exporter_names(signal))}
+    wanted = {signal: names for signal in signals if (names := _exporter_names(signal))}
     if not wanted or has_provider():
         return []
     shutdowns: list[Callable[[], object]] = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, cast
 
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from fusee.api.encryption import needs_key, without_key
 from fusee.api.requests import (
     Caller,
     PollStepsRequest,
+    StartRequest,
 )
 from fusee.api.step_documents import GIVEN_BACK, Kind, decrypted, encrypted, is_encrypted
 from fusee.base.addresses import join_address, split_address
@@ -20,6 +22,7 @@ from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.client.actor import ACTOR, attributed
 from fusee.client.stored_calls import STORES, store_call
 from fusee.runtime.admin_target import OwnerTarget
+from fusee.telemetry import Tracing
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -124,10 +127,13 @@ class EngineTarget:
                     "this call needs the encryption key, which a server never has; use the HTTP API"
                     " or the web UI of a worker or a client"
                 )
+            allowed = request
+            if isinstance(sent, StartRequest) and not runtime.config.telemetry:
+                allowed = cast("Request[R]", replace(sent, trace_context={}))
             if owner.is_server and STORES.get():  # On a client, the router does this.
-                return store_call(runtime.client.call, runtime.core, os.urandom, request)
+                return _store_on_server(runtime, allowed)
             hides_data = not self._decrypts and owner.is_confidential
-            return owner.call(without_decryption(request) if hides_data else request)
+            return owner.call(without_decryption(allowed) if hides_data else allowed)
 
         return await self.run_on_engine(call)
 
@@ -174,6 +180,13 @@ class EngineTarget:
                 " `fusee cluster init`"
             )
         return runtime
+
+
+def _store_on_server(runtime: Runtime, request: Request[R]) -> Awaitable[R]:
+    """Store a start or a signal, inside its span if the server has a provider."""
+    client = runtime.client
+    store = partial(store_call, client.call, runtime.core, os.urandom)
+    return client.call_through(store, request) if isinstance(client, Tracing) else store(request)
 
 
 async def _run_on(loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[R]]) -> R:

@@ -17,6 +17,7 @@ from cluster.local.ports import free_ports
 from fusee.cli.main import cli
 from tests.support.children import ROOT, environment
 from tests.support.waiting import wait_until
+from tests.support.web import Client
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -48,8 +49,8 @@ def is_listening(port):
 
 
 @contextmanager
-def fusee_run(directory, port, **variables):
-    command = [sys.executable, "-m", "fusee.cli", "run", "tests.telemetry.app:order"]
+def fusee_run(directory, port, *options, **variables):
+    command = [sys.executable, "-m", "fusee.cli", "run", "tests.telemetry.app:order", *options]
     env = environment(
         FUSEE_DIR=str(directory),
         OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{port}",
@@ -90,6 +91,23 @@ def test_a_run_is_one_trace_across_a_kill(tmp_path, collector):
         *("run order", "start order", "step charge", "step charge", "step price")
     ]
     assert "shop" in received()
+
+
+def test_a_start_over_http_continues_its_trace_under_workers(tmp_path, collector):
+    (port, received), (api_port,), trace_id = collector, free_ports(1), "ab" * 16
+    with fusee_run(tmp_path, port, "--workers=1", FUSEE_API=f"127.0.0.1:{api_port}") as process:
+        api, caller = Client(api_port), f"00-{trace_id}-{'1' * 16}-01"
+        api.post("/runs", {"id": "a", "workflow": "order"}, traceparent=caller)
+        api.post("/runs/a/signals/go", traceparent=caller)
+        assert api.get("/runs/a/result?wait=5m").json["status"] == "completed"
+        wait_until(lambda: "signal go" in received() and "run order" in received(), every_s=0.02)
+        process.terminate()
+        process.communicate()
+
+    spans = re.findall(r"Trace ID\s*: (\w+).*?Name\s*: ([^\n]+)", received(), re.DOTALL)
+    assert sorted(name for of_trace, name in spans if of_trace == trace_id) == [
+        *("run order", "signal go", "start order", "step charge", "step charge", "step price")
+    ]
 
 
 def test_a_collector_that_hangs_blocks_neither_a_step_nor_the_exit(tmp_path):

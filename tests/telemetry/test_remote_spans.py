@@ -2,11 +2,10 @@
 
 from opentelemetry import trace
 
-from tests.telemetry.test_spans import provider, spans  # noqa: F401 - fixtures
 from tests.web.test_step_workers import served, tracing, working
 
 
-def test_a_step_worker_continues_the_trace_of_the_run(spans):  # noqa: F811
+def test_a_step_worker_continues_the_trace_of_the_run(spans):
     request = trace.get_tracer("test").start_as_current_span("request")
     with served() as (engine, client), working(client.port), request:
         seen = engine.start(tracing, "a").result()

@@ -6,9 +6,6 @@ import pytest
 from opentelemetry import baggage, context, metrics, trace
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import InMemoryMetricReader
-from opentelemetry.sdk.trace import TracerProvider
-from opentelemetry.sdk.trace.export import SimpleSpanProcessor
-from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.sdk.trace.sampling import Decision, StaticSampler
 
 from fusee import Context, Engine, step, workflow
@@ -18,21 +15,6 @@ from tests.support.aio import in_loop, spin, until
 from tests.telemetry.app import go, order
 
 WHOLE_RUN = ["run order", "signal go", "start order", "step charge", "step charge", "step price"]
-
-
-@pytest.fixture
-def provider(monkeypatch):
-    """OpenTelemetry lets a process set its provider only once, so tests replace the variable."""
-    made = TracerProvider(shutdown_on_exit=False)
-    monkeypatch.setattr(trace, "_TRACER_PROVIDER", made)
-    return made
-
-
-@pytest.fixture
-def spans(provider):
-    exporter = InMemorySpanExporter()
-    provider.add_span_processor(SimpleSpanProcessor(exporter))
-    return exporter.get_finished_spans
 
 
 def names(spans):

@@ -130,7 +130,8 @@ async def answer_route(
         body = _body(route, data)
         reason = getattr(body, "reason", "") or getattr(parameters, "reason", "")
         with acting_as(identity.name, reason) if route.role is Role.OPERATE else nullcontext():
-            call = ApiCall(target, path, parameters, body, key, identity, jobs)
+            given = request.scope["headers"]
+            call = ApiCall(target, path, parameters, body, key, identity, jobs, given)
             work = route.handler(call)
             answer = await (_while_connected(request, work) if route.ends_with_client else work)
         if isinstance(answer, StreamEvents):

@@ -17,7 +17,7 @@ from fusee.web.api.schemas import NoParameters
 from fusee.web.values import payload_of
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
+    from collections.abc import Awaitable, Callable, Mapping, Sequence
 
     from fusee.web.bulk_jobs import BulkJobs
     from fusee.web.identity import Identity, Role
@@ -46,6 +46,8 @@ class ApiCall(Generic[P, B]):
     identity: Identity
     """The client, which has the route's role. A handler may require a further one."""
     bulk_jobs: BulkJobs
+    headers: Sequence[tuple[bytes, bytes]]
+    """The request's headers, as ASGI has them."""
 
     @property
     def workflow_id(self) -> str:

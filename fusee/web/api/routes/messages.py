@@ -18,6 +18,7 @@ from fusee.client.updates import result_of, send_update
 from fusee.engine.reports.unread_signal import signal_warning
 from fusee.engine.update_index import UpdateReply, UpdateStage
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
+from fusee.telemetry.incoming import continuing_trace
 from fusee.web.api.route import (
     IDEMPOTENCY_HEADER,
     RUN,
@@ -62,9 +63,10 @@ async def signal_run(call: ApiCall[SignalParameters, Any]) -> SignalResponse:
     request = requests.SignalRequest(
         call.workflow_id, call.parameters.run, call.name, call.payload, call.key
     )
-    if not call.parameters.wait_for_worker:
-        return SignalResponse(await StoringCaller(call.target).call(request))
-    input_differs, warning = await call.target.call(request), None
+    with continuing_trace(call.headers):
+        if not call.parameters.wait_for_worker:
+            return SignalResponse(await StoringCaller(call.target).call(request))
+        input_differs, warning = await call.target.call(request), None
     with suppress(FuseeError):  # The signal is durable anyway.
         state = requests.ShowRequest(call.workflow_id, None, signal_id=call.key)
         warning = signal_warning((await call.target.call(state))[0], call.key, call.name)

@@ -20,6 +20,7 @@ from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
 from fusee.sdk.queues import with_queue
+from fusee.telemetry.incoming import continuing_trace, trace_context_of
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, wait_s_of
 from fusee.web.api.routes.messages import WaitForWorker, wait_for_update
 from fusee.web.api.routes.runs import get_result
@@ -129,6 +130,7 @@ async def _start(
         body.on_conflict,
         body.reuse,
         check_count(changed({}, collect(changes_of(body.search)))),
+        trace_context=trace_context_of(call.headers),
         options=None if options.is_empty else options,
     )
     if given := body.signal or body.update:
@@ -139,7 +141,8 @@ async def _start(
         message = StartMessage(given is body.update, name, payload, call.key, is_id_given=True)
         request = with_message(request, message)
     caller = call.target if call.parameters.wait_for_worker else StoringCaller(call.target)
-    began = await caller.call(request)
+    with continuing_trace(call.headers):
+        began = await caller.call(request)
     result: msgspec.Raw | UnsetType = UNSET
     if (sent := request.message) is not None and sent.is_update:
         update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
