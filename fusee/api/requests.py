@@ -1150,6 +1150,8 @@ class OverviewRequest(Request[Overview], frozen=True, tag="overview"):
     period: PeriodName
     first: str = ""
     """The name of the first workflow."""
+    knows_patterns: bool = False
+    """The caller can link to a group that has a pattern. Otherwise no type of error is split."""
 
     traits = replace(CountRunsRequest.traits, level=FormatLevel.OVERVIEW, feature="the overview")
 

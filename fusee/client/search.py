@@ -105,10 +105,12 @@ class SearchService:
             lambda executor, held, now_us: executor.count_statuses(query, up_to, held, now_us)
         )
 
-    async def overview(self, period: PeriodName, first: str) -> Overview:
+    async def overview(self, period: PeriodName, first: str, knows_patterns: bool) -> Overview:
         """Return the open problems and the workflows' activity. Raises like `count`."""
         return await self._answer(
-            lambda executor, held, now_us: executor.overview(period, first, held, now_us)
+            lambda executor, held, now_us: executor.overview(
+                period, first, held, now_us, knows_patterns=knows_patterns
+            )
         )
 
     async def open_code(self) -> list[tuple[int, str, str]]:

@@ -49,6 +49,7 @@ ATTEMPT = "run.attempt"
 STEP = "run.step"
 ERROR = "run.error"
 ERROR_TYPE = "run.error_type"
+ERROR_PATTERN = "run.error_pattern"
 HAS_LATER_RUN = "run.has_later_run"
 QUEUE = "run.queue"
 FIELDS: Mapping[str, AttributeKind] = {
@@ -65,6 +66,7 @@ FIELDS: Mapping[str, AttributeKind] = {
     STEP: TEXT,
     ERROR: TEXT,
     ERROR_TYPE: TEXT,
+    ERROR_PATTERN: TEXT,
     HAS_LATER_RUN: BOOL,
     QUEUE: TEXT,
 }
@@ -79,10 +81,12 @@ GROUPS = (
     STEP,
     ERROR,
     ERROR_TYPE,
+    ERROR_PATTERN,
     HAS_LATER_RUN,
     QUEUE,
 )
 ORDERS = ("started", "closed")
+ERRORS_ARE_ENCRYPTED = "errors cannot be searched, because payloads are encrypted"
 
 Known = Mapping[str, frozenset[AttributeKind]]
 """Maps the name of each existing attribute to the kinds of its values."""
@@ -179,11 +183,11 @@ class _Resolver:
         raise self._bad(field, f"no run has {field.name!r}; {hint}")
 
     def _built_in(self, field: QueryField) -> tuple[QueryField, frozenset[AttributeKind]]:
-        if field.name in (ERROR, ERROR_TYPE) and self._is_encrypted():
+        if field.name in (ERROR, ERROR_TYPE, ERROR_PATTERN) and self._is_encrypted():
             raise self._bad(
                 field,
-                "errors cannot be searched, because payloads are encrypted: neither the type nor"
-                " the text of an error is indexed. Use step, attempt or state",
+                f"{ERRORS_ARE_ENCRYPTED}: neither the type nor the text of an error is indexed. Use"
+                " step, attempt or state",
             )
         return field, frozenset((FIELDS[field.name],))
 

@@ -38,6 +38,7 @@ _INTERVALS_KEPT = 2 * max(period.intervals for period in PERIODS.values())
 """Counted back from the newest, which a worker whose clock is ahead may have written."""
 
 _GROUP = "state, workflow, step, error_type"
+_PROBLEM_KEY = f"depth, {_GROUP}, error_pattern, error_text"
 _IS_PROBLEM = "({row}.state = 'retrying' OR {row}.state = '' AND {row}.has_later_run = 0)"
 _HAS_RARE_STATE = "{row}.state NOT IN ('', 'active', 'waiting')"
 _COUNT_STATE = """
@@ -47,9 +48,11 @@ _COUNT_STATE = """
 """
 _OF_ROW = ", ".join(f"{{row}}.{column}" for column in _GROUP.split(", "))
 _COUNT_PROBLEM = f"""
-    INSERT INTO problems
-    VALUES (0, {_OF_ROW}, '', {{sign}}), (1, {_OF_ROW}, {{row}}.error_text, {{sign}})
-    ON CONFLICT (has_text, {_GROUP}, error_text) DO UPDATE SET count = count + excluded.count;
+    INSERT INTO problems VALUES
+        (0, {_OF_ROW}, '', '', {{sign}}),
+        (1, {_OF_ROW}, {{row}}.error_pattern, '', {{sign}}),
+        (2, {_OF_ROW}, {{row}}.error_pattern, {{row}}.error_text, {{sign}})
+    ON CONFLICT ({_PROBLEM_KEY}) DO UPDATE SET count = count + excluded.count;
 """
 
 
@@ -89,19 +92,22 @@ END""",
     PRIMARY KEY (workflow, version, state)
 ) {STRICT_WITHOUT_ROWID}""",
     f"""CREATE TABLE problems (
-    has_text INTEGER NOT NULL,
+    depth INTEGER NOT NULL,
     state TEXT NOT NULL,
     workflow TEXT NOT NULL,
     step TEXT NOT NULL,
     error_type TEXT NOT NULL,
+    error_pattern TEXT NOT NULL,
     error_text TEXT NOT NULL,
     count INTEGER NOT NULL,
-    PRIMARY KEY (has_text, {_GROUP}, error_text)
+    PRIMARY KEY ({_PROBLEM_KEY})
 ) {STRICT_WITHOUT_ROWID}""",
-    f"CREATE INDEX problems_by_count ON problems ({_GROUP}, count, error_text) WHERE has_text = 1",
+    f"CREATE INDEX patterns_by_count ON problems ({_GROUP}, count, error_pattern) WHERE depth = 1",
+    f"""CREATE INDEX texts_by_count ON problems ({_GROUP}, error_pattern, count, error_text)
+    WHERE depth = 2""",
     f"""CREATE TRIGGER drop_empty_problem AFTER UPDATE ON problems WHEN new.count = 0 BEGIN
-    DELETE FROM problems WHERE (has_text, {_GROUP}, error_text)
-        = (new.has_text, {_OF_ROW.format(row="new")}, new.error_text);
+    DELETE FROM problems WHERE ({_PROBLEM_KEY})
+        = (new.depth, {_OF_ROW.format(row="new")}, new.error_pattern, new.error_text);
 END""",
     _trigger("add_state", "INSERT", "new", _HAS_RARE_STATE, _COUNT_STATE),
     _trigger("drop_state", "DELETE", "old", _HAS_RARE_STATE, _COUNT_STATE),
@@ -112,7 +118,8 @@ END""",
 )
 """The comments in `activity` make a change of its constants rebuild the tables.
 
-`problems` counts each run twice: by its type of error, and with `has_text` also by its message.
+`problems` counts each run three times: at depth 0 by its type of error, at depth 1 also by the
+pattern of its message, and at depth 2 also by the message itself.
 """
 
 _ADD = "DO UPDATE SET count = count + excluded.count"

@@ -18,6 +18,7 @@ from fusee.engine.projection.fold import checksum_of, digest_of, paced
 from fusee.engine.projection.summary import OpenState, Summary, only_calls_steps
 from fusee.record.group import ONE_RECORD, join_journal, split_journal
 from fusee.record.kinds import Status
+from fusee.store.error_patterns import pattern_of
 from fusee.store.failures import is_damage
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.rows import decoded, journals_of
@@ -44,6 +45,7 @@ SCHEMA = (
     step TEXT NOT NULL,
     error_type TEXT NOT NULL,
     error_text TEXT NOT NULL,
+    error_pattern TEXT NOT NULL,
     checksum INTEGER NOT NULL,
     has_later_run INTEGER NOT NULL,
     summary TEXT NOT NULL,
@@ -68,6 +70,7 @@ class SummaryRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     step: str = ""
     error_type: str = ""
     error_text: str = ""
+    error_pattern: str = ""
 
 
 class _Stored(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -235,7 +238,8 @@ def _summary_of(row: RunRow, turns: bytes, pause: Callable[[], None]) -> Summary
 def _row(run: RunRow, summary: Summary) -> SummaryRow:
     step, attempt, error = summary.problem
     state = "" if run.status else summary.state.value
-    return SummaryRow(run.number, run.workflow, state, attempt, step, *error)
+    pattern = error.text and pattern_of(error.text)
+    return SummaryRow(run.number, run.workflow, state, attempt, step, *error, pattern)
 
 
 def _values(run: RunRow, summary: Summary) -> tuple[Value, ...]:

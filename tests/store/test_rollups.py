@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 from contextlib import closing
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, quote_plus, urlsplit
 
 import pytest
 from msgspec.structs import replace
@@ -43,7 +43,9 @@ ERRORS = [
     ConnectionError("two\nlines"),
     ConnectionError(),
     ValueError("503"),
+    OSError(),
 ]
+CAUSES = [f"{name} lacks" for name in "abcdefghijkl"]
 
 
 class ShopLog(RunLog):
@@ -74,7 +76,10 @@ def random_log(rng):
     for _ in range(900):
         log.now_us += int(rng.choice((1, 1, 0.3 * MINUTE_US, 40 * MINUTE_US)) * rng.random())
         name, step = f"run-{rng.randrange(120)}", rng.choice(("charge", "o'ship"))
-        error = rng.choice((*ERRORS, ERRORS[0], KeyError(rng.randrange(50))))
+        varied = f"{rng.choice(CAUSES)} {rng.randrange(9)}"
+        error = rng.choice(
+            (*ERRORS, ERRORS[0], KeyError(rng.randrange(50)), *[OSError(varied)] * 3)
+        )
         if not log.is_open(name):
             log.code = rng.choice((*CODE, CODE[0], CODE[0], ("checkout", "old")))
             log.start(name, retention_s=rng.choice((0, 0, 3600)))
@@ -199,17 +204,53 @@ def overview_of(log):
         return SearchExecutor(database.connection).overview("1h", "", {}, log.now_us)
 
 
-def test_frequent_messages_get_groups_and_unique_ones_share_one():
+def groups_of(texts, **options):
+    """Return the size and the message of each group, after checking its query."""
     log = ShopLog()
-    texts = ["no stock"] * 30 + ["declined"] * 20 + [f"order {n} is odd" for n in range(25)]
     for number, text in enumerate(texts):
         log.start(f"run-{number}")
         log.fail(f"run-{number}", "charge", ValueError(text))
     log.seal()
+    with closing(stored(log, 1)) as database:
+        executor = SearchExecutor(database.connection)
+        groups = executor.overview("1h", "", {}, log.now_us, **options).problems
+        for group in groups:
+            query = query_of(group, is_encrypted=False)
+            assert counter(log, executor, {})(query) == group.count, query
+            assert len(quote_plus(query)) < 8000
+    return [(group.count, group.error_text) for group in groups]
 
-    groups = [(one.count, one.error_text, one.has_one_text) for one in overview_of(log).problems]
 
-    assert groups == [(30, "no stock", True), (25, "order 9 is odd", False), (20, "declined", True)]
+def test_frequent_messages_get_groups_and_unique_ones_share_one():
+    texts = ["status 429"] * 30 + ["status 503"] * 20 + [f"status {n}" for n in range(25)]
+
+    assert groups_of(texts) == [(30, "status 429"), (25, "status 9"), (20, "status 503")]
+
+
+def test_each_cause_has_a_group_although_every_message_has_its_own_id():
+    gateway = [f"503 from the gateway for order {n}" for n in range(300)]
+    declined = [f"card of order {n} was declined" for n in range(20)]
+
+    groups = groups_of([*gateway, *declined, "order 7 has no address", ""])
+
+    assert groups == [(300, gateway[99]), (20, declined[9]), (1, "order 7 has no address"), (1, "")]
+
+
+@pytest.mark.parametrize("frequent", ["no stock", ""])
+def test_messages_that_differ_in_a_name_share_one_group(frequent):
+    texts = [f"{name} has no account" for name in "abcdefghijklmnop"]
+
+    assert groups_of([*texts, frequent, frequent]) == [(16, texts[-1]), (2, frequent)]
+
+
+def test_the_link_of_the_remaining_group_stays_short():
+    groups = groups_of([letter * 300 for letter in "一二三四五六七八"])
+
+    assert [count for count, _ in groups] == [5, 1, 1, 1]
+
+
+def test_a_ui_of_an_earlier_release_gets_only_groups_that_it_can_link_to():
+    assert groups_of(["order 1 is odd", "no stock"], knows_patterns=False) == [(2, "")]
 
 
 def test_a_duration_is_in_the_bin_that_begins_with_it():

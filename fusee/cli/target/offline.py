@@ -117,9 +117,12 @@ class OfflineCaller:
                 return lambda runs: _search(runs).count(ListRequest(query, keys=keys), {}, now_us)
             case requests.StatusCountsRequest(query, up_to):
                 return lambda runs: _search(runs).count_statuses(query, up_to, {}, now_us)
-            case requests.OverviewRequest(period, first):
+            case requests.OverviewRequest(period, first, knows_patterns):
                 return lambda runs: replace(
-                    _search(runs).overview(period, first, {}, now_us), knows_holds=False
+                    _search(runs).overview(
+                        period, first, {}, now_us, knows_patterns=knows_patterns
+                    ),
+                    knows_holds=False,
                 )
             case requests.ShowRequest() as show:
                 return lambda runs: _describe(runs.table, show)

@@ -151,7 +151,11 @@ class ProblemGroup(msgspec.Struct, frozen=True):
     has_one_text: bool = False
     """Whether the group is defined by that message."""
     other_texts: list[str] = []
-    """The messages of this type of error that have groups of their own."""
+    """The messages that are left out, because they have groups of their own."""
+    error_pattern: str | None = None
+    """The pattern of all the group's messages, if the group is defined by it."""
+    other_patterns: list[str] = []
+    """The patterns that are left out, because they have groups of their own."""
 
 
 class Overview(msgspec.Struct, frozen=True):

@@ -246,11 +246,23 @@ class SearchExecutor:
             dict(statuses), dict(reasons), partial, dict(states), rollups.workflows()
         )
 
-    def overview(self, period: PeriodName, first: str, held: HoldReasons, now_us: int) -> Overview:
+    def overview(
+        self,
+        period: PeriodName,
+        first: str,
+        held: HoldReasons,
+        now_us: int,
+        *,
+        knows_patterns: bool = True,
+    ) -> Overview:
         """Return the open problems, and the activity of the workflows from the name `first` on."""
         with self._read_transaction():
             return self._rollups(held).overview(
-                PERIODS[period], first, now_us, is_encrypted=self.is_encrypted()
+                PERIODS[period],
+                first,
+                now_us,
+                is_encrypted=self.is_encrypted(),
+                knows_patterns=knows_patterns,
             )
 
     def _rollups(self, held: HoldReasons) -> RollupReader:

@@ -10,6 +10,7 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.durations import instant
 from fusee.engine.projection.summary import OpenState
@@ -36,8 +37,12 @@ if TYPE_CHECKING:
 PAGE_WORKFLOWS = 10
 GROUPS_MAX = 30
 """The most groups of problems of each kind, before they are split by message."""
+PATTERNS_MAX = 8
+"""The most patterns of one type of error that get groups of their own."""
+PATTERNS_BYTES_MAX = 2_000
+"""Their total size. The link of the remaining group lists them, and must pass a proxy."""
 TEXTS_MAX = 3
-"""The most messages of one type of error that get groups of their own."""
+"""The most messages of one pattern that get groups of their own."""
 TEXT_SHARE_MIN = 0.05
 """A rarer message gets none, because it probably names an order or a customer."""
 
@@ -52,7 +57,8 @@ SELECT workflow, count(*) FROM runs INDEXED BY runs_awake
 WHERE awake = 1 AND {COMPUTED[STATE]} = 'active' GROUP BY 1
 """
 _RETRIES = (
-    "SELECT runs.workflow, step, error_type, error_text, count(*) FROM {} GROUP BY 1, 2, 3, 4"
+    "SELECT runs.workflow, step, error_type, error_pattern, error_text, count(*) FROM {}"
+    " GROUP BY 1, 2, 3, 4, 5"
 )
 _HELD_RETRIES = _RETRIES.format(
     "held CROSS JOIN summaries USING (number) CROSS JOIN runs USING (number)"
@@ -63,11 +69,16 @@ _ALL_HELD_RETRIES = _RETRIES.format(
 )
 _GROUPS = """
 SELECT workflow, step, iif(?, '', error_type), sum(count) FROM problems
-WHERE has_text = 0 AND state = ? AND workflow NOT IN (?, ?) GROUP BY 1, 2, 3
+WHERE depth = 0 AND state = ? AND workflow NOT IN (?, ?) GROUP BY 1, 2, 3
+"""
+_PATTERNS = """
+SELECT error_pattern, count FROM problems INDEXED BY patterns_by_count
+WHERE depth = 1 AND state = ? AND workflow = ? AND step = ? AND error_type = ?
+ORDER BY count DESC, error_pattern DESC LIMIT ?
 """
 _TEXTS = """
-SELECT error_text, count FROM problems INDEXED BY problems_by_count
-WHERE has_text = 1 AND state = ? AND workflow = ? AND step = ? AND error_type = ?
+SELECT error_text, count FROM problems INDEXED BY texts_by_count
+WHERE depth = 2 AND state = ? AND workflow = ? AND step = ? AND error_type = ? AND error_pattern = ?
 ORDER BY count DESC, error_text DESC LIMIT ?
 """
 _ACTIVITY = """
@@ -89,6 +100,9 @@ SELECT json_group_array(json_array(workflow, bin, total)) FROM (
 """SQLite adds up the rows of `activity`, because more runs fill more of the bins of durations."""
 _decode_series = msgspec.json.Decoder(list[tuple[str, int, int, int]]).decode
 _decode_durations = msgspec.json.Decoder(list[tuple[str, int, int]]).decode
+
+_Messages = defaultdict[str, Counter[str]]
+"""The number of runs by pattern and by message."""
 
 
 class _Group(NamedTuple):
@@ -152,7 +166,9 @@ class RollupReader:
             workflows=self.workflows(),
         )
 
-    def overview(self, period: Period, first: str, now_us: int, *, is_encrypted: bool) -> Overview:
+    def overview(
+        self, period: Period, first: str, now_us: int, *, is_encrypted: bool, knows_patterns: bool
+    ) -> Overview:
         """Return the problems, and the activity of the workflows from the name `first` on."""
         names = [name for name in self.workflows() if name >= first]
         begin = now_us // (period.interval_s * 1_000_000) - period.intervals + 1
@@ -163,7 +179,9 @@ class RollupReader:
         counts = {"held": self._holds.total()}
         problems = held[:GROUPS_MAX]
         for kind in ("retrying", "failed"):
-            counts[kind], groups = self._problems(kind, is_encrypted=is_encrypted)
+            counts[kind], groups = self._problems(
+                kind, is_encrypted=is_encrypted, knows_patterns=knows_patterns
+            )
             problems += groups
         return Overview(
             instant(begin * period.interval_s * 1_000_000),
@@ -203,31 +221,65 @@ class RollupReader:
         ]
 
     def _problems(
-        self, kind: Literal["retrying", "failed"], *, is_encrypted: bool
+        self, kind: Literal["retrying", "failed"], *, is_encrypted: bool, knows_patterns: bool
     ) -> tuple[int, list[ProblemGroup]]:
         """Return the number of runs that have one kind of problem, and their largest groups."""
         state = kind if kind == "retrying" else ""
-        held: defaultdict[_Group, Counter[str]] = defaultdict(Counter)
-        if kind == "retrying":
-            query = _ALL_HELD_RETRIES if self._has_retries_without_code else _HELD_RETRIES
-            for workflow, step, error_type, text, count in self._execute(Sql(query)):
-                held[_Group(workflow, step, "" if is_encrypted else error_type)][text] += count
+        held: defaultdict[_Group, _Messages] = defaultdict(lambda: defaultdict(Counter))
         sizes: Counter[_Group] = Counter()
         for *key, count in self._execute(Sql(_GROUPS, (is_encrypted, state, *_INTERNAL))):
-            sizes[_Group(*key)] = count - held[_Group(*key)].total()
+            sizes[_Group(*key)] = count
+        if kind == "retrying":
+            query = _ALL_HELD_RETRIES if self._has_retries_without_code else _HELD_RETRIES
+            for workflow, step, error_type, pattern, text, count in self._execute(Sql(query)):
+                group = _Group(workflow, step, "" if is_encrypted else error_type)
+                held[group][pattern][text] += count
+                sizes[group] -= count
+        sizes = +sizes
         groups: list[ProblemGroup] = []
-        for group, count in sorted((+sizes).items(), key=_largest_first)[:GROUPS_MAX]:
+        for group, count in sorted(sizes.items(), key=_largest_first)[:GROUPS_MAX]:
             whole = ProblemGroup(kind, group.workflow, count, "", group.step, group.error_type)
-            texts: Counter[str] = Counter()
-            if group.error_type:
-                limit = TEXTS_MAX + 1 + len(held[group])
-                texts = Counter(dict(self._execute(Sql(_TEXTS, (state, *group, limit)))))
-            groups += _by_text(whole, texts - held[group])
+            if group.error_type and knows_patterns:
+                groups += self._by_pattern(whole, (state, *group), held[group])
+            else:
+                groups.append(whole)
         return sizes.total(), sorted(groups, key=lambda group: -group.count)
+
+    def _by_pattern(
+        self, whole: ProblemGroup, key: tuple[str, ...], held: _Messages
+    ) -> Iterator[ProblemGroup]:
+        """Split the runs with one type of error: by their commonest patterns, and the rest."""
+
+        def texts_of(pattern: str) -> Counter[str]:
+            asked = *key, pattern, TEXTS_MAX + 1 + len(held[pattern])
+            return Counter(dict(self._execute(Sql(_TEXTS, asked)))) - held[pattern]
+
+        found = self._execute(Sql(_PATTERNS, (*key, PATTERNS_MAX + 1 + len(held))))
+        patterns = +Counter({pattern: count - held[pattern].total() for pattern, count in found})
+        own = _with_own_groups(patterns)
+        for pattern in own:
+            part = replace(whole, count=patterns[pattern], error_pattern=pattern)
+            yield from _by_text(part, texts_of(pattern))
+        if left := whole.count - sum(patterns[pattern] for pattern in own):
+            others = (pattern for pattern, _ in patterns.most_common() if pattern not in own)
+            example = next((text for pattern in others for text in texts_of(pattern)), "")
+            yield replace(whole, count=left, error_text=example, other_patterns=own)
+
+
+def _with_own_groups(patterns: Counter[str]) -> list[str]:
+    """Choose among the commonest patterns. If there are many, they probably contain names."""
+    least = 1 if len(patterns) <= PATTERNS_MAX else 2
+    common = [pattern for pattern, count in patterns.most_common(PATTERNS_MAX) if count >= least]
+    while sum(len(pattern.encode()) for pattern in common) > PATTERNS_BYTES_MAX:
+        common.pop()
+    return common
 
 
 def _by_text(whole: ProblemGroup, texts: Counter[str]) -> Iterator[ProblemGroup]:
-    """Split a group: one for each of its frequent messages, and one for the rest."""
+    """Split the runs with one pattern: by their frequent messages, and the rest.
+
+    That keeps apart the numbers that are no IDs, such as the statuses 429 and 503.
+    """
     least = min(whole.count, max(2, whole.count * TEXT_SHARE_MIN))
     frequent = [
         (text, count)
@@ -236,11 +288,11 @@ def _by_text(whole: ProblemGroup, texts: Counter[str]) -> Iterator[ProblemGroup]
         if text and text.isprintable() and count >= least
     ]
     for text, count in frequent:
-        yield msgspec.structs.replace(whole, count=count, error_text=text, has_one_text=True)
+        yield replace(whole, count=count, error_text=text, has_one_text=True, error_pattern=None)
     if left := whole.count - sum(count for _, count in frequent):
         others = [text for text, _ in frequent]
         example = next((text for text, _ in texts.most_common() if text not in others), "")
-        yield msgspec.structs.replace(whole, count=left, error_text=example, other_texts=others)
+        yield replace(whole, count=left, error_text=example, other_texts=others)
 
 
 def _by_kind(counts: Counter[tuple[str, Any]], workflows: list[str]) -> Counter[Any]:

@@ -28,6 +28,7 @@ from fusee.search.expressions import (
 from fusee.search.resolve import (
     ATTEMPT,
     ERROR,
+    ERROR_PATTERN,
     ERROR_TYPE,
     FIELDS,
     HAS_LATER_RUN,
@@ -104,6 +105,7 @@ _SUMMARY_COLUMNS = {
     ATTEMPT: ("attempt", "attempt != 0"),
     STEP: ("step", "step != ''"),
     ERROR_TYPE: ("error_type", "error_type != ''"),
+    ERROR_PATTERN: ("error_pattern", "error_pattern != ''"),
     ERROR: ("(error_type || iif(error_text = '', '', ': ' || error_text))", "error_type != ''"),
 }
 """For each field that `summaries` has: its value, and the condition for having one."""
@@ -236,7 +238,7 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
     if name == STATE:
         return _numbers_in_state(condition)
     if name in _SUMMARY_COLUMNS:
-        is_indexed = is_equal and name != ERROR
+        is_indexed = is_equal and name not in (ERROR, ERROR_PATTERN)
         return sql("SELECT number FROM summaries WHERE {}", _summary_test(condition)), is_indexed
     if name in _INDEXED:
         test = _compared(_COLUMNS[name], _stored(condition))

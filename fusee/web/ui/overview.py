@@ -32,7 +32,7 @@ async def overview_page(call: PageCall) -> Page:
     if name not in PERIODS:
         raise ValueError(f"period={name[:40]!r}: choose one of {', '.join(PERIODS)}")
     try:
-        overview = await call.target.call(OverviewRequest(name, first))
+        overview = await call.target.call(OverviewRequest(name, first, knows_patterns=True))
     except UpgradeRequired as error:
         return Page("overview.html", {"overview": None, "unavailable": str(error)})
     axis = TimeAxis(overview.since, PERIODS[name])
@@ -63,12 +63,24 @@ def query_of(group: ProblemGroup, *, is_encrypted: bool) -> str:
     conditions = [KINDS[group.kind], workflow, _equals_or_none("run.step", group.step)]
     if not is_encrypted:
         conditions.append(_equals_or_none("run.error_type", group.error_type))
+    if group.error_pattern is not None:
+        conditions.append(_equals_or_none("run.error_pattern", group.error_pattern))
+    if group.other_patterns:
+        conditions.append(_with_none_of(group.other_patterns))
     if group.has_one_text:
         conditions.append(equals("run.error", f"{group.error_type}: {group.error_text}"))
     if group.other_texts:
         others = ", ".join(quoted(f"{group.error_type}: {text}") for text in group.other_texts)
         conditions.append(f"run.error NOT IN ({others})")
     return " AND ".join(conditions)
+
+
+def _with_none_of(patterns: list[str]) -> str:
+    """Return the condition that a run has none of these patterns. The empty pattern is null."""
+    listed = ", ".join(quoted(pattern) for pattern in patterns if pattern)
+    if "" not in patterns:
+        return f"NOT run.error_pattern IN ({listed})"
+    return f"run.error_pattern NOT IN ({listed})" if listed else "run.error_pattern IS NOT NULL"
 
 
 def _equals_or_none(field: str, text: str) -> str:
