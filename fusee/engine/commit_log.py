@@ -136,6 +136,11 @@ class GroupCommitLog(CommitLog, Protocol):
     primary becomes reachable.
     """
 
+    @property
+    def reign(self) -> Reign:
+        """The reign that the tickets belong to, ended or not."""
+        ...
+
     def follow(
         self,
         on_role: Callable[[PrimaryRole | BackupRole], None],

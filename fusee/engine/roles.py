@@ -52,7 +52,7 @@ class Roles:
         assert fold.dues is not None, "a possible primary tracks due times"
         self.leads = False
         self.is_leaving = False
-        """This replica is the primary and is handing over, so no new work starts (HO-1)."""
+        """This replica is the primary and its reign is ending, so no new work starts (HO-1)."""
         self.primary: int | None = None
         """The primary's slot; None if it is unknown, or if it is this replica."""
         self.is_replaced = False
@@ -84,7 +84,7 @@ class Roles:
         return self.leads and not self.is_leaving
 
     def leave(self) -> None:
-        """Start no new work, because a handover is about to begin. Only a deposition ends this.
+        """Start no new work, because the reign is about to end. Only a deposition ends this.
 
         Step outcomes that still wait for a turn are recorded (DR-9).
         """

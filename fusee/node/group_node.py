@@ -32,6 +32,7 @@ from fusee.node.group_clock import record_wall_clock
 from fusee.node.handover_policy import HandoverPolicy
 from fusee.node.lag import LagMeter
 from fusee.node.log_maintenance import IdleSealer, LogScrubber
+from fusee.node.quiescence import Quiescence
 from fusee.node.status import StatusTracker
 from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
 from fusee.vr.reads import is_followed, quorum_ns
@@ -90,6 +91,7 @@ class GroupNode:
         self.decided = CommittedBatchCache()
         self.tracker = StatusTracker(state, clock)
         self.handover_policy = HandoverPolicy(state, self.tracker, clock)
+        self.quiescence = Quiescence(state, clock)
         self.snapshot: NodeSnapshot = initial_snapshot(state)
         """The snapshot that was published last."""
         self._next: NodeSnapshot = self.snapshot
@@ -217,9 +219,14 @@ class GroupNode:
         """Request a new member table or a higher format level.
 
         `then` receives True once the group has committed the change (M-11). It receives False if
-        this node is not or no longer the primary, or if a different change is pending.
+        this node is not or no longer the primary, or if a different change is pending. The engine
+        quiesces before the epoch ends (HO-6).
         """
         self._handle(Cause.OPERATOR, self._request_reconfig, members, level, then)
+
+    def on_quiesced(self) -> None:
+        """End the epoch now if it only waited for the engine's report."""
+        self._handle(Cause.OPERATOR, self.replica.full_check, Ready())
 
     def withdraw(self, members: tuple[Member, ...]) -> None:
         """Withdraw the pending change to these members (M-12)."""
@@ -282,8 +289,10 @@ class GroupNode:
         replica, now_ns = self.replica, self._clock.monotonic_ns()
         if (slot := self.handover_policy.take_target()) is not None:
             self._carry_out(replica.hand_over(slot, now_ns), Cause.HANDOVER)
-        elif replica.may_end_epoch(now_ns):
+        elif replica.may_end_epoch(now_ns) and self.quiescence.may_end_epoch():
             self._carry_out(replica.end_epoch(self._now_us)[1], Cause.OPERATOR)
+        elif self.quiescence.is_in_vain():
+            self._carry_out(replica.lead_anew(now_ns), Cause.OPERATOR)
         elif self._wants_mark and self._next.leading and replica.can_propose:
             self._wants_mark = False
             self._carry_out(replica.mark(self._now_us)[1], Cause.OTHERS)
@@ -439,7 +448,8 @@ class GroupNode:
             self._next = replace(self._next, leading=leading, is_halted=is_halted)
             self.tracker.is_leading = leading is not None
         is_mark_due = self._wants_mark and leading is not None
-        if is_halted or is_mark_due or self._asked or self._wanted is not None:
+        is_awaited = self._asked or self._wanted is not None or self.quiescence.has_begun
+        if is_halted or is_mark_due or is_awaited:
             state.is_steady = False
 
     def _renew_right(self, reign: Reign) -> None:

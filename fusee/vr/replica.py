@@ -236,6 +236,12 @@ class Replica:
             view_change.enter(state, state.view + ahead, now_ns, ready)
         return self.full_check(ready, now_ns)
 
+    def lead_anew(self, now_ns: int) -> Ready:
+        """On the primary, end the reign by entering the next view that it leads itself (HO-7)."""
+        ready = Ready()
+        view_change.enter(self.state, self.state.view + self.state.member_count, now_ns, ready)
+        return self.full_check(ready, now_ns)
+
     def read(self, token: int, now_ns: int) -> Ready | None:
         """Ask a quorum to confirm that this replica is still the primary. Return None if it is not.
 

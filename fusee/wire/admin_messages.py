@@ -33,6 +33,8 @@ GRACE_MS_MAX = 3_600_000
 """The longest grace period of a handover. It is limited because all runs wait meanwhile."""
 Level = Annotated[int, msgspec.Meta(ge=INITIAL_LEVEL, lt=2**32)]
 TimeoutMs = Annotated[int, msgspec.Meta(ge=0, le=24 * 3_600_000)]
+GraceMs = Annotated[int, msgspec.Meta(ge=0, le=GRACE_MS_MAX)]
+GRACE_MS = int(HANDOVER_GRACE_S * 1000)
 
 
 class AdminMessage(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -105,8 +107,10 @@ class Replace(AdminMessage, frozen=True, tag="replace"):
     within_ms: TimeoutMs = 60_000
     """How long the operator waits.
 
-    If the change is not proposed by then, it is cancelled (M-12).
+    If the change could not be proposed by then, it is cancelled (M-12). The grace period is extra.
     """
+    grace_ms: GraceMs = GRACE_MS
+    """How long running step functions may take to finish before the epoch ends (HO-6)."""
 
 
 class Grow(AdminMessage, frozen=True, tag="grow"):
@@ -116,6 +120,7 @@ class Grow(AdminMessage, frozen=True, tag="grow"):
     epoch: Number
     members: tuple[Member, ...]
     within_ms: TimeoutMs = 60_000
+    grace_ms: GraceMs = GRACE_MS
 
 
 class RaiseLevel(AdminMessage, frozen=True, tag="raise_level"):
@@ -125,6 +130,11 @@ class RaiseLevel(AdminMessage, frozen=True, tag="raise_level"):
     epoch: Number
     format_level: Level
     within_ms: TimeoutMs = 60_000
+    grace_ms: GraceMs = GRACE_MS
+
+
+EpochChange = Replace | Grow | RaiseLevel
+"""The requests that end the epoch."""
 
 
 class Release(AdminMessage, frozen=True, tag="release"):
@@ -142,7 +152,7 @@ class HandOver(AdminMessage, frozen=True, tag="hand_over"):
     group_id: Identity
     view: Number
     to: Slot
-    grace_ms: Annotated[int, msgspec.Meta(ge=0, le=GRACE_MS_MAX)] = int(HANDOVER_GRACE_S * 1000)
+    grace_ms: GraceMs = GRACE_MS
     """How long running step functions may take to finish. No new work starts meanwhile."""
     by: Text = ""
 
@@ -346,18 +356,21 @@ class Released(AdminMessage, frozen=True, tag="released"):
     """The reservation is cancelled."""
 
 
-class Replaced(AdminMessage, frozen=True, tag="replaced"):
-    """The change is committed: the learners are members, or the format level is raised."""
-
-    epoch: Number
-
-
 class InterruptedStep(AdminMessage, frozen=True):
-    """A step function that did not finish before its primary handed over. It will run again."""
+    """A step function that did not finish within its grace period. It will run again."""
 
     run: str
     """Workflow id and ordinal."""
     step: str
+
+
+class Replaced(AdminMessage, frozen=True, tag="replaced"):
+    """The change is committed: the learners are members, or the format level is raised."""
+
+    epoch: Number
+    cut_off: tuple[InterruptedStep, ...] = ()
+    note: Text = ""
+    """Additional information for the operator."""
 
 
 class OperationStarted(AdminMessage, frozen=True, tag="begun"):
@@ -380,6 +393,9 @@ class RequestRefusal(AdminMessage, frozen=True, tag="no"):
 
     reason: Text
     text: Text
+    cut_off: tuple[InterruptedStep, ...] = ()
+    """The steps that were interrupted for a change of epoch, which has then failed."""
+    note: Text = ""
 
 
 class RequestRefusalReason(StrEnum):

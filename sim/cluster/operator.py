@@ -15,12 +15,13 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from fusee.admin.plans.add_learners import CannotJoin
 from fusee.admin.plans.init import InitRefused, carry_out, plan_init
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.learners import wait_for_primary
 from fusee.cli.cluster.replace import replace_member
 from fusee.cli.cluster.upgrade import _finalize
@@ -31,15 +32,19 @@ from sim.cluster.loops import ThreadLoop
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Callable, Coroutine
     from random import Random
 
+    from fusee.admin.status.group_view import GroupView
     from sim.cluster.machine import Machine
     from sim.cluster.observer import ClusterObserver
     from sim.cluster.sockets import Network
 
+T = TypeVar("T")
+
 AGAIN_S: Final = 0.1
 TIMEOUTS_S: Final = (0.005, 0.05, 2.0, 2.0)
+GRACES_S: Final = (0.0, 0.05, 2.0)
 RESTARTS_S: Final = (0.2, 1.0)
 FOR_GOOD_S: Final = 1e6
 OWN_SLOT: Final = 99
@@ -83,6 +88,19 @@ class Operator:
         """Have the group commit the newest format level."""
         self._begin(self._finalize())
 
+    def run(
+        self, command: Callable[[GroupTarget, GroupView], Coroutine[Any, Any, T]]
+    ) -> asyncio.Task[T]:
+        """Run a command once, on the group's present state. A scenario reads its result."""
+
+        async def poll_and_run() -> T:
+            target = self._target()
+            view = target.evaluate(await poll_group(target.seeds))
+            assert view is not None, "a replica answers"
+            return await command(target.pinned_to(view), view)
+
+        return self._loop.create_task(poll_and_run())
+
     def sees_to(self, member_slot: int) -> bool:
         """Whether somebody waits to have a slot."""
         return any(machine.member_slot == member_slot for machine in self._cases)
@@ -125,9 +143,13 @@ class Operator:
             view = target.evaluate(await poll_group(target.seeds))
             with suppress(CommandFailed):
                 timeout_s = self._random.choice(TIMEOUTS_S)
-                if view and (await _finalize(target, view, timeout_s)).format_level == NEWEST_LEVEL:
+                now = view and await _finalize(target, view, timeout_s, self._grace())
+                if now and now.format_level == NEWEST_LEVEL:
                     return
             await asyncio.sleep(AGAIN_S)
+
+    def _grace(self) -> StepGrace:
+        return StepGrace(self._random.choice(GRACES_S), say=lambda line: None)
 
     def _target(self) -> GroupTarget:
         return GroupTarget(tuple(one.address for one in self._machines), None, group_id=GROUP)
@@ -173,7 +195,13 @@ class Operator:
         timeout_s = self._random.choice(TIMEOUTS_S)
         try:
             member, epoch = await replace_member(
-                target.pinned_to(view), view, machine.name, machine.address, is_sure, timeout_s
+                target.pinned_to(view),
+                view,
+                machine.name,
+                machine.address,
+                is_sure,
+                timeout_s,
+                self._grace(),
             )
         except (CannotJoin, CommandFailed, NoAnswer):
             machine.marks.hit("replace:again")

@@ -124,6 +124,9 @@ class Desk:
         self.sent.append((slot, message))
         self.group.carry(self.slot, slot, message)
 
+    def set_members(self, table: object, guests: object) -> None:
+        """Do nothing: the members of these groups keep their slots."""
+
     def append(self, payload: bytes) -> int:
         """Let the engine append a group and end its iteration."""
         self.commit_log.now_us()

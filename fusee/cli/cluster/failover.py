@@ -13,6 +13,7 @@ import click
 from fusee.admin.plans.failover import FailoverRefused, lines_of, plan_failover, view_change_targets
 from fusee.admin.status.candidates import candidates_of
 from fusee.cli.cluster.handover import (
+    cut_off_rows,
     grace_option,
     hand_over,
     lead_timeout_option,
@@ -151,7 +152,7 @@ def _print_outcome(
                 "view": leader.view,
                 "was": was,
                 "took_ms": round(took_s * 1000),
-                "cut_off": [{"run": one.run, "step": one.step} for one in cut_off],
+                "cut_off": cut_off_rows(cut_off),
             }
         )
         return

@@ -11,6 +11,8 @@ import click
 from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.grow import members_since, slots_of
 from fusee.admin.status.poll import NoAnswer, ask
+from fusee.cli.cluster.grace import StepGrace
+from fusee.cli.cluster.handover import grace_option
 from fusee.cli.cluster.learners import (
     DISK_S,
     join_timeout_option,
@@ -47,18 +49,21 @@ if TYPE_CHECKING:
     " option, or separate them with a comma.",
 )
 @join_timeout_option
+@grace_option
 @output_option
 @group_options
-def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s: float) -> None:
+def grow(
+    target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s: float, grace_s: float
+) -> None:
     """Add two blank replicas to the group, which grows from one to three or from three to five.
 
     The group keeps serving requests. Exits with 0 once the new members hold the log and the
     enlarged group has a primary. If the command is interrupted, repeat it to resume.
     """
     view = require_initialised(target.poll())
-    target = target.pinned_to(view)
+    target, grace = target.pinned_to(view), StepGrace(grace_s)
     try:
-        members, now = asyncio.run(_grow(target, view, addresses, timeout_s))
+        members, now = asyncio.run(_grow(target, view, addresses, timeout_s, grace))
     except CannotJoin as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     except NoAnswer as error:
@@ -66,7 +71,8 @@ def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s
     assert now.primary is not None
     if output == JSON:
         rows = [{"index": one.slot, "name": one.name, "address": one.address} for one in members]
-        print_json({"new": rows, "epoch": now.epoch, "primary": now.primary.replica})
+        primary = now.primary.replica
+        print_json({"new": rows, "epoch": now.epoch, "primary": primary, "cut_off": grace.rows()})
     else:
         click.echo(
             f"grown: {now.cluster} has {len(now.replicas)} replicas since epoch {now.epoch};"
@@ -75,7 +81,11 @@ def grow(target: GroupTarget, output: str, addresses: tuple[str, ...], timeout_s
 
 
 async def _grow(
-    target: GroupTarget, view: GroupView, addresses: tuple[str, ...], timeout_s: float
+    target: GroupTarget,
+    view: GroupView,
+    addresses: tuple[str, ...],
+    timeout_s: float,
+    grace: StepGrace,
 ) -> tuple[tuple[Member, ...], GroupView]:
     deadline = asyncio.get_running_loop().time() + timeout_s
     new = [await status_at(target, address) for address in addresses]
@@ -92,5 +102,5 @@ async def _grow(
             return Grow(now.group_id, now.epoch, members, within_ms)
 
         names = " and ".join(one.name for one in members)
-        epoch = await wait_until_members(target, f"{names} are", question, deadline)
-    return members, await wait_for_primary(target, addresses, epoch, deadline)
+        epoch = await wait_until_members(target, f"{names} are", question, deadline, grace)
+    return members, await wait_for_primary(target, addresses, epoch, deadline + grace.extra_s)

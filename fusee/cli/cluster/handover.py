@@ -47,8 +47,7 @@ grace_option = click.option(
     default=HANDOVER_GRACE_S,
     show_default=True,
     metavar="SECONDS",
-    help="How long running step functions may take to finish before the handover. No new step"
-    " starts meanwhile.",
+    help="How long running step functions may take to finish first. No new step starts meanwhile.",
 )
 
 
@@ -91,15 +90,22 @@ async def hand_over(
             raise CommandFailed(ExitCode.REFUSED, f"refused: {answer.text}")
         if isinstance(answer, OperationStarted):
             cut_off = answer.cut_off
-            _print_interrupted_steps(move, answer)
+            for line in interruption_lines(move.primary.name, cut_off, answer.note):
+                note(line)
     return await wait_for_new_primary(target, view, move.view, move.head_op, timeout_s), cut_off
 
 
-def _print_interrupted_steps(move: FailoverPlan, begun: OperationStarted) -> None:
-    for one in begun.cut_off:
-        note(f"step '{one.step}' of run {one.run} was interrupted and will run again")
-    if begun.note:
-        note(f"{move.primary.name}: {begun.note}")
+def interruption_lines(primary: str, cut_off: Sequence[InterruptedStep], remark: str) -> list[str]:
+    """Return a line for each step that a primary has cut off, and one for its remark, if any."""
+    lines = [
+        f"step '{one.step}' of run {one.run} was interrupted and will run again" for one in cut_off
+    ]
+    return [*lines, f"{primary}: {remark}"] if remark else lines
+
+
+def cut_off_rows(cut_off: Sequence[InterruptedStep]) -> list[dict[str, str]]:
+    """Return the field `cut_off` of a command's JSON."""
+    return [{"run": one.run, "step": one.step} for one in cut_off]
 
 
 async def set_drained(

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import waiting_option
 from fusee.wire.admin_messages import GetStatus, StatusReply
@@ -15,10 +15,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.admin.status.group_view import GroupView
+    from fusee.cli.cluster.grace import StepGrace
     from fusee.cli.target.group import GroupTarget
-    from fusee.wire.admin_messages import Grow, Replace
+    from fusee.wire.admin_messages import EpochChange
 
-    RequestBuilder = Callable[[GroupView, int], Replace | Grow]
+    RequestBuilder = Callable[[GroupView, int], EpochChange]
     """Builds the request to the primary from the group's state and a timeout in milliseconds."""
 
 POLL_S = 0.05
@@ -39,7 +40,7 @@ async def status_at(target: GroupTarget, address: str) -> StatusReply:
 
 
 async def wait_until_members(
-    target: GroupTarget, who: str, question: RequestBuilder, deadline: float
+    target: GroupTarget, who: str, question: RequestBuilder, deadline: float, grace: StepGrace
 ) -> int:
     """Send the request to the current primary until the change is committed. Return the epoch.
 
@@ -51,10 +52,9 @@ async def wait_until_members(
     while (left_s := deadline - loop.time()) > 0:
         view = target.evaluate(await poll_group(target.seeds, target.tls))
         if view is not None and view.primary is not None:
-            primary = view.replicas[view.primary.slot].address
             asked = question(view, round(left_s * 1000))
             try:
-                epoch = epoch_of(await ask(primary, asked, target.tls, left_s + MEMBER_S))
+                epoch = epoch_of(await grace.ask(target, view, asked))
             except NoAnswer as error:
                 missing, epoch = str(error), None  # The primary failed; retry with the next one.
             except JoinTimeout as error:

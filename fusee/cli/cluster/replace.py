@@ -11,6 +11,8 @@ from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.replace import check_again, check_old, successor_of
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address, split_address
+from fusee.cli.cluster.grace import StepGrace
+from fusee.cli.cluster.handover import grace_option
 from fusee.cli.cluster.learners import (
     DISK_S,
     join_timeout_option,
@@ -46,10 +48,17 @@ if TYPE_CHECKING:
 )
 @click.option("--yes", is_flag=True, help="Replace the old replica even if it still answers.")
 @join_timeout_option
+@grace_option
 @output_option
 @group_options
 def replace(
-    target: GroupTarget, output: str, replica: str, address: str, yes: bool, timeout_s: float
+    target: GroupTarget,
+    output: str,
+    replica: str,
+    address: str,
+    yes: bool,
+    timeout_s: float,
+    grace_s: float,
 ) -> None:
     """Replace a replica whose directory is lost with a blank replica.
 
@@ -61,9 +70,11 @@ def replace(
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--with") from None
     view = require_initialised(target.poll())
-    target = target.pinned_to(view)
+    target, grace = target.pinned_to(view), StepGrace(grace_s)
     try:
-        member, epoch = asyncio.run(replace_member(target, view, replica, address, yes, timeout_s))
+        member, epoch = asyncio.run(
+            replace_member(target, view, replica, address, yes, timeout_s, grace)
+        )
     except CannotJoin as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     except NoAnswer as error:
@@ -71,28 +82,47 @@ def replace(
     if any(one.incarnation == member.incarnation for one in view.replicas):
         click.echo(f"note: {member.name} was a member already; nothing was changed", err=True)
     if output == JSON:
-        print_json({"replica": member.name, "address": member.address, "epoch": epoch})
+        print_json(
+            {
+                "replica": member.name,
+                "address": member.address,
+                "epoch": epoch,
+                "cut_off": grace.rows(),
+            }
+        )
     else:
         click.echo(f"replaced: {member.name} at {member.address} is a member since epoch {epoch}")
 
 
 async def replace_member(
-    target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, timeout_s: float
+    target: GroupTarget,
+    view: GroupView,
+    name: str,
+    address: str,
+    is_sure: bool,
+    timeout_s: float,
+    grace: StepGrace,
 ) -> tuple[Member, int]:
     """Replace a member. Return the new member and the epoch in which it joined.
 
     Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
     """
     deadline = asyncio.get_running_loop().time() + timeout_s
-    member, epoch = await _commit_replacement(target, view, name, address, is_sure, deadline)
+    member, epoch = await _commit_replacement(target, view, name, address, is_sure, deadline, grace)
     # Until the new epoch has a primary, the old replica may hold batches that the others lack. The
     # operator will shut it down as soon as this command succeeds, so wait (M-6).
-    await wait_for_primary(target, (address,), epoch, deadline)
+    await wait_for_primary(target, (address,), epoch, deadline + grace.extra_s)
     return member, epoch
 
 
 async def _commit_replacement(
-    target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, deadline: float
+    target: GroupTarget,
+    view: GroupView,
+    name: str,
+    address: str,
+    is_sure: bool,
+    deadline: float,
+    grace: StepGrace,
 ) -> tuple[Member, int]:
     new = await status_at(target, address)
     there = successor_of(view, name, new)
@@ -110,4 +140,4 @@ async def _commit_replacement(
         check_again(now, old, new, member, is_sure=is_sure)
         return Replace(now.group_id, now.epoch, member, within_ms)
 
-    return member, await wait_until_members(target, f"{name} is", question, deadline)
+    return member, await wait_until_members(target, f"{name} is", question, deadline, grace)

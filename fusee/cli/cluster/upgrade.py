@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 from msgspec.structs import replace
@@ -13,9 +13,11 @@ from fusee.admin.messages import AskInfo, FinalizeUpgrade, OwnerInfo, Refusal
 from fusee.admin.plans.upgrade import target_level, upgrade_obstacles
 from fusee.admin.socket.client import OwnerLost
 from fusee.admin.status.engine_status import ask_primary
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, poll_group
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.worker_report import session_obstacles
+from fusee.cli.cluster.grace import StepGrace
+from fusee.cli.cluster.handover import grace_option
 from fusee.cli.cluster.server_status import connect_server
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
 from fusee.cli.options import output_option, waiting_option
@@ -44,6 +46,13 @@ _RETRIED = (
 """Refusals after which the next poll shows whether the level was committed."""
 
 
+class _Finalized(NamedTuple):
+    """What `--finalize` has done."""
+
+    from_level: int
+    cut_off: list[dict[str, str]]
+
+
 def _or_standalone_server(command: Callable[..., None]) -> Callable[..., None]:
     """Let the command upgrade a standalone server if its directory belongs to no group."""
 
@@ -65,10 +74,13 @@ def _or_standalone_server(command: Callable[..., None]) -> Callable[..., None]:
     " release.",
 )
 @waiting_option("How long --finalize waits for the group.", 30.0)
+@grace_option
 @output_option
 @_or_standalone_server
 @group_options
-def upgrade(target: GroupTarget, output: str, finalize: bool, timeout_s: float) -> None:
+def upgrade(
+    target: GroupTarget, output: str, finalize: bool, timeout_s: float, grace_s: float
+) -> None:
     """Show the group's format level and the level that each replica reads.
 
     Upgrade the replicas one at a time. The group keeps using its old format, so each replica can be
@@ -77,14 +89,19 @@ def upgrade(target: GroupTarget, output: str, finalize: bool, timeout_s: float) 
     a worker or client of an older release. With --dir, this also upgrades a standalone server.
     """
     view = require_initialised(target.poll())
+    finalized = None
     if finalize:
-        view = asyncio.run(_finalize(target.pinned_to(view), view, timeout_s))
+        before, grace = view.format_level, StepGrace(grace_s)
+        view = asyncio.run(_finalize(target.pinned_to(view), view, timeout_s, grace))
+        finalized = _Finalized(before, grace.rows())
     else:
         view = asyncio.run(_with_workers(target, view)) or view
     level = target_level(view)
     replicas = [(one.name, one.version, one.readable_level) for one in view.replicas]
     obstacles = upgrade_obstacles(view, level)
-    _print_levels(view.cluster, view.format_level, level, replicas, view.workers, obstacles, output)
+    _print_levels(
+        view.cluster, view.format_level, level, replicas, view.workers, obstacles, output, finalized
+    )
 
 
 def _upgrade_server(
@@ -95,8 +112,16 @@ def _upgrade_server(
     readable = max(info.readable_level, info.format_level)
     obstacles = session_obstacles(info.workers.older, readable) if info.workers else []
     server = [("server", info.version, readable)]
+    finalized = _Finalized(before.format_level, []) if finalize else None
     _print_levels(
-        "the server", info.format_level, readable, server, info.workers, obstacles, output
+        "the server",
+        info.format_level,
+        readable,
+        server,
+        info.workers,
+        obstacles,
+        output,
+        finalized,
     )
 
 
@@ -125,7 +150,9 @@ async def _with_workers(target: GroupTarget, view: GroupView) -> GroupView | Non
     return replace(view, workers=info.workers) if isinstance(info, OwnerInfo) else None
 
 
-async def _finalize(target: GroupTarget, view: GroupView, timeout_s: float) -> GroupView:
+async def _finalize(
+    target: GroupTarget, view: GroupView, timeout_s: float, grace: StepGrace
+) -> GroupView:
     """Have the group commit the newest level; return it once it has a primary at that level."""
     level = target_level(view)
     # An absent member matters unless the level is known to be the newest one already.
@@ -144,29 +171,26 @@ async def _finalize(target: GroupTarget, view: GroupView, timeout_s: float) -> G
             if now.format_level >= level:
                 return now
             known = now if was_asked else await _with_workers(target, now)
-            if known is not None:
+            if known is not None and not (was_asked and loop.time() >= deadline):
                 if known.workers and (obstacles := session_obstacles(known.workers.older, level)):
                     raise _refusal(now, "; ".join(obstacles))
-                refused = await _ask_primary(target, now, level, deadline - loop.time())
+                refused = await _ask_primary(target, now, level, deadline - loop.time(), grace)
                 if refused is not None and not was_asked:
                     raise _refusal(now, refused.text)
                 was_asked = True
-        if loop.time() >= deadline:
+        if loop.time() >= deadline + (grace.extra_s if was_asked else 0):
             raise _timed_out(level, was_asked=was_asked)
         await asyncio.sleep(POLL_S)
         now = target.evaluate(await poll_group(target.seeds, target.tls))
 
 
 async def _ask_primary(
-    target: GroupTarget, view: GroupView, level: int, left_s: float
+    target: GroupTarget, view: GroupView, level: int, left_s: float, grace: StepGrace
 ) -> RequestRefusal | None:
     """Ask the primary to commit a level. Return its refusal if it certainly did nothing."""
-    assert view.primary is not None
-    left_s = max(left_s, 0.0)
-    question = RaiseLevel(view.group_id, view.epoch, level, round(left_s * 1000))
-    address = view.replicas[view.primary.slot].address
+    question = RaiseLevel(view.group_id, view.epoch, level, round(max(left_s, 0.0) * 1000))
     try:
-        answer = await ask(address, question, target.tls, left_s + MEMBER_S)
+        answer = await grace.ask(target, view, question)
     except NoAnswer:
         return None  # The next primary knows whether the level was committed.
     return answer if isinstance(answer, RequestRefusal) and answer.reason not in _RETRIED else None
@@ -200,6 +224,7 @@ def _print_levels(
     workers: WorkerReport | None,
     obstacles: list[str],
     output: str,
+    finalized: _Finalized | None,
 ) -> None:
     """Print the committed level, each replica's name, release and level, and the next step."""
     if output == JSON:
@@ -212,7 +237,7 @@ def _print_levels(
             ],
             "older": workers.older if workers else [],
         }
-        print_json(document)
+        print_json(document | {"cut_off": finalized.cut_off} if finalized else document)
         return
     columns = ("REPLICA", "VERSION", "READS_LEVEL", "GROUP_LEVEL")
     rows = [
@@ -225,7 +250,9 @@ def _print_levels(
     click.echo(f"{subject} is at format level {committed}\n")
     print_table(columns[:-1], [row[:-1] for row in rows], numbers=("READS_LEVEL",))
     click.echo()
-    if obstacles:
+    if finalized and finalized.from_level < committed:
+        click.echo(f"Finalized: the format level went from {finalized.from_level} to {committed}.")
+    elif obstacles:
         click.echo("\n".join(obstacles))
     elif level > committed:
         click.echo(

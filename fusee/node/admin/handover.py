@@ -5,7 +5,8 @@
                  <── OperationStarted ──     <────── the steps that were interrupted
 
 The engine has the grace period and a little more. If it does not answer, its loop is assumed to
-hang, and the node hands over without it (HO-4).
+hang, and the node hands over without it (HO-4). A request to quiesce before the end of an epoch
+takes the same way (`fusee.node.quiescence`).
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.base.logging import logger
+from fusee.node.quiescence import ENGINE_IS_LATE, QuiesceCallback, ReportInterrupted
 from fusee.wire.admin_messages import InterruptedStep, OperationStarted
 
 if TYPE_CHECKING:
@@ -24,8 +26,6 @@ if TYPE_CHECKING:
     from fusee.node.group_node import GroupNode
 
 LOGGER = logger("fusee")
-ReportInterrupted = Callable[[tuple[InterruptedStep, ...]], None]
-"""Receives the steps that were interrupted. May be called from any thread."""
 HandoverCallback = Callable[[int, float, ReportInterrupted], None]
 """Receives the successor's slot, the grace period in seconds, and the callback for the result."""
 
@@ -44,6 +44,21 @@ class HandoverBridge:
     def listen(self, on_asked: HandoverCallback) -> None:
         """Set the callback that is asked for a handover, on the engine's thread."""
         self._on_asked = on_asked
+
+    def listen_for_quiescing(self, on_asked: QuiesceCallback) -> None:
+        """Set the callback that is asked to quiesce, on the engine's thread (HO-6)."""
+
+        def ask(reign: int, grace_s: float, take: ReportInterrupted) -> None:
+            def resume(cut_off: tuple[InterruptedStep, ...]) -> None:
+                take(cut_off)
+                self._node.on_quiesced()
+
+            def report(cut_off: tuple[InterruptedStep, ...]) -> None:
+                self._wake_node(partial(resume, cut_off))
+
+            self._wake_engine(partial(on_asked, reign, grace_s, report))
+
+        self._node.quiescence.ask_engine = ask
 
     # ------------------------------------------------------------ the node's thread
 
@@ -90,13 +105,7 @@ class HandoverBridge:
         await asyncio.wait((reported,), timeout=grace_s + HANDOVER_SETTLE_S)
         if self._node.replica.state.view == view:
             self._node.hand_over(slot)
-        if reported.done():
-            return OperationStarted(reported.result())
-        return OperationStarted(
-            note=(
-                "its application did not answer in time, so the steps that run there will run again"
-            )
-        )
+        return OperationStarted(reported.result()) if reported.done() else ENGINE_IS_LATE
 
 
 def _take(

@@ -1,6 +1,6 @@
 """Handle operators' requests to replace a member, grow the group or raise its format level.
 
-    Replace, Grow ──> pending table ──the learners catch up──> committed ──> Replaced
+    Replace, Grow ──> pending table ──the learners catch up──> steps finish ──> committed
                             └── they do not catch up in time ──> withdrawn (M-12)
 
 RaiseLevel takes the same path, with the same members and no learners (K-4). A repeated request gets
@@ -12,6 +12,9 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
+from fusee.base.limits import HANDOVER_SETTLE_S
 from fusee.vr.announcements import readable_level, slots_unready_for
 from fusee.wire.admin_messages import Grow, Replaced, RequestRefusal, RequestRefusalReason
 from fusee.wire.member_table import is_table
@@ -23,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.node.group_node import GroupNode
     from fusee.vr.reconfig.members import MemberTable
     from fusee.vr.replica import Replica
-    from fusee.wire.admin_messages import RaiseLevel, Replace
+    from fusee.wire.admin_messages import EpochChange, RaiseLevel, Replace
     from fusee.wire.hello import LocalIdentity
 
 
@@ -104,7 +107,7 @@ class ReconfigRequests:
                 RequestRefusalReason.CHANGING,
                 "another membership change is in progress; wait for it to finish",
             )
-        return await self._wait_for(members, asked.epoch, asked.within_ms / 1000)
+        return await self._wait_for(asked, members)
 
     async def raise_level(self, asked: RaiseLevel) -> Replaced | RequestRefusal:
         """Raise the format level. Answer once the change is committed or has failed."""
@@ -137,27 +140,33 @@ class ReconfigRequests:
         ]
         if unready:
             return RequestRefusal(RequestRefusalReason.LEVEL_NOT_READ, "; ".join(unready))
-        return await self._wait_for(table.members, asked.epoch, asked.within_ms / 1000, level)
+        return await self._wait_for(asked, table.members, level)
 
     async def _wait_for(
-        self, members: tuple[Member, ...], epoch: int, within_s: float, level: int = 0
+        self, asked: EpochChange, members: tuple[Member, ...], level: int = 0
+    ) -> Replaced | RequestRefusal:
+        """Request a valid change, and return its outcome with the steps that it has interrupted."""
+        quiescence, view = self._node.quiescence, self._node.replica.state.view
+        quiescence.set_grace(asked.grace_ms / 1000)
+        answer = await self._commit(asked, members, level)
+        report = quiescence.report_of(view)
+        return replace(answer, cut_off=report.cut_off, note=report.note)
+
+    async def _commit(
+        self, asked: EpochChange, members: tuple[Member, ...], level: int
     ) -> Replaced | RequestRefusal:
         done: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-
-        def resolve(is_done: bool) -> None:
-            if not done.done():  # The operator may have left.
-                done.set_result(is_done)
-
-        self._node.change(members, resolve, level)
+        self._node.change(members, done.set_result, level)
         try:
-            async with asyncio.timeout(within_s):
-                is_done = await done
-        except TimeoutError:
-            return RequestRefusal(RequestRefusalReason.NOT_NEAR, self._missing())
+            await asyncio.wait((done,), timeout=asked.within_ms / 1000)
+            if self._node.quiescence.has_begun:  # The runs wait already, so finish the change.
+                await asyncio.wait((done,), timeout=asked.grace_ms / 1000 + 2 * HANDOVER_SETTLE_S)
+            if not done.done():
+                return RequestRefusal(RequestRefusalReason.NOT_NEAR, self._missing())
         finally:
             self._node.withdraw(members)
-        if is_done:
-            return Replaced(epoch + 1)
+        if done.result():
+            return Replaced(asked.epoch + 1)
         return RequestRefusal(
             RequestRefusalReason.NOT_LEADING,
             f"{self._name} is no longer the primary, or the change was withdrawn; check fusee"

@@ -218,6 +218,7 @@ class ReplicatedBackend:
             self.store.is_going,
             self.thread.lag_probe.measure,
             withhold_permits_ns=timing.quorum_ns + timing.silence_ns,
+            on_quiesce=self.thread.handovers.listen_for_quiescing,
         )
         self._controller = make(parts, membership)
         return self._controller

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_index import RunIndex
     from fusee.executor.lag_admission import MeasureLag
     from fusee.node.admin.handover import HandoverCallback
+    from fusee.node.quiescence import QuiesceCallback
     from fusee.runtime.parts import EngineParts
     from fusee.wire.calls import CallTransport
 
@@ -49,6 +50,8 @@ class Membership:
     """Measures how late the node's thread runs; None where the node has no thread (ST-10)."""
     withhold_permits_ns: int = 0
     """For how long a new primary hands out no permit of a limit (LM-4)."""
+    on_quiesce: Callable[[QuiesceCallback], None] = lambda callback: None
+    """Sets the function that lets the running steps finish before an epoch ends (HO-6)."""
 
 
 class RoleController:
@@ -84,6 +87,7 @@ class RoleController:
         if membership.measure_lag is not None:
             runner.admit_by_lag(membership.measure_lag)
         membership.on_handover(self.handover.request_handover)
+        membership.on_quiesce(self.handover.quiesce)
         membership.log.follow(self.change_role, lambda op: wake())
 
     def _known_code(self, parts: EngineParts) -> KnownCode | None:

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.wire.admin_messages import RaiseLevel, Replaced, RequestRefusal
+from fusee.wire.admin_messages import InterruptedStep, RaiseLevel, Replaced, RequestRefusal
 from tests.support.fake_replicas import staged
 
 
@@ -73,7 +73,30 @@ def test_finalizing_asks_the_next_primary_and_is_done_once_the_level_shows(fusee
 
     assert (result.exit_code, again.exit_code) == (0, 0)
     assert result.stdout.startswith(f"orders is at format level {NEWEST_LEVEL}\n")
+    assert result.stdout.endswith(f"Finalized: the format level went from 1 to {NEWEST_LEVEL}.\n")
+    assert "Finalized" not in again.stdout
     assert len(raises_asked(group)) == 2
+
+
+def test_finalizing_reports_the_steps_that_each_attempt_has_interrupted(fusee):
+    first, second = InterruptedStep("a/1", "export"), InterruptedStep("b/1", "charge")
+    with staged(readable_level=NEWEST_LEVEL) as group:
+
+        def answer(slot, question):
+            if len(raises_asked(group)) == 1:
+                return RequestRefusal("not_leading", "look again", (first,))
+            group.change(range(3), epoch=2, format_level=question.format_level)
+            return Replaced(2, (second,))
+
+        group.on_question = answer
+        result = run(fusee, group, "upgrade", "--finalize", "--grace", "7", "-o", "json")
+
+    assert [one.grace_ms for one in raises_asked(group)] == [7_000, 7_000]
+    assert json.loads(result.stdout)["cut_off"] == [
+        {"run": "a/1", "step": "export"},
+        {"run": "b/1", "step": "charge"},
+    ]
+    assert "step 'export' of run a/1 was interrupted and will run again" in result.stderr
 
 
 @pytest.mark.parametrize(

@@ -81,7 +81,9 @@ async def target_of(ctx: Context, job: Job) -> str:
     return job.target
 
 
-def group_at_level_1(directory: Path, names: str) -> Replicas:
+def group_at_level_1(
+    directory: Path, names: str, workflows=(echo, level_3_features, target_of)
+) -> Replicas:
     addresses = {name: address for name, address in free_addresses().items() if name in names}
     members = tuple(
         Member(slot, name, addresses[name], os.urandom(16)) for slot, name in enumerate(names)
@@ -89,7 +91,7 @@ def group_at_level_1(directory: Path, names: str) -> Replicas:
     for member in members:
         new = new_member(BootstrapPoint(GROUP, format_level=INITIAL_LEVEL), members, member.slot)
         make_directory(directory / member.name, new)
-    return Replicas(directory, [echo, level_3_features, target_of], addresses)
+    return Replicas(directory, workflows, addresses)
 
 
 def engine_levels(group: Replicas) -> set[int]:
