@@ -455,3 +455,27 @@ tests:
             exp_annotations:
               summary: 'a refuses starts: free space on its disk'
               runbook: docs/monitoring.md#fuseediskfull
+
+  - name: the full disk of a replica is not that of a standalone engine
+    interval: 1m
+    input_series:
+      - {series: 'fusee_problem{cluster="c",instance="a",code="disk_full"}', values: 1x20}
+      - {series: 'fusee_replica_info{cluster="c",instance="a"}', values: 1x20}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS[20m])', eval_time: 20m, exp_samples: []}
+
+  - name: a problem without an alert of its own is an alert once it lasts, across a failover
+    interval: 30s
+    input_series:
+      - {series: 'fusee_problem{cluster="c",instance="a",code="replica_unconnected"}', values: 1x15 stale}
+      - {series: 'fusee_problem{cluster="c",instance="b",code="replica_unconnected"}', values: 0x16 1x30}
+      - {series: 'fusee_problem{cluster="c",instance="b",code="replica_behind"}', values: 1x46}
+    alert_rule_test:
+      - {alertname: FuseeProblem, eval_time: 14m, exp_alerts: []}
+      - alertname: FuseeProblem
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, code: replica_unconnected}
+            exp_annotations:
+              summary: 'c has the problem replica_unconnected: see fusee cluster status'
+              runbook: docs/monitoring.md#fuseeproblem

@@ -182,7 +182,7 @@ groups:
           runbook: docs/monitoring.md#fuseediskwillfill
       # FuseeReplicaInTrouble covers the replicas of a group.
       - alert: FuseeDiskFull
-        expr: fusee_problem{code="disk_full"} == 1
+        expr: fusee_problem{code="disk_full"} == 1 unless on (cluster, instance) fusee_replica_info
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -263,6 +263,19 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }} is still paused after a restore, so no workflow runs: run fusee backup resume'
           runbook: docs/monitoring.md#fuseerestorepaused
+      # Every problem that has no alert of its own. The range bridges a failover.
+      - alert: FuseeProblem
+        expr: >-
+          max by (cluster, code) (max_over_time(fusee_problem{
+          code!~"no_primary|no_quorum|undecided|not_initialised|engine_blocked|clock_apart",
+          code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
+          code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
+          code!~"no_workers|worker_lost|shards_reserved|shards_unowned"}[1m])) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.cluster }} has the problem {{ $labels.code }}: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseeproblem
   - name: fusee-workers
     rules:
       - alert: FuseeShardsWithoutWorker

@@ -17,7 +17,7 @@ from fusee.admin.metrics.problems import PROBLEM_METRICS
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
 from fusee.admin.metrics.workers import WORKER_METRICS
-from fusee.admin.status.group_view import GroupView, ReasonCode, ReplicaRole, ReplicaView
+from fusee.admin.status.group_view import GroupView, ReplicaRole, ReplicaView
 from tests.admin.health.test_checks import vitals_of
 from tests.admin.scrapes import knowing_everything, scrape
 from tests.node.groups import Group
@@ -74,35 +74,6 @@ OF_A_GROUP = {
     ("reasons", "answering", "seen_at_us", "seen_through", "foreign_replicas", "planned"),
     OF_WHO_ASKS,
 )
-REASONS = {
-    ReasonCode.REPLICA_UNREACHABLE: ("fusee_peer_connected", {}),
-    ReasonCode.REPLICA_BLANK: ("fusee_replica_status", {"status": "blank"}),
-    ReasonCode.REPLICA_SET_BACK: ("fusee_peer_flag", {"flag": "set_back"}),
-    ReasonCode.REPLICA_NOT_NORMAL: ("fusee_replica_status", {"status": "normal"}),
-    ReasonCode.REPLICA_REPAIRING: ("fusee_replica_flag", {"flag": "repairing"}),
-    ReasonCode.REPLICA_IN_OTHER_VIEW: ("fusee_replica_view", {}),
-    ReasonCode.REPLICA_CUT_OFF: ("fusee_peer_flag", {"flag": "cut_off"}),
-    ReasonCode.REPLICA_UNCONNECTED: ("fusee_peer_connected", {}),
-    ReasonCode.REPLICA_BEHIND: ("fusee_peer_flag", {"flag": "behind"}),
-    ReasonCode.STORES_DIFFER: ("fusee_replica_flag", {"flag": "disputed"}),
-    ReasonCode.DISK_FULL: ("fusee_replica_flag", {"flag": "full"}),
-    ReasonCode.STORE_STUCK: ("fusee_replica_flag", {"flag": "store_stuck"}),
-    ReasonCode.CLOCK_APART: ("fusee_clock_offset_seconds", {}),
-    ReasonCode.NO_WORKERS: ("fusee_server_workers", {}),
-    ReasonCode.SHARDS_RESERVED: ("fusee_server_shards", {"state": "reserved"}),
-    ReasonCode.SHARDS_UNOWNED: ("fusee_problem", {"code": "shards_unowned"}),
-    ReasonCode.WORKER_LOST: ("fusee_problem", {"code": "worker_lost"}),
-    ReasonCode.ENGINE_BLOCKED: ("fusee_problem", {"code": "engine_blocked"}),
-    ReasonCode.RESTORE_PAUSED: ("fusee_problem", {"code": "restore_paused"}),
-    ReasonCode.BACKUP_FAILING: ("fusee_problem", {"code": "backup_failing"}),
-    ReasonCode.BACKUP_HISTORY_LOST: ("fusee_problem", {"code": "backup_history_lost"}),
-    ReasonCode.RUNS_HELD: ("fusee_runs_held", {}),
-    ReasonCode.NOT_INITIALISED: ("fusee_health_check", {"check": "founded"}),
-    ReasonCode.NO_QUORUM: ("fusee_replica_has_primary", {}),
-    ReasonCode.NO_PRIMARY: ("fusee_replica_has_primary", {}),
-    ReasonCode.UNDECIDED: ("fusee_replica_flag", {"flag": "undecided"}),
-    ReasonCode.TWO_PRIMARIES: ("fusee_replica_is_primary", {}),
-}
 
 
 def test_all_that_cluster_status_says_has_its_metric():
@@ -112,10 +83,6 @@ def test_all_that_cluster_status_says_has_its_metric():
     assert set(OF_A_REPLICA) == {field.name for field in fields(ReplicaView)}
     assert set(OF_A_GROUP) == {field.name for field in fields(GroupView)}
     assert {*OF_A_REPLICA.values(), *OF_A_GROUP.values()} - NAMES == {OF_WHO_ASKS}
-    assert set(REASONS) == set(ReasonCode)
-    for name, labels in REASONS.values():
-        series = [one.labels.items() for one in everything.samples if one.name == name]
-        assert any(labels.items() <= found for found in series), (name, labels)
 
 
 def calm(group, primary):

@@ -45,15 +45,20 @@ class Surfaces:
         state, exit_code = ("degraded", 3) if codes else ("healthy", 0)
         status, check = self._command("status"), self._command("check")
         document = json.loads(self._command("check", "-o", "json").stdout)
-        page = html.unescape(self._ui.get("cluster").data.decode())
+        page, overview = (
+            html.unescape(self._ui.get(name).data.decode()) for name in ("cluster", "overview")
+        )
 
         assert (status.exit_code, check.exit_code) == (exit_code, exit_code), status.output
         assert (document["state"], check.stdout.split()[0]) == (state, state)
         assert [one["code"] for one in document["reasons"]] == list(codes)
         assert state.title() in page
+        assert re.findall(r'data-code="(\w*)"', overview) == list(codes)
         for reason in document["reasons"]:
             last_line = reason["remedy"].splitlines()[-1]
             assert all(last_line in text for text in (status.stdout, check.stdout))
             # The page has no command line whose options it could repeat.
-            assert re.sub(r"fusee\+unix://\S+", "SERVER_URL", last_line).split(" --dir ")[0] in page
+            shown = re.sub(r"fusee\+unix://\S+", "SERVER_URL", last_line).split(" --dir ")[0]
+            assert shown in page
+            assert shown in overview
         return status.stdout

@@ -1,21 +1,41 @@
-"""The problems that `fusee cluster status` reports about an engine, as one metric (AD-12)."""
+"""Every problem that `fusee cluster status` can report, as one metric (AD-12).
+
+The command asks all replicas, while a scrape reads one. So each replica exports the problems that
+it can see: its own, and those of its peers as far as its connections show them.
+"""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.admin.health.checks import Check, holds
-from fusee.admin.metrics.replica import Metric, Samples
-from fusee.admin.status.group_view import ReasonCode
-from fusee.admin.status.problems import ENGINE_CODES, EngineFacts, problems_of
+from fusee.admin.health.checks import Check, EngineStage, holds
+from fusee.admin.metrics.replica import Metric, Samples, flags_of_backup, has_primary
+from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReasonCode
+from fusee.admin.status.members import is_clock_apart
+from fusee.admin.status.problems import EngineFacts, problems_of
+from fusee.vr.quorum import quorum_size
+from fusee.vr.status import Condition
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from fusee.admin.health.checks import Vitals
+    from fusee.vr.status import NodeStatus, PeerStatus
+
+NOT_EXPORTED = (ReasonCode.TWO_PRIMARIES,)
+"""No single replica can see this. Its alert compares the views of all that claim to be primary."""
 
 
 def _problems(vitals: Vitals) -> Samples:
-    if vitals.measurements is None or vitals.server_trouble is not None:
-        return {}  # The engine is not open, or it is a worker, whose server reports the problems.
+    if vitals.server_trouble is not None or vitals.stage is EngineStage.OPENING:
+        return {}  # A worker's server reports the problems, and an opening engine knows none yet.
+    found = {*_of_engine(vitals), *_of_replica(vitals)}
+    return {(code.value,): code in found for code in ReasonCode if code not in NOT_EXPORTED}
+
+
+def _of_engine(vitals: Vitals) -> Iterator[ReasonCode]:
+    if vitals.measurements is None:
+        return
     facts = EngineFacts(
         is_blocked=vitals.leads and not holds(Check.LOOP, vitals),
         is_paused=vitals.leads and vitals.is_paused,
@@ -25,14 +45,56 @@ def _problems(vitals: Vitals) -> Samples:
         backup_failing_s=0.0 if vitals.archive is None else vitals.archive.failing_s,
         backup_loss_age_s=vitals.archive.loss_age_s if vitals.archive and vitals.leads else None,
     )
-    found = {one.code for one in problems_of(facts)}
-    return {(code.value,): code in found for code in (*ENGINE_CODES, ReasonCode.DISK_FULL)}
+    yield from (one.code for one in problems_of(facts))
+
+
+def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
+    if vitals.stage is EngineStage.BLANK:
+        # An empty directory does not show whether the group exists.
+        yield from (ReasonCode.REPLICA_BLANK, ReasonCode.NOT_INITIALISED)
+    status = vitals.status
+    if status is None:
+        return
+    own = {
+        ReasonCode.REPLICA_NOT_NORMAL: status.condition is not Condition.NORMAL,
+        ReasonCode.REPLICA_REPAIRING: status.is_repairing,
+        ReasonCode.STORES_DIFFER: status.is_disputed,
+        ReasonCode.DISK_FULL: status.is_full,
+        ReasonCode.STORE_STUCK: status.is_store_stuck,
+        ReasonCode.UNDECIDED: status.is_undecided,
+        ReasonCode.CLOCK_APART: is_clock_apart(status.clock_ms),
+    }
+    yield from (code for code, is_so in own.items() if is_so)
+    if not has_primary(vitals):
+        connected = 1 + sum(peer.is_connected for peer in status.peers)
+        has_quorum = connected >= quorum_size(status.member_count)
+        yield ReasonCode.NO_PRIMARY if has_quorum else ReasonCode.NO_QUORUM
+    for peer in status.peers:
+        yield from _of_peer(peer, status)
+
+
+def _of_peer(peer: PeerStatus, status: NodeStatus) -> Iterator[ReasonCode]:
+    flags = flags_of_backup(peer)
+    if peer.fault:
+        yield ReasonCode.REPLICA_SET_BACK
+    elif not peer.is_connected:
+        is_between_backups = status.primary not in (status.slot, peer.slot)
+        yield (
+            ReasonCode.REPLICA_UNCONNECTED if is_between_backups else ReasonCode.REPLICA_UNREACHABLE
+        )
+    elif flags.get(CUT_OFF):
+        is_in_view = peer.has_acked(status.head_op)
+        yield ReasonCode.REPLICA_CUT_OFF if is_in_view else ReasonCode.REPLICA_IN_OTHER_VIEW
+    elif flags.get(BEHIND):
+        yield ReasonCode.REPLICA_BEHIND
+    if is_clock_apart(peer.clock_ms):
+        yield ReasonCode.CLOCK_APART
 
 
 PROBLEM_METRICS = (
     Metric(
         "fusee_problem",
-        "1 while fusee cluster status reports this problem of the engine, else 0.",
+        "1 while this engine or replica sees a problem of fusee cluster status, else 0.",
         _problems,
         ("code",),
     ),

@@ -112,7 +112,8 @@ def _is_primary(vitals: Vitals) -> bool:
     return all(holds(check, vitals) for check in (Check.ENGINE, Check.SERVING, Check.PRIMARY))
 
 
-def _has_primary(vitals: Vitals) -> bool:
+def has_primary(vitals: Vitals) -> bool:
+    """Whether the replica is a primary with a quorum, or has recently heard from its primary."""
     return all(holds(check, vitals) for check in (Check.ENGINE, Check.VIEW, Check.CONTACT))
 
 
@@ -120,7 +121,7 @@ def _flags(status: NodeStatus) -> Samples:
     return _by_word(flags_of(status) | {"undecided": status.is_undecided})
 
 
-def _flags_of_backup(peer: PeerStatus) -> dict[str, bool]:
+def flags_of_backup(peer: PeerStatus) -> dict[str, bool]:
     """Return a backup's flags. Only the primary knows them, from its heartbeat replies."""
     if peer.echo_ms is None or peer.lag is None:
         return {}
@@ -131,7 +132,7 @@ def _peer_flags(status: NodeStatus) -> Samples:
     return {
         (peer.name, flag): is_so
         for peer in status.peers
-        for flag, is_so in (_flags_of_backup(peer) | {SET_BACK: bool(peer.fault)}).items()
+        for flag, is_so in (flags_of_backup(peer) | {SET_BACK: bool(peer.fault)}).items()
     }
 
 
@@ -141,7 +142,7 @@ def _margin(vitals: Vitals) -> Samples:
     if status is None or not _is_primary(vitals):
         return {}
     writers = holds(Check.STORAGE, vitals) + sum(
-        peer.is_connected and not peer.fault and not any(_flags_of_backup(peer).values())
+        peer.is_connected and not peer.fault and not any(flags_of_backup(peer).values())
         for peer in status.peers
         if peer.has_room
     )
@@ -195,7 +196,7 @@ _REPLICA = (
     Metric(
         "fusee_replica_has_primary",
         "1 while the replica is a primary with a quorum, or has recently heard from the primary.",
-        lambda vitals: {(): _has_primary(vitals)},
+        lambda vitals: {(): has_primary(vitals)},
     ),
     Metric(
         "fusee_health_check",

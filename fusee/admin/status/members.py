@@ -180,6 +180,11 @@ def is_joining(report: StatusReply, group_id: bytes) -> bool:
 # ---------------------------------------------------------------- why a member degrades its group
 
 
+def is_clock_apart(ahead_ms: float | None) -> bool:
+    """Whether a wall clock is too far from the median of its group. None means not known."""
+    return abs(ahead_ms or 0) * 1000 > APART_US_MAX
+
+
 def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
     """Return what is wrong with a member, or None if it is healthy."""
     name = replica.name
@@ -212,7 +217,7 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
         text = f"{name} not connected to {' and '.join(replica.unconnected)}"
         return Reason(ReasonCode.REPLICA_UNCONNECTED, text, name)
     apart_ms = replica.clock_ms or 0
-    if abs(apart_ms) * 1000 > APART_US_MAX:
+    if is_clock_apart(apart_ms):
         way = "ahead" if apart_ms > 0 else "behind"
         text = f"clock of {name} {abs(apart_ms) / 1000:,.0f} s {way}"
         return Reason(ReasonCode.CLOCK_APART, text, name)

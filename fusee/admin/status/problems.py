@@ -4,6 +4,8 @@ A *problem of an engine* stops or endangers work although the log commits: held 
 backup, a missing worker. `cluster status`, `cluster check`, the web UI and the metric
 `fusee_problem` all take these problems from `problems_of`, so they cannot disagree (AD-12).
 Commands that stop a replica ignore them, because a restart is how most of them are fixed (AD-10).
+
+docs/internals/operators.md says how to add a problem.
 """
 
 from __future__ import annotations

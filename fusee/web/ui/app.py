@@ -40,6 +40,7 @@ from fusee.web.ui import (
     start_action,
 )
 from fusee.web.ui.page import Page, PageCall
+from fusee.web.ui.status_problems import with_problem_lines
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -119,6 +120,7 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
     bulk = bulk_actions.BulkPages()
     forms = {**FORMS, "/bulk": (bulk.confirmation_page, bulk.execute)}
     pages = {**PAGES, "/cluster": cluster_page, "/bulk-progress": bulk.progress_page}
+    pages["/overview"] = partial(with_problem_lines, pages["/overview"], polls)
     routes = [Route(path, partial(show, function)) for path, function in pages.items()]
     for path, (form_page, execute) in forms.items():
         routes.append(Route(path, partial(show, form_page)))

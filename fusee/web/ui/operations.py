@@ -7,22 +7,20 @@ import uuid
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from fusee.admin.status.engine_status import standalone_status, with_engine_status
-from fusee.admin.status.evaluate import evaluate_group
-from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.problems import remedy_of
-from fusee.admin.status.replies import NoReply, group_of
 from fusee.admin.status.view_history import changes_of
-from fusee.api.requests import CountRunsRequest, ListLimitsRequest, ListQueuesRequest
-from fusee.base.errors import EngineError, FuseeError, KeyMissing, ScheduleNotFound, UpgradeRequired
+from fusee.api.requests import ListLimitsRequest, ListQueuesRequest
+from fusee.base.errors import EngineError, KeyMissing, ScheduleNotFound, UpgradeRequired
 from fusee.client.schedules import ScheduleClient
 from fusee.web.ui.formats import duration, equals, link
 from fusee.web.ui.page import Page
+from fusee.web.ui.status_problems import engine_status, group_status
 from fusee.wire.admin_messages import GetViewHistory, ViewHistoryReply
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import ReplicaView
-    from fusee.engine.reports.list_types import QueueInfo, RunCount
+    from fusee.engine.reports.list_types import QueueInfo
     from fusee.io.net.tls import Tls
     from fusee.web.ui.page import PageCall
     from fusee.wire.admin_messages import ViewBegun
@@ -87,12 +85,7 @@ async def cluster_page(call: PageCall) -> Page:
     group = call.target.group()
     if group is None:
         return await _standalone_page(call)
-    asked = await poll_group(group.seeds, group.tls)
-    view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
-    if view is None:
-        lines = "".join(f"\n{one.text}" for one in asked if isinstance(one, NoReply))
-        raise EngineError(f"no replica answers{lines}")
-    view = await with_engine_status(view, group.tls)
+    view = await group_status(group)
     members = [one for one in view.replicas if one.is_reachable and view.is_initialised]
     histories = await asyncio.gather(*(_history_of(one, group.tls) for one in members))
     changes = changes_of({one.slot: views for one, views in zip(members, histories, strict=True)})
@@ -102,16 +95,8 @@ async def cluster_page(call: PageCall) -> Page:
 
 
 async def _standalone_page(call: PageCall) -> Page:
-    async def count(query: str) -> RunCount | None:
-        try:
-            return await call.target.call(CountRunsRequest(query))
-        except FuseeError:
-            return None  # The other problems, such as a full disk, must still be shown.
-
-    url = call.target.server_url()
-    info = await call.target.info() if url is None else None
-    status = None if info is None else await standalone_status(info, count)
-    report = None if info is None else info.workers
+    url, status = call.target.server_url(), await engine_status(call.target)
+    report = None if status is None else status.info.workers
     values = {"view": None, "server_url": url, "report": report, "status": status}
     return Page("cluster.html", values | {"remedy_of": remedy_of})
 

@@ -1,4 +1,4 @@
-"""Each problem has a remedy whose command exists, and each problem of an engine has an alert."""
+"""Each problem has a remedy whose command exists, a metric, an alert and a line in the UI."""
 
 from __future__ import annotations
 
@@ -14,27 +14,23 @@ from click.testing import CliRunner
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, workflow
 from fusee.admin.messages import AskInfo, OwnerInfo, Refusal, decode_request, encode_message
+from fusee.admin.metrics.problems import NOT_EXPORTED
 from fusee.admin.status.engine_status import BLOCKED_S, with_engine_status
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.admin.status.poll import poll_group
-from fusee.admin.status.problems import ENGINE_CODES, EngineFacts, problems_of, remedy_of
+from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
 from fusee.cli.main import cli
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
+from tests.admin.scrapes import scrape
+from tests.admin.status.problem_examples import EXAMPLES, healthy
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, let_pass, until
 from tests.support.fake_replicas import staged
 from tests.support.problems import Surfaces
 
 RULES = Path(__file__).parents[3] / "cluster/prometheus/fusee.rules.yml"
-OWN_METRIC = {
-    ReasonCode.ENGINE_BLOCKED: 'fusee_health_check{check="loop"}',
-    ReasonCode.RESTORE_PAUSED: "fusee_restore_paused",
-    ReasonCode.RUNS_HELD: "fusee_runs_held",
-    ReasonCode.NO_WORKERS: 'fusee_server_shards{state=~"reserved|free"}',
-    ReasonCode.SHARDS_RESERVED: 'fusee_server_shards{state=~"reserved|free"}',
-}
-"""The problems whose alert reads a more detailed metric than `fusee_problem`."""
+RUNBOOK = Path(__file__).parents[3] / "docs/monitoring.md"
 
 
 @pytest.mark.parametrize("code", sorted(set(ReasonCode) - {"runs_held", "clock_apart"}))
@@ -48,9 +44,22 @@ def test_a_remedy_ends_with_a_command_that_exists(code):
     assert {word for word in words if word.startswith("--")} <= options
 
 
-@pytest.mark.parametrize("code", [*ENGINE_CODES, ReasonCode.DISK_FULL])
-def test_each_problem_of_an_engine_has_an_alert(code):
-    assert OWN_METRIC.get(code, f'fusee_problem{{code="{code}"}}') in RULES.read_text()
+@pytest.mark.parametrize("code", sorted(set(ReasonCode) - set(NOT_EXPORTED)))
+def test_each_problem_raises_its_metric(code):
+    assert scrape(healthy()).get("fusee_problem", code=code) == 0
+    assert scrape(EXAMPLES[code](healthy())).get("fusee_problem", code=code) == 1
+
+
+@pytest.mark.parametrize("code", sorted(ReasonCode))
+def test_each_problem_has_the_alert_that_the_manual_names(code):
+    rules = RULES.read_text()
+    row = re.search(rf"^\| `{code}` \|.*\| \[(\w+)\]\(#\w+\) \|$", RUNBOOK.read_text(), re.M)
+    general = rules.partition("alert: FuseeProblem\n")[2].partition("for:")[0]
+    is_excluded = any(re.fullmatch(one, code) for one in re.findall(r'code!~"(.*?)"', general))
+
+    assert row is not None, "add the code to the table of problems in docs/monitoring.md"
+    assert f"alert: {row[1]}\n" in rules
+    assert (row[1] == "FuseeProblem") == (not is_excluded and code not in NOT_EXPORTED)
 
 
 @workflow(name="order", version="1")

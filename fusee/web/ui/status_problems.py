@@ -1,0 +1,87 @@
+"""The problems of `fusee cluster status`, for the overview and the page of the cluster (AD-12)."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, NamedTuple
+
+from fusee.admin.status.engine_status import standalone_status, with_engine_status
+from fusee.admin.status.evaluate import evaluate_group
+from fusee.admin.status.group_view import State
+from fusee.admin.status.poll import poll_group
+from fusee.admin.status.problems import remedy_of
+from fusee.admin.status.replies import NoReply, group_of
+from fusee.api.requests import CountRunsRequest
+from fusee.base.errors import EngineError, FuseeError
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.admin.status.engine_status import EngineStatus
+    from fusee.admin.status.group_view import GroupView
+    from fusee.engine.reports.list_types import RunCount
+    from fusee.web.target import GroupAddress, WebTarget
+    from fusee.web.ui.page import Page, PageCall
+
+
+class ProblemLine(NamedTuple):
+    """One problem, as a page shows it."""
+
+    state: State
+    code: str
+    text: str
+    remedy: str
+
+
+async def with_problem_lines(
+    page_of: Callable[[PageCall], Awaitable[Page]], polls: asyncio.Semaphore, call: PageCall
+) -> Page:
+    """Return a page with the values for `status_problems.html`. `polls` bounds the polls."""
+
+    async def lines() -> list[ProblemLine]:
+        async with polls:
+            return await problem_lines(call.target)
+
+    asking = asyncio.create_task(lines())
+    try:
+        page = await page_of(call)
+        page.values["problem_lines"] = await asking
+    finally:
+        asking.cancel()
+    return page
+
+
+async def problem_lines(target: WebTarget) -> list[ProblemLine]:
+    """Return a line for each problem. A worker, or a directory that is not open, has none."""
+    group = target.group()
+    try:
+        status = await (engine_status(target) if group is None else group_status(group))
+    except FuseeError as error:
+        first, _, rest = str(error).partition("\n")
+        return [ProblemLine(State.UNAVAILABLE, "", first, rest)]
+    if status is None:
+        return []
+    return [ProblemLine(status.state, one.code, one.text, remedy_of(one)) for one in status.reasons]
+
+
+async def group_status(group: GroupAddress) -> GroupView:
+    """Poll a group. Raises `EngineError` if no replica answers."""
+    asked = await poll_group(group.seeds, group.tls)
+    view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
+    if view is None:
+        lines = "".join(f"\n{one.text}" for one in asked if isinstance(one, NoReply))
+        raise EngineError(f"no replica answers{lines}")
+    return await with_engine_status(view, group.tls)
+
+
+async def engine_status(target: WebTarget) -> EngineStatus | None:
+    """Ask a standalone engine or server. Return None for a worker, or if no engine is open."""
+
+    async def count(query: str) -> RunCount | None:
+        try:
+            return await target.call(CountRunsRequest(query))
+        except FuseeError:
+            return None  # The other problems, such as a full disk, must still be shown.
+
+    info = await target.info() if target.server_url() is None else None
+    return None if info is None else await standalone_status(info, count)

@@ -1,0 +1,87 @@
+"""For each problem, a change to the vitals of a healthy primary that shows the problem."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from fusee.admin.health.checks import EngineStage, Vitals
+from fusee.admin.status.group_view import ReasonCode
+from fusee.base.measurements import ArchiveMeasurements, Measurements
+from fusee.base.worker_report import LostWorker, WorkerInfo, WorkerReport
+from fusee.vr.status import Condition
+from tests.node.groups import Group
+from tests.node.status_views import vitals
+
+
+def healthy() -> Vitals:
+    """Return the vitals of the primary of a group without problems."""
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    primary.append(b"something")
+    group.times.run(300)
+    return replace(vitals(group, primary.slot), measurements=Measurements([]))
+
+
+def engine(**fields):
+    return lambda found: replace(found, **fields)
+
+
+def node(**fields):
+    return lambda found: replace(found, status=replace(found.status, **fields))
+
+
+def peers(**fields):
+    return lambda found: node(peers=[replace(one, **fields) for one in found.status.peers])(found)
+
+
+def measured(**fields):
+    def change(found):
+        vars(found.measurements).update(fields)
+        return found
+
+    return change
+
+
+def as_backup(found):
+    return node(primary=found.status.peers[0].slot)(found)
+
+
+def server(*, is_leaving=None, reserved=0, free=0, **more):
+    workers = [] if is_leaving is None else [WorkerInfo("w", "", "", [], {}, is_leaving, 0)]
+    shards = {"held": 0, "moving": 0, "reserved": reserved, "free": free}
+    return measured(workers=WorkerReport(workers, 0, shards, 5_000, {}, **more))
+
+
+def both(first, second):
+    return lambda found: second(first(found))
+
+
+EXAMPLES = {
+    ReasonCode.NOT_INITIALISED: lambda _: Vitals(stage=EngineStage.BLANK),
+    ReasonCode.NO_QUORUM: both(engine(has_quorum=False), peers(is_connected=False)),
+    ReasonCode.NO_PRIMARY: engine(has_quorum=False),
+    ReasonCode.UNDECIDED: node(is_undecided=True),
+    ReasonCode.REPLICA_UNREACHABLE: peers(is_connected=False),
+    ReasonCode.REPLICA_BLANK: lambda _: Vitals(stage=EngineStage.BLANK),
+    ReasonCode.REPLICA_SET_BACK: peers(fault="an older copy"),
+    ReasonCode.REPLICA_NOT_NORMAL: node(condition=Condition.SYNCING),
+    ReasonCode.REPLICA_REPAIRING: node(is_repairing=True),
+    ReasonCode.REPLICA_IN_OTHER_VIEW: peers(echo_ms=9e3, acked_op=0),
+    ReasonCode.REPLICA_CUT_OFF: peers(echo_ms=9e3),
+    ReasonCode.REPLICA_UNCONNECTED: both(as_backup, peers(is_connected=False)),
+    ReasonCode.REPLICA_BEHIND: peers(lag=9, lag_ms=9e3),
+    ReasonCode.STORES_DIFFER: node(is_disputed=True),
+    ReasonCode.DISK_FULL: node(is_full=True),
+    ReasonCode.STORE_STUCK: node(is_store_stuck=True),
+    ReasonCode.CLOCK_APART: peers(clock_ms=-9e3),
+    ReasonCode.ENGINE_BLOCKED: engine(loop_silent_ms=9e3),
+    ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
+    ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
+    ReasonCode.NO_WORKERS: server(),
+    ReasonCode.WORKER_LOST: server(is_leaving=False, lost=[LostWorker("w", "", "silent", "", 0)]),
+    ReasonCode.SHARDS_RESERVED: server(is_leaving=False, reserved=1),
+    ReasonCode.SHARDS_UNOWNED: server(is_leaving=True, free=1),
+    ReasonCode.BACKUP_FAILING: engine(archive=ArchiveMeasurements(failing_s=99.0)),
+    ReasonCode.BACKUP_HISTORY_LOST: engine(archive=ArchiveMeasurements(loss_age_s=1.0)),
+}
