@@ -5,10 +5,13 @@ from __future__ import annotations
 import html
 import re
 from datetime import UTC, datetime, timedelta
+from urllib.parse import parse_qsl
 
 import pytest
 
+from fusee import Context, Engine, WorkflowFailed, workflow
 from tests.support import ui_shop as shop
+from tests.web.test_overview import browser_of
 from tests.web.test_ui import Browser
 
 ODD_IDS = [
@@ -105,3 +108,76 @@ def test_the_form_filters_by_workflow_state_and_time(browser):
 )
 def test_a_mistake_in_the_form_is_explained(browser, parameters, problem):
     assert problem in browser.text(expect=400, **parameters)
+
+
+ERRORS = {
+    "a": "503 from the gateway for order 1",
+    "b": "Bad Gateway",
+    "c": "the account is closed: code=7, user 'O'Hara' <b>100%</b>",
+    "gate-1": "no stock. " * 50,
+}
+
+
+@workflow
+async def raising(ctx: Context, text: str) -> None:
+    raise RuntimeError(text)
+
+
+@pytest.fixture(scope="module")
+def failures():
+    with Engine.open(":memory:", workflows=[raising]) as engine:
+        for workflow_id, text in ERRORS.items():
+            with pytest.raises(WorkflowFailed):
+                engine.sync.run(raising, workflow_id, text)
+        yield browser_of(engine)
+
+
+@pytest.mark.parametrize(
+    ("typed", "found"),
+    [
+        ("gateway", ["b", "a"]),
+        (" GATEWAY ", ["b", "a"]),
+        ('"from the gateway"', ["a"]),
+        ("RuntimeError: 503", ["a"]),
+        ("account is closed", ["c"]),
+        ("code=7", ["c"]),
+        ("'O'Hara' <b>100%", ["c"]),
+        (ERRORS["gate-1"], ["gate-1"]),
+        ("%", ["c"]),
+        ("_", []),
+        ("gate\0way", []),
+    ],
+    ids=lambda value: repr(value)[:30],
+)
+def test_the_search_field_finds_a_part_of_an_error(failures, typed, found):
+    assert failures.ids(q=typed) == found
+    assert "<b>100%" not in failures.text(q=typed)
+
+
+def test_the_text_of_an_error_cannot_change_the_query(failures):
+    assert "not valid" in failures.text(q="x' OR id != '", expect=400)
+
+
+def test_the_menus_narrow_the_runs_with_that_error(failures):
+    assert failures.ids(q="gateway", state="failed", workflow="raising") == ["b", "a"]
+    assert failures.ids(q="gateway", state="completed") == []
+
+
+def test_a_text_that_begins_an_id_offers_the_search_of_errors(failures):
+    page = failures.text(q="gate")
+
+    path = html.unescape(re.search(r'id="meaning".*?href="\./(.*?)"', page)[1])
+
+    assert failures.ids(q="gate") == ["gate-1"]
+    assert failures.ids(**dict(parse_qsl(path.removeprefix("?")))) == ["b", "a"]
+
+
+def test_the_search_field_says_that_encrypted_errors_were_not_searched(tmp_path):
+    with Engine.open(tmp_path, workflows=[raising], key=bytes(range(32))) as engine:
+        with pytest.raises(WorkflowFailed):
+            engine.sync.run(raising, "a", "Bad Gateway")
+
+        page = browser_of(engine).text(q="Gateway")
+
+    assert "Errors cannot be searched, because they are encrypted" in page
+    assert not any(b"Gateway" in one.read_bytes() for one in tmp_path.rglob("*") if one.is_file())

@@ -30,7 +30,7 @@ class RunFilter:
     """The parameters of the list's URL, by their names. An empty one selects every run."""
 
     q: str = ""
-    """The text of the search field: an ID, the beginning of one, or a query."""
+    """The text of the search field: an ID, the beginning of one, a query, or a part of an error."""
     query: str = ""
     """A text that is a query even if it is also an ID. It replaces `q`."""
     workflow: str = ""

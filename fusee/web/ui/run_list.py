@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
-import re
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from fusee.api.requests import ListRunsRequest, StatusCountsRequest
 from fusee.base.errors import BadQuery, UpgradeRequired
-from fusee.base.limits import COUNTED_RUNS, ID_BYTES_MAX
+from fusee.base.limits import COUNTED_RUNS
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
-from fusee.search.parser import parse
-from fusee.web.ui.formats import equals, quoted
+from fusee.web.ui.formats import equals
 from fusee.web.ui.page import Page
 from fusee.web.ui.run_filter import PERIODS, RunFilter, narrowed
+from fusee.web.ui.search_field import (
+    Meaning,
+    as_error_text,
+    error_query,
+    is_query,
+    meaning_of,
+    newest,
+)
 
 if TYPE_CHECKING:
     from fusee.engine.reports.describe import RunListRow
@@ -25,19 +31,6 @@ if TYPE_CHECKING:
 LISTED_RUNS = 50
 STATES = tuple(reversed(OpenState))
 """The states of open runs, with those that need attention last."""
-_QUERY_SYNTAX = re.compile(
-    r"[=<>≠≤≥]|\s(IN|IS|BETWEEN|STARTS|CONTAINS|BY)\b|\s['\"‘“„]", re.IGNORECASE
-)
-"""A text with any of this was meant as a query, unless an ID begins with it."""
-_RUN_NAME = re.compile(rf"(.{{1,{ID_BYTES_MAX}}})/([1-9][0-9]{{0,9}})")
-
-
-class Meaning(NamedTuple):
-    """What the text of the search field stands for."""
-
-    query: str
-    whole_id: str | None = None
-    """The text, if a run has exactly that ID."""
 
 
 async def list_page(call: PageCall) -> Page:
@@ -52,14 +45,12 @@ async def list_page(call: PageCall) -> Page:
         "states": STATES,
     }
     try:
-        meaning = await _meaning_of(call, wanted.q) if wanted.q else Meaning(wanted.query)
         scope, selection = wanted.scope(), wanted.selection()
-        query = narrowed(meaning.query, scope + selection)
-        page = await call.target.call(ListRunsRequest(query, LISTED_RUNS, cursor))
+        meaning, page = await _runs_of(call, wanted, scope + selection, cursor)
         rows = page.rows
         if meaning.whole_id is not None:
             whole = narrowed(equals("id", meaning.whole_id), scope + selection)
-            rows = _with_first(await _newest(call, whole), page, is_first_page=cursor is None)
+            rows = _with_first(await newest(call, whole), page, is_first_page=cursor is None)
         counts = await _counts(call, narrowed(meaning.query, scope), is_exact=is_exact)
     except BadQuery as error:
         workflows = [wanted.workflow] if wanted.workflow else []
@@ -67,57 +58,40 @@ async def list_page(call: PageCall) -> Page:
     names = {wanted.workflow, *(counts.workflows if counts else ()), *(r.workflow for r in rows)}
     found = {
         "problem": None,
-        "query": query,
+        "query": narrowed(meaning.query, scope + selection),
+        "meaning": meaning,
+        "error_query": error_query(wanted.q),
         "rows": rows,
         "next_cursor": page.cursor,
         "counts": counts,
         "is_exact": is_exact,
         "states": STATES if counts and counts.states is not None else (),
         "workflows": sorted(names - {""}),
-        "is_also_query": meaning.whole_id is not None and _is_query(wanted.q),
+        "is_also_query": meaning.whole_id is not None and is_query(wanted.q),
         "now": datetime.now(UTC),
     }
     return Page("runs.html", {**values, **found})
 
 
-async def _meaning_of(call: PageCall, typed: str) -> Meaning:
-    """Take a text for an ID, else for a query, else for the beginning of an ID.
+async def _runs_of(
+    call: PageCall, wanted: RunFilter, conditions: list[str], cursor: str | None
+) -> tuple[Meaning, RunPage]:
+    """Return what the search field means, and one page of its runs that meet some conditions."""
 
-    The last choice is a run as logs and errors name it, such as `order-7/1`.
-    An ID may begin or end with spaces, so they are dropped only if no ID has them.
-    """
-    texts = [one for one in dict.fromkeys((typed, typed.strip())) if len(one) <= ID_BYTES_MAX]
-    for text in texts:
-        if await _newest(call, equals("id", text)):
-            return Meaning(_begins_with(text), text)
-    if not _is_query(typed):
-        for text in texts:
-            if await _newest(call, _begins_with(text)):
-                return Meaning(_begins_with(text))
-        if named := _RUN_NAME.fullmatch(typed.strip()):
-            query = f"{equals('id', named[1])} AND run = {named[2]}"
-            if await _newest(call, query):
-                return Meaning(query)
-        if not _QUERY_SYNTAX.search(typed):
-            return Meaning(_begins_with(typed.strip()))
-    return Meaning(typed)
+    async def page_of(meaning: Meaning) -> tuple[Meaning, RunPage]:
+        query = narrowed(meaning.query, conditions)
+        return meaning, await call.target.call(ListRunsRequest(query, LISTED_RUNS, cursor))
 
-
-def _begins_with(text: str) -> str:
-    return f"id STARTS WITH {quoted(text)}"
-
-
-def _is_query(text: str) -> bool:
+    if not wanted.q:
+        return await page_of(Meaning(wanted.query))
+    meaning = await meaning_of(call, wanted.q)
     try:
-        parse(text)
+        return await page_of(meaning)
     except BadQuery:
-        return False
-    return True
-
-
-async def _newest(call: PageCall, query: str) -> list[RunListRow]:
-    """Return the newest run of a query, if there is one."""
-    return (await call.target.call(ListRunsRequest(query, 1))).rows
+        # A part of a message, such as `code=503`, may have the syntax of a query.
+        if is_query(wanted.q) and (other := await as_error_text(call, wanted.q)).is_error_text:
+            return await page_of(other)
+        raise
 
 
 def _with_first(first: list[RunListRow], page: RunPage, *, is_first_page: bool) -> list[RunListRow]:
