@@ -72,6 +72,10 @@ class WebTarget(Caller, Protocol):
         """Return the URL of the server if the target is a worker or a client."""
         ...
 
+    def server_trouble(self) -> str:
+        """Return why a worker or a client has no session with its server; otherwise ""."""
+        ...
+
     async def info(self) -> OwnerInfo | None:
         """Return the state of the engine, or None if no process has the directory open."""
         ...
@@ -104,6 +108,11 @@ class EngineTarget:
         """See `WebTarget.server_url`."""
         runtime = self._runtime()
         return os.fspath(runtime.config.dir) if runtime.backend.kind.uses_server else None
+
+    def server_trouble(self) -> str:
+        """See `WebTarget.server_trouble`."""
+        trouble = self._opening.server_trouble
+        return "" if trouble is None else trouble()
 
     async def info(self) -> OwnerInfo:
         """See `WebTarget.info`."""

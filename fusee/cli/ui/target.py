@@ -84,6 +84,10 @@ class CommandTarget:
     def server_url(self) -> None:
         """Return None: a command is no worker or client."""
 
+    def server_trouble(self) -> str:
+        """Return "": a command has no session with a server."""
+        return ""
+
     async def info(self) -> OwnerInfo | None:
         """See `WebTarget.info`."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._info)

@@ -39,6 +39,7 @@ from fusee.web.ui import (
     runs,
     start_action,
 )
+from fusee.web.ui.outage import page_or_outage
 from fusee.web.ui.page import Page, PageCall
 from fusee.web.ui.status_problems import with_problem_lines
 
@@ -121,6 +122,8 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
     forms = {**FORMS, "/bulk": (bulk.confirmation_page, bulk.execute)}
     pages = {**PAGES, "/cluster": cluster_page, "/bulk-progress": bulk.progress_page}
     pages["/overview"] = partial(with_problem_lines, pages["/overview"], polls)
+    for path in PAGES.keys() - {"/cluster"}:
+        pages[path] = partial(page_or_outage, pages[path], polls)
     routes = [Route(path, partial(show, function)) for path, function in pages.items()]
     for path, (form_page, execute) in forms.items():
         routes.append(Route(path, partial(show, form_page)))

@@ -80,6 +80,7 @@ function followUpdates(main, button, notice) {
     notice.textContent = text ? `This page may be out of date. ${text}` : "";
   }
 
+  // Return whether the page reports an outage. Such a page is slow, but takes nothing of the engine.
   async function refresh() {
     const response = await fetch(location.href);
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
@@ -89,18 +90,23 @@ function followUpdates(main, button, notice) {
       document.title = page.title;
       showTicked();
       showProblem("");
-    } else if (!main.querySelector("#problem")) {
+    } else if (fresh && main.querySelector("#problem")) {
+      if (!isPaused && !isInUse()) update(main, fresh);
+      document.title = page.title;
+    } else {
       showProblem(page.querySelector("#problem")?.textContent || `The server answered with ${response.status}.`);
     }
+    return Boolean(fresh?.querySelector("#outage"));
   }
 
   async function poll() {
     const began = performance.now();
+    let isOutage = false;
     if (!isPaused && !document.hidden && !isInUse()) {
-      await refresh().catch(() => showProblem("The server does not answer."));
+      isOutage = await refresh().catch(() => showProblem("The server does not answer."));
     }
     button.hidden = !("live" in main.dataset);
-    const wait = Math.max(shortestWait(), (performance.now() - began) * WAIT_PER_RESPONSE_TIME);
+    const wait = isOutage ? POLL_MS : Math.max(shortestWait(), (performance.now() - began) * WAIT_PER_RESPONSE_TIME);
     if (!button.hidden) setTimeout(poll, Math.min(wait, POLL_MS_MAX));
   }
 
