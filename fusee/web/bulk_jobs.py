@@ -31,8 +31,10 @@ RUNS_MAX = 1_000_000
 class BulkJob:
     """A selection of runs, and the call on them once it has begun."""
 
-    def __init__(self, selection: bulk.Selection) -> None:
+    def __init__(self, selection: bulk.Selection, kept_runs: int = 0) -> None:
         self.selection = selection
+        """After the call's end, only the first `kept_runs` remain."""
+        self._kept_runs = kept_runs
         self.result = BulkResult(len(selection.runs))
         """The outcomes so far."""
         self.error: Exception | None = None
@@ -79,7 +81,8 @@ class BulkJob:
         except Exception as error:
             self.error = error
         finally:
-            self.result, self.selection = call.result, bulk.Selection(())
+            self.result = call.result
+            self.selection = bulk.Selection(self.selection.runs[: self._kept_runs])
 
     def _note(self, result: BulkResult) -> None:
         self.result = result
@@ -98,7 +101,9 @@ class BulkJob:
 class BulkJobs:
     """The newest jobs, by a key of the caller's choice. Use it on one event loop."""
 
-    def __init__(self) -> None:
+    def __init__(self, kept_runs: int = 0) -> None:
+        """Each job remembers up to `kept_runs` of its runs after its end."""
+        self._kept_runs = kept_runs
         self._jobs: dict[Hashable, BulkJob] = {}
         self._selecting = asyncio.Lock()
 
@@ -122,7 +127,7 @@ class BulkJobs:
                 return job  # Its confirmation has come meanwhile.
             self._jobs.pop(key, None)
             self._make_room(len(runs.runs))
-            job = self._jobs[key] = BulkJob(runs)
+            job = self._jobs[key] = BulkJob(runs, self._kept_runs)
             return job
 
     def forget(self, key: Hashable) -> None:

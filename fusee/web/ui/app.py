@@ -122,6 +122,7 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
     forms = {**FORMS, "/bulk": (bulk.confirmation_page, bulk.execute)}
     pages = {**PAGES, "/cluster": cluster_page, "/bulk-progress": bulk.progress_page}
     pages["/overview"] = partial(with_problem_lines, pages["/overview"], polls)
+    pages["/bulk-runs"] = bulk.runs_page
     for path in PAGES.keys() - {"/cluster"}:
         pages[path] = partial(page_or_outage, pages[path], polls)
     routes = [Route(path, partial(show, function)) for path, function in pages.items()]

@@ -6,9 +6,11 @@ not been told of (BK-1).
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from urllib.parse import urlencode
 
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id
 from fusee.client import bulk
@@ -18,7 +20,9 @@ from fusee.search.expressions import text_of as query_text
 from fusee.search.parser import parse
 from fusee.web.bulk_jobs import BulkJobs
 from fusee.web.identity import Role
-from fusee.web.ui import forms
+from fusee.web.ui import bulk_runs, forms
+from fusee.web.ui.formats import link
+from fusee.web.ui.page import Page
 
 if TYPE_CHECKING:
     from starlette.datastructures import QueryParams
@@ -26,9 +30,10 @@ if TYPE_CHECKING:
     from fusee.api.requests import ControlVerb, Request
     from fusee.web.bulk_jobs import BulkJob
     from fusee.web.ui.forms import Form
-    from fusee.web.ui.page import Page, PageCall
+    from fusee.web.ui.page import PageCall
 
 LISTED_RUNS = 8
+PAGE_RUNS = 50
 FIRST_WAIT_S = 1.0
 """A call that ends within this time shows its result at once."""
 
@@ -42,6 +47,8 @@ class BulkAction(NamedTuple):
     done: str
     is_destructive: bool = False
     role: Role = Role.OPERATE
+    shows_newest: bool = True
+    """Whether the newest run of each ID shows the effect, and not the selected run itself."""
 
 
 ACTIONS = {
@@ -103,7 +110,7 @@ class _Wanted(NamedTuple):
         ticked = cast("QueryParams", call.parameters).getlist("run")
         return cls(action, call.parameters.get("query", ""), tuple(ticked))
 
-    def link(self, page: str, **more: str) -> str:
+    def link(self, page: str, **more: object) -> str:
         """Return the URL of a page about the same action and runs."""
         given = {"do": self.action.name, "query": self.query, "run": self.ticked, **more}
         return f"./{page}?{urlencode(given, doseq=True)}"
@@ -137,11 +144,21 @@ def _ref_of(text: str) -> bulk.RunRef:
     return bulk.RunRef(check_id(workflow_id, what="workflow ID"), int(number))
 
 
+def _runs_link(call: PageCall, wanted: _Wanted, request_id: str, job: BulkJob | None) -> str:
+    """Return the link to the runs of a call, or to its query if they are gone or unknown."""
+    has_field = call.target.format_level >= FormatLevel.OVERVIEW  # That is `has_later_run`.
+    runs = bulk_runs.runs_of(job) if job and has_field and wanted.action.name != "delete" else []
+    if not runs:
+        return link("", query=wanted.query)
+    listed = bulk_runs.list_link(runs, are_newest=wanted.action.shows_newest)
+    return listed or wanted.link("bulk-runs", request=request_id)
+
+
 class BulkPages:
     """The pages of the bulk calls of one web UI."""
 
     def __init__(self) -> None:
-        self._jobs = BulkJobs()
+        self._jobs = BulkJobs(bulk_runs.KEPT_RUNS)
 
     async def confirmation_page(self, call: PageCall) -> Page:
         """Select the runs, and return the form with their count.
@@ -191,7 +208,27 @@ class BulkPages:
             wanted=wanted,
             job=job if job is not None and job.has_begun else None,
             error_text="" if job is None or job.error is None else text_of(job.error),
+            runs_link=_runs_link(call, wanted, request_id, job),
         )
+
+    async def runs_page(self, call: PageCall) -> Page:
+        """Return one page of the runs of a call, as they are now."""
+        wanted, request_id = _Wanted.of(call), forms.request_id(call.parameters)
+        job = self._jobs.find((call.identity.name, request_id, wanted))
+        runs = [] if job is None else bulk_runs.runs_of(job)
+        first = call.number("first", bulk_runs.KEPT_RUNS, lowest=0) or 0
+        some, are_newest = runs[first : first + PAGE_RUNS], wanted.action.shows_newest
+        values = {
+            "wanted": wanted,
+            "request": request_id,
+            "rows": await bulk_runs.rows_of(call.target, some, are_newest=are_newest),
+            "first": first,
+            "last": first + len(some),
+            "total": len(runs),
+            "is_partial": job is not None and job.result.total > bulk_runs.KEPT_RUNS,
+            "now": datetime.now(UTC),
+        }
+        return Page("bulk_runs.html", values)
 
     async def _select(self, call: PageCall, wanted: _Wanted, form: Form) -> BulkJob:
         request_id = forms.request_id(form)
