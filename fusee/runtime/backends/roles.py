@@ -156,6 +156,9 @@ class RoleController:
                 " %s",
                 error,
             )
+            # A reign that has begun only in part must take no call and record nothing (RS-42).
+            self.step_down()
+            return
         if self.roles.leads:
             self._withhold_permits()
             self.forwarder.deliver()
