@@ -126,6 +126,8 @@ class Facts:
         self.record_count = 0
         self.batches: list[list[tuple[str, AnyRecord]]] = []
         """The records of each batch, with their runs."""
+        self.group_ends: set[tuple[int, int]] = set()
+        """Where record groups end: the number of a batch, and a count of its records."""
         self.batch_times_us: list[int] = []
         self.batch_views: list[int] = []
 
@@ -160,6 +162,7 @@ class Facts:
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
                     self._journal_lengths[run] += not isinstance(record, ItemsWritten)
+                self.group_ends.add((self.batch_count, len(self.batches[-1])))
 
     def _decode(self, run: str, group: Group) -> list[AnyRecord]:
         """Decrypt a group, and check that ciphertext begins exactly at the marker (EN-4)."""

@@ -1,7 +1,8 @@
 """Check that the state and the error that are reported for a run are what the run really did.
 
 The checker shares no code with the store's summaries. It asks its questions of all durable records
-of the run, for each batch between a request and its reply. The report must fit one of those.
+of the run, for each batch between a request and its reply. The report must fit one of those. A
+description comes from memory, so it may also show the run between two record groups of one batch.
 """
 
 from __future__ import annotations
@@ -26,10 +27,16 @@ def misreported(facts: Facts, batch_count: int, report: RunListRow | RunInfo) ->
     key = f"{report.id}/{report.ordinal}"
     records: list[kinds.AnyRecord] = []
     moments: list[_Moment] = []
+    is_live = isinstance(report, RunInfo)
     for count, batch in enumerate(facts.batches, 1):
-        added = [record for run, record in batch if run == key]
-        records += added
-        if records and (count == batch_count or (added and count > batch_count)):
+        known = len(records)
+        for place, (run, record) in enumerate(batch, 1):
+            if run == key:
+                records.append(record)
+                if is_live and count > batch_count and (count, place) in facts.group_ends:
+                    moments.append(_Moment(list(records)))
+        is_changed = len(records) > known and count > batch_count
+        if records and (count == batch_count or (is_changed and not is_live)):
             moments.append(_Moment(list(records)))
     if not any(moment.fits(report, is_encrypted=facts.is_encrypted) for moment in moments):
         states = [sorted(moment.states(is_live=False)) for moment in moments]
