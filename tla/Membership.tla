@@ -1,5 +1,5 @@
 ----------------------------- MODULE Membership -----------------------------
-(* Replacing or adding members never loses a committed batch.                *)
+(* Replacing, adding or removing members never loses a committed batch.      *)
 (*                                                                           *)
 (* A batch in the log ends an epoch and names the members of the next one.   *)
 (* Views change as in `Replication`, except that a new primary reads its     *)
@@ -7,15 +7,19 @@
 (* node that is not a member follows the log as a learner.                   *)
 EXTENDS Naturals, Sequences, FiniteSets
 
-CONSTANTS Change,         \* "replace" one of three, or "grow" from one to three
+CONSTANTS Change,         \* "replace" one of three, "grow" from one to three,
+                          \* or "shrink" from five to three
           ViewMax, OpMax, \* the maximum view and the maximum log length
           Bug             \* the rule to remove, or "none"
 
 (* The members by slot. A replacement in a slot is a different member        *)
-(* (M-10).                                                                   *)
-Table(e) == IF Change = "replace"
-            THEN IF e = 1 THEN <<"a", "b", "c">> ELSE <<"a", "b", "d">>
-            ELSE IF e = 1 THEN <<"a">> ELSE <<"a", "b", "c">>
+(* (M-10). The shrinking group removes its primary, and two members move to  *)
+(* other slots (M-14). Its removed members and one that stays are a quorum   *)
+(* of the old epoch, and the other two are a quorum of the new one.          *)
+Table(e) ==
+    CASE Change = "replace" -> IF e = 1 THEN <<"a", "b", "c">> ELSE <<"a", "b", "d">>
+      [] Change = "grow" -> IF e = 1 THEN <<"a">> ELSE <<"a", "b", "c">>
+      [] Change = "shrink" -> IF e = 1 THEN <<"a", "b", "c", "d", "e">> ELSE <<"d", "e", "c">>
 Members(e) == {Table(e)[slot] : slot \in 1..Len(Table(e))}
 Nodes == Members(1) \cup Members(2)
 Primary(e, v) == Table(e)[(v % Len(Table(e))) + 1]
@@ -46,9 +50,16 @@ IsQuorum(nodes, e) ==
     LET voters == IF Bug = "learners_count" THEN Nodes ELSE Members(e)
     IN 2 * Cardinality(nodes \cap voters) > Cardinality(Members(e))
 
-Decided(l) == l.batches # <<>> /\ IsQuorum({n \in Nodes : \E ack \in acks :
+Holders(l) == {n \in Nodes : \E ack \in acks :
     /\ ack[1] = n /\ ack[2].epoch = l.epoch /\ ack[2].view = l.view
-    /\ IsPrefix(l.batches, ack[2].batches)}, l.epoch)
+    /\ IsPrefix(l.batches, ack[2].batches)}
+
+(* The batch that ends an epoch still needs that epoch's quorum (M-9).       *)
+Decided(l) ==
+    /\ l.batches # <<>>
+    /\ \/ IsQuorum(Holders(l), l.epoch)
+       \/ /\ Bug = "quorum_shrinks_early" /\ HasEnded(l)
+          /\ 2 * Cardinality(Holders(l)) > Cardinality(Members(2))
 
 (* The primary proposes nothing after the batch that ends its epoch (M-2).   *)
 Order(n) ==

@@ -109,12 +109,15 @@ REPLICATION = Model(
     ),
 )
 
+_SHRINK: Bounds = {"Change": "shrink", "ViewMax": 2, "OpMax": 1}
+
 MEMBERSHIP = Model(
     "Membership",
     ("J1", "OneRule"),
     (
         {"Change": "replace", "ViewMax": 2, "OpMax": 2},
         {"Change": "grow", "ViewMax": 3, "OpMax": 2},
+        _SHRINK,
     ),
     {
         "epoch_goes_on": Bug("J1"),
@@ -122,11 +125,13 @@ MEMBERSHIP = Model(
         "learners_count": Bug("J1"),
         "epoch_begins_unasked": Bug("J1", {"ViewMax": 3}),
         "log_view_without_epoch": Bug("J1", {"Change": "grow", "ViewMax": 4}),
+        "quorum_shrinks_early": Bug("J1", _SHRINK),
     },
     nightly=(
         {"Change": "replace", "ViewMax": 3, "OpMax": 3},
         {"Change": "grow", "ViewMax": 4, "OpMax": 2},
         {"Change": "grow", "ViewMax": 4, "OpMax": 3},
+        {"Change": "shrink", "ViewMax": 2, "OpMax": 2},
     ),
 )
 
