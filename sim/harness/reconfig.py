@@ -1,7 +1,8 @@
-"""A `ProtocolHarness` in which members are replaced and added.
+"""A `ProtocolHarness` in which members are replaced, added and removed.
 
     new = play.blank(2)              an empty directory waits for slot 2
     play.ask(leader, new)            ask the primary to make it a member
+    play.remove(leader, 0, 3)        ask the primary to shrink the group
     play.turn(leader)                advance time until that member is in the next epoch
 
 Members are numbered by directory, so a replacement in the same slot has a new number.
@@ -12,6 +13,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
+from fusee.vr.reconfig.members import after_removing
 from sim.harness.protocol import STEP_NS, STEPS_MAX, ProtocolHarness
 from sim.protocol.disk import MemberDisk
 from sim.protocol.member import Member
@@ -43,6 +45,11 @@ class ReconfigHarness(ProtocolHarness):
     def ask(self, leader: int, *new: int) -> bool:
         """Ask a primary to make these learners members. Return whether it accepts the request."""
         return self.members[leader].wish(self._with(new))
+
+    def remove(self, leader: int, *removed: int) -> bool:
+        """Ask a primary to remove members. Return whether it accepts the request."""
+        incarnations = [self.members[member].disk.incarnation for member in removed]
+        return self.members[leader].wish(after_removing(self.table.members, incarnations))
 
     def forgo(self, leader: int, *new: int) -> None:
         """Withdraw a request that was made with `ask`."""
@@ -93,6 +100,12 @@ class ReconfigHarness(ProtocolHarness):
         """Return the members of the newest table."""
         there = {member.incarnation for member in self.table.members}
         return [one for one in self.members if one.disk.incarnation in there]
+
+
+class FiveReplicaHarness(ReconfigHarness):
+    """Starts with a group of five."""
+
+    members_count = 5
 
 
 class SingleReplicaHarness(ReconfigHarness):

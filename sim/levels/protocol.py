@@ -64,6 +64,8 @@ MARKS: Final = (
     "members:grown",
     "members:lost",
     "members:moved",
+    "members:renumbered",
+    "members:shrunk",
     "rot:damaged",
     "rot:unreadable",
     "rot:while-up",

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from itertools import combinations
+
 import pytest
 from msgspec.structs import replace
 
 from fusee.base.ids import OpNumber
 from fusee.log.batch import BatchKind, build_batch, decode_batch
 from fusee.log.superblock import BatchId, Member
-from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable, sections_of, table_after
+from fusee.vr.reconfig.members import (
+    GUESTS_FROM,
+    MemberTable,
+    after_removing,
+    sections_of,
+    table_after,
+)
 
 OLD = tuple(Member(i, f"r{i}", f"r{i}:7001", bytes([i]) * 16) for i in range(3))
 NEW = replace(OLD[1], incarnation=b"another disk....")
@@ -34,3 +42,14 @@ def test_who_takes_over_a_slot_is_somebody_else():
     assert after.place_of(NEW.incarnation, 1) == 1
     assert before.without(after) == (replace(OLD[1], slot=GUESTS_FROM + 1),)
     assert after.without(before) == (replace(NEW, slot=GUESTS_FROM + 1),)
+
+
+@pytest.mark.parametrize("removed", list(combinations(range(5), 2)))
+def test_three_of_five_get_consecutive_slots_and_keep_those_that_remain(removed):
+    five = [Member(slot, f"m{slot}", f"m{slot}:7001", bytes([slot]) * 16) for slot in range(5)]
+
+    three = after_removing(five, [five[slot].incarnation for slot in removed])
+
+    assert [one.slot for one in three] == [0, 1, 2]
+    assert {one.name for one in three} == {one.name for one in five if one.slot not in removed}
+    assert all(one in three for one in five[:3] if one.slot not in removed)

@@ -508,6 +508,7 @@ def _in_epoch(superblock: Superblock, table: MemberTable) -> Superblock:
     own = () if superblock.own is None else (superblock.own,)
     return msgspec.structs.replace(
         superblock,
+        slot=table.place_of(superblock.incarnation, 0) if is_member else superblock.slot,
         role=Role.VOTER if is_member else superblock.role,
         epoch=table.epoch,
         members=table.members,

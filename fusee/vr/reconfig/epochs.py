@@ -1,4 +1,4 @@
-"""Reconfiguration: move the group from one member table, or epoch, to the next (M-1 to M-11).
+"""Reconfiguration: move the group from one member table, or epoch, to the next (M-1 to M-15).
 
     learners catch up ──> the primary appends the last batch of the epoch (M-2)
     a quorum of the old members commits it ──> the new table is saved ──> view change (M-3)
@@ -108,7 +108,7 @@ def _begin(state: ReplicaState, table: MemberTable, view: int, now_ns: int, read
     state.newest_reported_log_view, state.given_up = 0, None
     state.ending = None
     view_change.enter(state, view, now_ns, ready)
-    # Keep the replaced members as guests: they may hold batches that the new ones lack (M-6).
+    # Keep the former members as guests: they may hold batches that the new ones lack (M-6).
     state.guests = before.without(state.table)
 
 

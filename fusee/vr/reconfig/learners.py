@@ -4,6 +4,9 @@
 
 Source: learners in etcd and openraft. A learner's acks are stored apart from those of members from
 the moment they arrive, so they can never count towards a quorum.
+
+Some changes wait for members in the same way: the three that stay when the group shrinks, and those
+that get a new address (M-13).
 """
 
 from __future__ import annotations
@@ -28,6 +31,8 @@ class PendingTable(msgspec.Struct):
     durable: dict[int, int]
     """The durable op of each learner in this view, by guest number."""
     heard_ns: dict[int, int]
+    awaited: tuple[int, ...] = ()
+    """The current slots of the backups that must be up to date before the epoch ends (M-13)."""
 
 
 def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
@@ -41,8 +46,16 @@ def wish(state: ReplicaState, members: tuple[Member, ...], level: int) -> bool:
         return False
     state.is_steady = False
     state.guests = MemberTable(members=members).without(state.table)
-    state.wish = PendingTable(members, level, {guest.slot: -1 for guest in state.guests}, {})
+    durable = {guest.slot: -1 for guest in state.guests}
+    state.wish = PendingTable(members, level, durable, {}, _awaited(state, members))
     return True
+
+
+def _awaited(state: ReplicaState, members: tuple[Member, ...]) -> tuple[int, ...]:
+    """Return the slots of the backups that stay in a smaller group, or whose rows change."""
+    is_smaller = len(members) < state.member_count
+    needed = {row.incarnation for row in members if is_smaller or row not in state.table.members}
+    return tuple(slot for slot in state.others if state.table.members[slot].incarnation in needed)
 
 
 def forgo(state: ReplicaState, members: tuple[Member, ...]) -> None:
@@ -59,10 +72,24 @@ def on_learner_ack(state: ReplicaState, guest: int, message: PrepareOk, now_ns: 
 
 
 def are_caught_up(state: ReplicaState, now_ns: int) -> bool:
-    """Return whether every learner replies and is at most one window behind the head (M-1)."""
+    """Return whether every learner and awaited member replies, and is near the head (M-1)."""
     assert state.wish is not None
+    if late_members(state, now_ns):
+        return False
     near_op = state.head_op - state.limits.window_batches
     return all(
         durable_op >= max(near_op, 0) and now_ns - state.wish.heard_ns[guest] <= state.silence_ns
         for guest, durable_op in state.wish.durable.items()
     )
+
+
+def late_members(state: ReplicaState, now_ns: int) -> list[int]:
+    """Return the slots of the awaited members that are silent or over a window behind (M-13)."""
+    near_op = state.head_op - state.limits.window_batches
+    return [
+        slot
+        for slot in (state.wish.awaited if state.wish is not None else ())
+        if slot not in state.heard_ns
+        or now_ns - state.heard_ns[slot] > state.silence_ns
+        or state.durable.get(slot, 0) < near_op
+    ]

@@ -3,6 +3,7 @@
 That batch holds the complete next table (M-1). A member is identified by its incarnation, so a new
 directory in the same slot is a different member (M-10). A learner or a removed replica is a
 *guest*. Its number is above all slots, so its messages cannot be mistaken for a member's (M-8).
+A member may have another slot or address in the next table (M-14, M-15).
 
 The table also holds the group's format level (K-4). Raising the level begins an epoch with the same
 members, so the level is committed, stored and sent to absent members exactly as the members are.
@@ -21,7 +22,7 @@ from fusee.log.batch import BatchKind, sections
 from fusee.log.superblock import BatchId, Member, Role
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from fusee.log.batch import Batch
     from fusee.log.superblock import Superblock
@@ -69,8 +70,22 @@ class MemberTable(msgspec.Struct, frozen=True):
         )
 
 
+def after_removing(members: Sequence[Member], removed: Collection[bytes]) -> tuple[Member, ...]:
+    """Return the members whose incarnations are not in `removed`, in consecutive slots (M-14).
+
+    A member keeps its slot if the smaller table has it. The others take the vacant slots.
+    """
+    staying = [member for member in members if member.incarnation not in removed]
+    kept = {member.slot: member for member in staying if member.slot < len(staying)}
+    moving = (member for member in staying if member.slot not in kept)
+    return tuple(
+        kept.get(slot) or msgspec.structs.replace(next(moving), slot=slot)
+        for slot in range(len(staying))
+    )
+
+
 def is_replaced(superblock: Superblock) -> bool:
-    """Return whether a directory was a member and has learned that another one has its slot."""
+    """Return whether a directory was a member and has learned that it was replaced or removed."""
     was_member = superblock.is_of_group and superblock.role is not Role.LEARNER
     return was_member and superblock.own not in superblock.members
 
