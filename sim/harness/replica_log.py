@@ -15,19 +15,24 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import hash128
+from fusee.base.limits import BLOCK_SIZE
+from fusee.io.wal.replica_open import open_replica_log
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId, Checkpoint
+from fusee.testing.world.device import SimDevice
 from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import NOTHING
 from fusee.vr.ready import Install, Keep, Rewrite, Save, Stage, Write
+from sim.log_damage import damage_blocks
 from sim.protocol.disk import GROUP
-from sim.protocol.logged_disk import LoggedDisk
+from sim.protocol.logged_disk import SIZES, InlineSubmitter, LoggedDisk
 from sim.protocol.store import checkpoint_at
 from sim.scenarios import ScenarioFailed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from fusee.io.wal.replica_open import OpenedReplicaLog
     from fusee.log.batch import Batch
     from fusee.vr.ready import Duty
 
@@ -123,6 +128,16 @@ class ReplicaLogHarness:
     def crash(self) -> None:
         """End the process and open the log again."""
         self.disk.boot()
+
+    def open_damaged(self, name: str, *blocks: int) -> OpenedReplicaLog:
+        """Open a copy of the disk in which these blocks of a file are damaged.
+
+        The disk itself stays intact, and the result is not compared with the model.
+        """
+        device = SimDevice(self.disk.platters.clone())
+        for block in blocks:
+            damage_blocks(device.disk, name, block * BLOCK_SIZE, 1, Random(block))
+        return open_replica_log(device, submitter=InlineSubmitter(device), sizes=SIZES)
 
     def expect(self, holds: bool, otherwise: str) -> None:
         """Raise `ScenarioFailed` with the text `otherwise` unless `holds` is true."""

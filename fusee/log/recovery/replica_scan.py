@@ -263,7 +263,7 @@ class ReplicaScan:
             head_op = self._bracket_head_op(envelope) or self.content.log.head.op
             settled_op = max(head_op, self.superblock.checkpoint.op)
             is_older = envelope.accept_view < self.superblock.log_view
-            if is_older and not begins_write(envelope) and envelope.op > settled_op + 2:
+            if is_older and envelope.op > settled_op + 2 and not self._is_followed(place, envelope):
                 # It may be left from an interrupted write that a later view dropped.
                 raise InconsistentLog(f"cannot prove that op {envelope.op} belongs to this log")
             # It may be a repair copy of the first lost batch. Only the next frame can tell (S-15).
@@ -275,6 +275,21 @@ class ReplicaScan:
         chain.local_seq, chain.boot_count = envelope.local_seq - 1, envelope.boot_count
         chain.prev_local = envelope.prev_local
         self._assembly.skip()
+
+    def _is_followed(self, place: LogPosition, envelope: Envelope) -> bool:
+        """Return whether a frame begins a write, or is chained to a later one that does (S-25).
+
+        No write is ever chained to the remains of an interrupted write that the log has dropped.
+        """
+        if begins_write(envelope):
+            return True
+        segments = self.headers[place.segment - self.headers[0].number :]
+        for _, later in later_envelopes(self._read, segments, place.offset, self._chain):
+            if later.prev_local == envelope.hash:
+                if begins_write(later):
+                    return True
+                envelope = later
+        return False
 
     # ------------------------------------------------------------ the end
 

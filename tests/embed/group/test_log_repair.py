@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from fusee import Context, workflow
-from fusee.log.bracket import begins_write
 from fusee.log.frame import ENVELOPE_SIZE, BadFrame, FrameKind, decode_envelope
 from fusee.log.segment import DATA_START, segment_name
 from fusee.offline.inspect_log import inspect_log
@@ -36,7 +35,7 @@ async def work(group: Replicas, mark: str, runs: int = RUNS) -> None:
     for number in range(runs):
         run = await engine.start(doubled, f"{mark}-{number}", number)
         assert await run.result() == 2 * number
-        await group.until_equal()  # So each run begins a write, also on a backup that is slow.
+    await group.until_equal()
 
 
 async def assert_results(group: Replicas, mark: str) -> None:
@@ -75,17 +74,6 @@ def garble_blocks(segment: Path, op: int) -> None:
     overwrite(segment, start, b"\xa5" * (end - start))
 
 
-def garble_before_a_write(segment: Path, op: int) -> int:
-    """Garble two batches that a new write follows, and return the first one's op: `op` or the next.
-
-    A scan cannot go on in the middle of an older view's write, so the log would be rebuilt.
-    """
-    offset = offset_of(segment, op + 2)
-    op += not begins_write(decode_envelope(segment.read_bytes()[offset : offset + ENVELOPE_SIZE]))
-    garble_blocks(segment, op)
-    return op
-
-
 def garble_header_and_blocks(segment: Path, op: int) -> None:
     garble_blocks(segment, op)
     overwrite(segment, 0, bytes(DATA_START))
@@ -99,7 +87,7 @@ def remove(segment: Path, op: int) -> None:
     segment.unlink()
 
 
-@pytest.mark.parametrize("damage", [flip_batch_header, garble_before_a_write, truncate, remove])
+@pytest.mark.parametrize("damage", [flip_batch_header, garble_blocks, truncate, remove])
 @in_loop
 async def test_a_replica_with_a_damaged_log_rejoins_and_can_carry_the_group(
     tmp_path, caplog, damage
@@ -119,7 +107,7 @@ async def test_a_replica_with_a_damaged_log_rejoins_and_can_carry_the_group(
         assert await group.primary(but=leader) == name
         await assert_results(group, "before")
 
-    assert ("was rebuilt" in caplog.text) == (damage is not garble_before_a_write)
+    assert ("was rebuilt" in caplog.text) == (damage is not garble_blocks)
     assert inspect_log(tmp_path / name).damaged_ops == []
 
 
@@ -129,7 +117,7 @@ async def test_a_group_recovers_with_every_log_damaged_in_another_place(tmp_path
         await work(group, "before")
         await asyncio.gather(*(group.close(name) for name in NAMES))
         flip_batch_header(tmp_path / "a" / segment_name(1), 4)
-        op = garble_before_a_write(tmp_path / "b" / segment_name(1), 8)
+        garble_blocks(tmp_path / "b" / segment_name(1), 8)
         garble_header_and_blocks(tmp_path / "c" / segment_name(1), 12)
         for store in tmp_path.glob("*/runs.db*"):
             store.unlink()  # So that the runs can come from nowhere but the logs.
@@ -138,6 +126,6 @@ async def test_a_group_recovers_with_every_log_damaged_in_another_place(tmp_path
         await work(group, "after", runs=2)
         await assert_results(group, "before")
 
-    assert f"fetched from the other replicas: {op} to {op + 1}" in caplog.text
+    assert "fetched from the other replicas: 8 to 9" in caplog.text
     assert caplog.text.count("the log is whole again") == 3
     assert [inspect_log(tmp_path / name).damaged_ops for name in NAMES] == [[], [], []]
