@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from fusee.base.advice import RESTORE_EVERYTHING
 from fusee.base.errors import DecodeError, KeyMissing, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.core import WARNING
@@ -144,7 +145,7 @@ def key_error(run_key: str, key_id: str, *, is_damaged: bool) -> PayloadError:
     if is_damaged:
         return DecodeError(
             f"{data} and fails authentication: its records were changed, or belong to another"
-            " run. Restore the directory from a backup"
+            f" run. {RESTORE_EVERYTHING}"
         )
     return KeyMissing(f"{data}, which is not in the key ring; add that key and restart", key_id)
 

@@ -21,6 +21,7 @@ from typing import Final
 
 import msgspec
 
+from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.checksum import HASH_SIZE, NO_HASH, hash128
 from fusee.base.errors import DirectoryRefused
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
@@ -354,8 +355,8 @@ def _check_links(chosen: SuperblockVersion, good: Sequence[SuperblockVersion]) -
             raise SuperblockRefused(
                 SuperblockFault.QUORUM_LOST,
                 f"superblock: one copy is of update {copy.sequence}, but the newest that two"
-                f" copies agree on is {chosen.sequence}: a later update is lost. Restore this"
-                " directory from a backup, or replace the replica.",
+                f" copies agree on is {chosen.sequence}: a later update is lost."
+                f" {RESTORE_OR_REPLACE}",
             )
         if (
             (copy.sequence == chosen.sequence and copy.checksum != chosen.checksum)
@@ -392,8 +393,7 @@ def _refusal(faults: list[SuperblockFault], blocks: Sequence[bytes | None]) -> S
     return SuperblockRefused(
         SuperblockFault.QUORUM_LOST,
         f"superblock: fewer than {OPEN_QUORUM} of {COPY_COUNT} copies agree. A single copy is"
-        " never used, because it may be out of date. Restore this directory from a backup,"
-        " or replace the replica.",
+        f" never used, because it may be out of date. {RESTORE_OR_REPLACE}",
     )
 
 

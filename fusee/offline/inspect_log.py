@@ -145,7 +145,7 @@ def _problem(path: Path, superblock: Superblock, begin_op: int, head_op: int) ->
         return ""
     return (
         f"the run store ends with batch {applied_op}, but the log holds batches {begin_op + 1} to"
-        f" {head_op}. Restore both from one backup"
+        f" {head_op}. If this engine has no other replicas, restore both from one backup"
     )
 
 

@@ -83,9 +83,9 @@ class OfflineDirectory:
         except EngineError as error:
             if self._runs.superblock.base.op or self._runs.superblock.is_of_group:
                 raise RunStoreDamaged(
-                    f"{error}. The log no longer has the batches to rebuild the store: use a"
-                    " backup of the whole directory or, in a group, the directory of another"
-                    " replica"
+                    f"{error}. The log no longer has the batches to rebuild the store. In a group,"
+                    " read another replica's directory. If there is none, use a backup of the whole"
+                    " directory"
                 ) from error
             self._runs = replace(read_runs(self._path, trusts_store=False), cipher=self._cipher)
             return ask(self._runs)

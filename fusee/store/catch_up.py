@@ -48,6 +48,6 @@ def apply_missing_batches(database: Database, begin: BatchId, batches: Iterable[
         ) from error
     except (RunStoreDamaged, sqlite3.DatabaseError) as error:
         raise DirectoryRefused(
-            f"the run store cannot be used with the log in its directory: {error}. Restore both"
-            " from the same backup; in a group, use the directory of another replica"
+            f"the run store cannot be used with the log in its directory: {error}. In a group, use"
+            " another replica's directory. If there is none, restore both from the same backup"
         ) from error

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.errors import DirectoryRefused
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
@@ -98,8 +99,7 @@ def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) ->
         reason = doubt or "it is missing"
         raise StoreRejected(
             f"{place.name} cannot be used: {reason}. The log starts after batch {base_op}, so the"
-            " file cannot be rebuilt. Restore it from a backup made together with the log; in a"
-            " group, replace this member instead",
+            f" file cannot be rebuilt. {RESTORE_OR_REPLACE}",
             reason,
             is_unwritten=is_unwritten,
         )

@@ -134,7 +134,7 @@ def test_without_the_beginning_of_the_log_opening_is_refused_and_changes_nothing
     with pytest.raises(DirectoryRefused, match=SPOILT[how]) as refused:
         applied_op(directory, base_op=1)
 
-    assert "Restore it from a backup" in str(refused.value)
+    assert "restore its directory from a backup" in str(refused.value)
     assert {path.name: path.read_bytes() for path in directory.iterdir()} == before
 
 

@@ -11,6 +11,7 @@ import msgspec
 
 from fusee.admin.error_mapping import refusal_of
 from fusee.api.requests import OFFSET_MAX, ReadItemsRequest, ShowRequest
+from fusee.base.advice import RESTORE_EVERYTHING
 from fusee.base.escapes import escape_json, escape_message
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.options import NAME, Seconds, output_option, run_argument, run_option
@@ -172,7 +173,7 @@ class _Printer:
     def print_page(self, page: ItemPage) -> None:
         """Print the entries of a page, and how the run has ended if it is the last."""
         if page.is_damaged:
-            text = "the encrypted items fail authentication; restore the directory from a backup"
+            text = f"the encrypted items fail authentication. {RESTORE_EVERYTHING}"
             raise CommandFailed(ExitCode.REFUSED, text)
         if page.unreadable:
             text = f"the items are encrypted with key {page.unreadable}; give it with --key-file"

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
+from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.errors import DirectoryRefused, StorageFull
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE, MIB, SHARD_COUNT, STORAGE_RESERVE_BYTES
@@ -197,14 +198,14 @@ def check_blank(device: Device, *, has_store: bool = False) -> None:
     if leftover:
         raise DirectoryRefused(
             f"{leftover[0]}: there are log files but no superblock, so the log can be neither used"
-            " nor overwritten. Restore the directory from a backup, or choose an empty one."
+            f" nor overwritten. For a new engine, choose an empty directory. {RESTORE_OR_REPLACE}"
         )
     stores = [] if has_store else [name for name in files if _STORE.fullmatch(name)]
     if stores:
         raise DirectoryRefused(
             f"{stores[0]}: there is a run store, but its log is lost. A new log would not know"
-            " these runs and would start them again. Restore the whole directory from a backup,"
-            " or choose an empty one."
+            " these runs and would start them again. For a new engine, choose an empty directory."
+            f" {RESTORE_OR_REPLACE}"
         )
 
 
@@ -337,7 +338,6 @@ def header_of(device: Device, name: str, superblock: Superblock) -> SegmentHeade
         raise sb.SuperblockRefused(
             sb.SuperblockFault.OUTDATED,
             f"{name}: this file was prepared in a later boot than the superblock records. The"
-            " superblock is older than the log. Restore this directory from a backup, or replace"
-            " the replica.",
+            f" superblock is older than the log. {RESTORE_OR_REPLACE}",
         )
     return header

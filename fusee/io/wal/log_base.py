@@ -67,12 +67,23 @@ class WriteAheadLog(Generic[W]):
         """
         for file in (SUPERBLOCK, self._writer.file):
             if self._device.size(file) < 0:
-                raise OSError(
-                    errno.ENOENT,
-                    "the file was removed, or replaced, while an engine wrote to it. Work that"
-                    " was acknowledged since then is lost: restore the directory from a backup",
-                    file,
-                )
+                text = "the file was removed, or replaced, while an engine wrote to it"
+                raise OSError(errno.ENOENT, f"{text}. {self._advice_without(file)}", file)
+
+    def _advice_without(self, file: str) -> str:
+        if len(self.superblock.members) <= 1:
+            return (
+                "Work that was acknowledged since then is lost: restore the directory from a backup"
+            )
+        if file == SUPERBLOCK:
+            return (
+                "The other replicas have the data. Start this one on an empty directory, and run"
+                " `fusee cluster replace`"
+            )
+        return (
+            "The other replicas have the data. Move any file of that name out of the directory, and"
+            " start this replica again: it rebuilds its log"
+        )
 
     def fail(self, cause: BaseException) -> None:
         """Stop the log permanently. Only the first cause is kept."""

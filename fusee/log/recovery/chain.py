@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.batch import BadBatch, Batch, decode_batch
 from fusee.log.bracket import begins_write
@@ -184,8 +185,7 @@ def _superblock_regressed(
         SuperblockFault.OUTDATED,
         f"{window.file}, byte {offset}, op {envelope.op}: case 8: written in view"
         f" {envelope.accept_view}, but the superblock knows only view {chain.view_max}. The"
-        " superblock is older than the log. Restore this directory from a backup, or replace"
-        " the replica.",
+        f" superblock is older than the log. {RESTORE_OR_REPLACE}",
     )
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import BLOCK_SIZE, FRAME_BYTES_MAX, WRITES_IN_FLIGHT_MAX
 from fusee.log.batch import HEADER_SIZE, BadBatch, BatchFault, decode_header
@@ -192,7 +193,7 @@ def checked_envelope(
             f"{window.file}, byte {offset}, op {envelope.op}: case 8: written in boot"
             f" {envelope.boot_count} and view {envelope.accept_view}, but the superblock knows"
             f" only boot {chain.boot_count_max} and view {chain.view_max}. The superblock is older"
-            " than the log. Restore this directory from a backup, or replace the replica.",
+            f" than the log. {RESTORE_OR_REPLACE}",
         )
     return envelope
 

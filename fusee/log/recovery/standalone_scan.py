@@ -311,9 +311,12 @@ def _read_header(read: ReadFunction, number: int, superblock: Superblock) -> Seg
         ) from None
     ours = (number, superblock.group_id, superblock.incarnation)
     if (header.number, header.group_id, header.incarnation) != ours:
+        advice = "Restore the right file."
+        if len(superblock.members) > 1:
+            advice = "Move it out of the directory, and start the replica: it rebuilds its log."
         raise DirectoryRefused(
             f"{name}: the file belongs to another directory or has the wrong name (its header says"
-            f" segment {header.number}). Restore the right file."
+            f" segment {header.number}). {advice}"
         )
     return header
 

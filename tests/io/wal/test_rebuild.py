@@ -208,5 +208,5 @@ def test_a_segment_of_another_directory_is_still_refused():
     device.content[segment_name(1)] = other.content[segment_name(1)]
     del device.content[segment_name(2)]
 
-    with pytest.raises(DirectoryRefused, match="Restore the right file"):
+    with pytest.raises(DirectoryRefused, match="Move it out of the directory"):
         MemberLog(device)
