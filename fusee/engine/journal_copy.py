@@ -14,14 +14,13 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.encryption import unreadable_hold
 from fusee.engine.lifecycle import hold
 from fusee.engine.run_state import records_of
-from fusee.journal.prefix import Prefix
+from fusee.journal.prefix import prefix_of
 from fusee.record.encryption.turns import UnreadableTurn
-from fusee.record.group import DESCRIBES, INHERITED, encode_records
+from fusee.record.group import DESCRIBES, INHERITED
 from fusee.record.kinds import Described
 
 if TYPE_CHECKING:
@@ -37,20 +36,6 @@ NOT_COPIED = "the copy of the previous run's journal was interrupted and cannot 
 def all_records(run: RunState | FinishedRun) -> list[AnyRecord]:
     """Return the records of a run in one list. Raises `UnreadableTurn`."""
     return [record for turn in records_of(run, strict=True) for record in turn]
-
-
-def group_sizes(records: Sequence[AnyRecord]) -> tuple[int, ...]:
-    """Return how many records go into each group of a copy."""
-    sizes: list[int] = []
-    size_bytes = 0
-    for record in records:
-        more_bytes = len(encode_records([record]))
-        if not sizes or size_bytes + more_bytes > BATCH_CLOSE_BYTES:
-            sizes.append(0)
-            size_bytes = 0
-        sizes[-1] += 1
-        size_bytes += more_bytes
-    return tuple(sizes)
 
 
 def append_copy(core: Core, run: RunState, records: Sequence[AnyRecord]) -> None:
@@ -96,7 +81,7 @@ def finish_copy(core: Core, run: RunState) -> None:
     except UnreadableTurn as error:
         hold(core, run, unreadable_hold(run, error.unreadable))
         return
-    copy, done = Prefix(records, run.reset).records, run.groups[1:]
+    copy, done = prefix_of(records, run.reset).records, run.groups[1:]
     copied = [record for index in range(len(done)) for record in run.turn(index + 1)]
     if copied == copy[: sum(run.reset.groups[: len(done)])]:
         append_copy(core, run, copy)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.journal.history import is_handled_signal
+from fusee.journal.pieces import at_once, ends_piece, pieces, without_operations
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
@@ -50,8 +51,9 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
+    from fusee.journal.pieces import Scan
     from fusee.record.kinds import AnyRecord
 
 _OF_CODE = Scheduled | Immediate | Delivered | Patched | StatusText | TurnWritten | ValueRead
@@ -61,7 +63,7 @@ _ENDS_OUTSIDE = (*_CALLS_FUNCTION, OpKind.CHILD, OpKind.SEND, OpKind.CANCEL)
 failure is dropped, so the new run calls the function, or looks at the other run, again."""
 
 
-def cut_at(records: Sequence[AnyRecord], position: int) -> int:
+def cut_at(records: Sequence[AnyRecord], position: int) -> Scan[int]:
     """Return the cut of a reset: just before the call at `position`.
 
     For the position after the last call, the cut follows all records. If the code received a
@@ -75,10 +77,12 @@ def cut_at(records: Sequence[AnyRecord], position: int) -> int:
             cut = len(records)
         elif _delivered_position(record) == CANCEL_POSITION:
             cut = index
+        if ends_piece(index):
+            yield
     return cut
 
 
-def cut_of_retry(records: Sequence[AnyRecord]) -> int:
+def cut_of_retry(records: Sequence[AnyRecord]) -> Scan[int]:
     """Return the cut of a retry: before the first outcome from outside after the code's last call.
 
     The cancellation by a time limit counts as such an outcome.
@@ -103,12 +107,14 @@ def cut_of_retry(records: Sequence[AnyRecord]) -> int:
             position = _delivered_position(record)
             if kinds.get(position) in _ENDS_OUTSIDE or (timeout and position == CANCEL_POSITION):
                 cut = index
+        if ends_piece(index):
+            yield
     return len(records) if cut is None else cut
 
 
 def _cancelling_timeout(records: Sequence[AnyRecord]) -> Controlled | None:
     """Return the record of the deadline, if it has cancelled the run before any request did."""
-    for record in records:
+    for record in without_operations(records):
         if isinstance(record, Controlled) and record.action in (Action.CANCEL, Action.TIME_OUT):
             return record if record.action == Action.TIME_OUT else None
     return None
@@ -131,7 +137,7 @@ def _delivered_position(record: AnyRecord) -> int:
     return 0
 
 
-def _with_admitted_turn(records: Sequence[AnyRecord]) -> Sequence[AnyRecord]:
+def _with_admitted_turn(records: Sequence[AnyRecord]) -> Scan[Sequence[AnyRecord]]:
     """Give the turn that an admission has moved its time, as a copy has no admission (QU-12)."""
     reset_us = turn = 0
     for index, record in enumerate(records):
@@ -145,50 +151,97 @@ def _with_admitted_turn(records: Sequence[AnyRecord]) -> Sequence[AnyRecord]:
                 break
             moved = replace(last, at_us=record.at_us)
             return [*records[:turn], moved, *records[turn + 1 :]]
+        if ends_piece(index):
+            yield
     return records
 
 
-def detached(copy: Sequence[AnyRecord], ordinal: int) -> Iterator[AnyRecord]:
-    """Yield a copy for run `ordinal` of another ID, which owns nothing of its source (RE-9).
+def detached(copy: Sequence[AnyRecord], ordinal: int) -> Scan[list[AnyRecord]]:
+    """Return a copy for run `ordinal` of another ID, which owns nothing of its source (RE-9).
 
     It waits for the source's children like any other run that has attached itself to them. Their
     calls get the origin 0, so that it looks at them when it is loaded (CH-5).
     """
-    started = {record.position for record in copy if isinstance(record, ChildStarted)}
-    for record in copy:
+    others = without_operations(copy)
+    started = {record.position for record in others if isinstance(record, ChildStarted)}
+    kept: list[AnyRecord] = []
+    for index, record in enumerate(copy):
         if isinstance(record, ChildScheduled | MessageScheduled):
-            yield replace(record, origin=0 if record.position in started else ordinal)
+            kept.append(replace(record, origin=0 if record.position in started else ordinal))
         elif isinstance(record, ChildStarted):
-            yield replace(record, is_new=False)
-        elif not isinstance(
-            record, LinkRecord | Heartbeat
-        ):  # A step begins again with its new key.
-            yield record
+            kept.append(replace(record, is_new=False))
+        elif not isinstance(record, LinkRecord | Heartbeat):
+            kept.append(record)  # Without its heartbeat, a step begins again with its new key.
+        if ends_piece(index):
+            yield
+    return kept
+
+
+def with_last_turn_at(copy: Sequence[AnyRecord], now_us: int) -> list[AnyRecord]:
+    """Return the records of a `Prefix` for a reset that happens later than it was planned."""
+    records = list(copy)
+    for index in reversed(range(len(records))):
+        record = records[index]
+        if isinstance(record, Scheduled | Immediate):
+            break
+        if isinstance(record, Delivered):
+            records[index] = replace(record, at_us=now_us)
+            break
+    return records
+
+
+def prefix_of(records: Sequence[AnyRecord], reset: Reset) -> Prefix:
+    """Return the part of a journal that a new run inherits."""
+    return at_once(Prefix(reset).read(records))
 
 
 class Prefix:
-    """The part of a journal that a new run inherits."""
+    """The part of a journal that a new run inherits. It is empty until `read` has ended."""
 
-    def __init__(self, records: Sequence[AnyRecord], reset: Reset) -> None:
-        self._records = records = _with_admitted_turn(records[: reset.source_records])
+    def __init__(self, reset: Reset) -> None:
         self._reset = reset
-        before = records[: reset.cut]
-        self._calls = {r.position: r for r in before if isinstance(r, Scheduled)}
-        self._seen = set(map(_delivered_position, before))
+        self._calls: dict[int, Scheduled] = {}
+        self._seen: set[int] = set()
         """The positions whose outcomes the code had at the cut."""
-        self._outcomes = {
-            r.position: r for r in records if isinstance(r, Completed) and self._keeps(r)
-        }
-        self._read = {r.number for r in self._outcomes.values() if r.outcome == Outcome.SIGNAL}
-        self._answered = {r.update_id for r in records if isinstance(r, UpdateRefused)}
-        self._answered.update(r.target for r in self._calls.values() if r.op == OpKind.UPDATE)
-        self._requested = {r.update_id for r in records if isinstance(r, UpdateRequested)}
-        self._timeout = _cancelling_timeout(records)
-        self._dropped_children = {
-            (r.origin, r.position) for r in records[reset.cut :] if isinstance(r, ChildScheduled)
-        }
-        self.records = self._with_late_last_turn(list(self._copy()))
+        self._outcomes: dict[int, Completed] = {}
+        self._read: set[int] = set()
+        self._answered: set[str] = set()
+        self._requested: set[str] = set()
+        self._timeout: Controlled | None = None
+        self._dropped_children: set[tuple[int, int]] = set()
+        self.records: list[AnyRecord] = []
         """The new run's journal after its first group."""
+
+    def read(self, source: Sequence[AnyRecord]) -> Scan[Prefix]:
+        """Choose the records of a source that the new run inherits, and return this prefix."""
+        cut = self._reset.cut
+        records = yield from _with_admitted_turn(source[: self._reset.source_records])
+        for piece in pieces(records[:cut]):
+            self._calls.update((r.position, r) for r in piece if isinstance(r, Scheduled))
+            self._seen.update(map(_delivered_position, piece))
+            yield
+        for piece in pieces(records):
+            kept = (r for r in piece if isinstance(r, Completed) and self._keeps(r))
+            self._outcomes.update((r.position, r) for r in kept)
+            self._answered.update(r.update_id for r in piece if isinstance(r, UpdateRefused))
+            self._requested.update(r.update_id for r in piece if isinstance(r, UpdateRequested))
+            yield
+        for piece in pieces(records[cut:]):
+            children = (r for r in piece if isinstance(r, ChildScheduled))
+            self._dropped_children.update((r.origin, r.position) for r in children)
+            yield
+        signal, update = Outcome.SIGNAL, OpKind.UPDATE
+        self._read = {r.number for r in self._outcomes.values() if r.outcome == signal}
+        self._answered.update(r.target for r in self._calls.values() if r.op == update)
+        yield
+        self._timeout = _cancelling_timeout(records)
+        for index, record in enumerate(records):
+            if (copied := self._copy(record, is_before_cut=index < cut)) is not None:
+                self.records.append(copied)
+            if ends_piece(index):
+                yield
+        self._move_last_turn()
+        return self
 
     def _keeps(self, outcome: Completed) -> bool:
         """Return whether the code had an outcome at the cut, or it is a result from outside."""
@@ -207,29 +260,33 @@ class Prefix:
     @property
     def signal_count(self) -> int:
         """How many signals the new run finds unread."""
-        copied = (record for record in self.records if isinstance(record, SignalReceived))
+        copied = (record for record in self._others if isinstance(record, SignalReceived))
         return sum(signal.number not in self._read for signal in copied)
 
     @property
     def update_count(self) -> int:
         """How many updates the new run validates again."""
-        copied = (record for record in self.records if isinstance(record, UpdateRequested))
+        copied = (record for record in self._others if isinstance(record, UpdateRequested))
         return sum(update.update_id not in self._answered for update in copied)
 
-    def _copy(self) -> Iterator[AnyRecord]:
-        cut, reapplies_updates = self._reset.cut, self._reset.reapply == "all"
-        for index, record in enumerate(self._records):
-            if isinstance(record, Completed):
-                if record.position in self._outcomes:
-                    yield record if index < cut else replace(record, delivered=False)
-            elif isinstance(record, _OF_CODE):
-                if index < cut:
-                    yield record
-                elif reapplies_updates and self._is_unrequested_update(record):
-                    assert isinstance(record, Scheduled)
-                    yield UpdateRequested(record.target, record.name, record.input, record.at_us)
-            elif self._keeps_arrival(record):
-                yield record
+    @property
+    def _others(self) -> list[AnyRecord]:
+        return without_operations(self.records)
+
+    def _copy(self, record: AnyRecord, *, is_before_cut: bool) -> AnyRecord | None:
+        """Return what the new run gets for a record of its source, if it gets anything."""
+        if isinstance(record, Completed):
+            if record.position not in self._outcomes:
+                return None
+            return record if is_before_cut else replace(record, delivered=False)
+        if not isinstance(record, _OF_CODE):
+            return record if self._keeps_arrival(record) else None
+        if is_before_cut:
+            return record
+        if self._reset.reapply == "all" and self._is_unrequested_update(record):
+            assert isinstance(record, Scheduled)
+            return UpdateRequested(record.target, record.name, record.input, record.at_us)
+        return None
 
     def _is_unrequested_update(self, record: AnyRecord) -> bool:
         """Return whether a record accepts an update that has no `UpdateRequested` record."""
@@ -263,12 +320,12 @@ class Prefix:
             case _:
                 return False  # It begins, parks, pauses or ends the old run.
 
-    def _with_late_last_turn(self, records: list[AnyRecord]) -> list[AnyRecord]:
+    def _move_last_turn(self) -> None:
         """Move the last turn to the time of the reset, unless it has called an operation.
 
         The new run goes on in that turn. With the old time, its first timer would be due too early.
         """
-        now_us = self._reset.at_us
+        records, now_us = self.records, self._reset.at_us
         for index in reversed(range(len(records))):
             record = records[index]
             if isinstance(record, Scheduled | Immediate):
@@ -280,7 +337,6 @@ class Prefix:
                 delivered = Delivered(record.position, now_us)
                 records[index : index + 1] = replace(record, delivered=False), delivered
                 break
-        return records
 
     def _begins_turn(self, outcome: Completed) -> bool:
         kind = self._calls[outcome.position].op

@@ -25,16 +25,17 @@ def _modules(names: str) -> tuple[str, ...]:
 LATE_MODULES = _modules("""
     admin.error_mapping admin.handler admin.messages admin.run_tree admin.socket.connection
     api.step_documents base.iso_times base.measurements base.worker_report client.audit
-    client.broker_service client.bulk client.code_types client.marker_bounds client.schedules
-    client.start_check client.streams embed.bulk embed.queues embed.schedules embed.streams
-    engine.audit_trail engine.broker engine.commands.debounce engine.commands.fork
-    engine.commands.namespace engine.commands.reset engine.outcome_transfer engine.queues.admitter
-    engine.queues.policy engine.queues.runs engine.queues.settings engine.reports.journal_entries
-    engine.reports.journal_index engine.reports.journal_reader engine.reports.tree
-    engine.reports.unread_signal engine.streams.append engine.streams.ends engine.streams.latest
-    engine.streams.read engine.streams.reset_markers engine.streams.tail engine.streams.turn_items
-    engine.streams.writes executor.item_buffer executor.items executor.namespace executor.pools
-    executor.process_pool executor.worker io.host.cpus io.host.signals record.codec.changed_types
+    client.broker_service client.bulk client.code_types client.marker_bounds client.reset_source
+    client.schedules client.start_check client.streams embed.bulk embed.queues embed.schedules
+    embed.streams engine.audit_trail engine.broker engine.commands.debounce engine.commands.fork
+    engine.commands.namespace engine.commands.reset engine.commands.reset_plan
+    engine.outcome_transfer engine.queues.admitter engine.queues.policy engine.queues.runs
+    engine.queues.settings engine.reports.journal_entries engine.reports.journal_index
+    engine.reports.journal_reader engine.reports.tree engine.reports.unread_signal
+    engine.streams.append engine.streams.ends engine.streams.latest engine.streams.read
+    engine.streams.reset_markers engine.streams.tail engine.streams.turn_items engine.streams.writes
+    executor.item_buffer executor.items executor.namespace executor.pools executor.process_pool
+    executor.worker io.host.cpus io.host.signals record.codec.changed_types
     record.codec.frozen_models record.codec.json_schema record.codec.model_snapshots
     record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations

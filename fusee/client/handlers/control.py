@@ -24,6 +24,8 @@ from fusee.record.kinds import Status
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.engine.command_types import Deleted
+    from fusee.engine.commands.reset_plan import Source
+    from fusee.engine.run_state import FinishedRun
 
 AnyReset = requests.ResetRequest | requests.ForkRequest
 
@@ -74,23 +76,28 @@ async def delete_run(local: LocalDispatcher, request: requests.DeleteRequest) ->
 
 async def reset_run(local: LocalDispatcher, request: requests.ResetRequest) -> ResetResult:
     """Start the next run of an ID from a position of this one."""
-    from fusee.engine.commands.reset import reset  # A late import (LI-1).
+    from fusee.client.reset_source import call_prepared, prepare_source  # A late import (LI-1).
+    from fusee.engine.commands.reset import reset
 
+    workflow_id, source = request.workflow_id, _find(local, request.workflow_id, request.ordinal)
+    prepared = await prepare_source(local, workflow_id, source, request.to, request.reapply)
     await local.admit()
-    result, ticket = await local.call_or_refuse(
+    result, ticket = await call_prepared(
+        local,
         reset,
         local.core,
-        request.workflow_id,
+        workflow_id,
         request.ordinal,
         request.id_or_new(local.entropy),
-        **_reset_options(local, request),
+        **_reset_options(local, request, prepared),
     )
     return await _answer_reset(local, request, result, ticket)
 
 
 async def fork_run(local: LocalDispatcher, request: requests.ForkRequest) -> ResetResult:
     """Reset a run to a new ID, unless an earlier attempt of the request has done so."""
-    from fusee.engine.commands import fork  # A late import (LI-1).
+    from fusee.client.reset_source import call_prepared, prepare_source  # A late import (LI-1).
+    from fusee.engine.commands import fork
 
     core, workflow_id, unique = local.core, request.workflow_id, request.id_or_new(local.entropy)
     await local.admit()
@@ -98,15 +105,31 @@ async def fork_run(local: LocalDispatcher, request: requests.ForkRequest) -> Res
     if found is None:
         address = request.source_id, request.source_ordinal
         source = fork.source_of(core, *address, await _all_turns(local, *address))
+        # The ordinal is higher only if the ID has been used, and the command then plans again.
+        prepared = await prepare_source(local, workflow_id, source, request.to, request.reapply, 1)
         await local.admit()
-        found = await local.call_or_refuse(
-            fork.fork, core, workflow_id, source, unique, **_reset_options(local, request)
+        found = await call_prepared(
+            local,
+            fork.fork,
+            core,
+            workflow_id,
+            source,
+            unique,
+            **_reset_options(local, request, prepared),
         )
     return await _answer_reset(local, request, *found)
 
 
-def _reset_options(local: LocalDispatcher, request: AnyReset) -> dict[str, Any]:
+def _find(local: LocalDispatcher, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
+    local.check_usable()
+    return local.core.table.find(workflow_id, ordinal)
+
+
+def _reset_options(
+    local: LocalDispatcher, request: AnyReset, prepared: Source | None
+) -> dict[str, Any]:
     return {
+        "prepared": prepared,
         "to": request.to,
         "reapply": request.reapply,
         "version": request.version,
@@ -148,13 +171,25 @@ async def stored_turns(local: LocalDispatcher, request: requests.StoredTurnsRequ
 
 async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> ResetResult:
     """Continue a failed or held run."""
-    from fusee.engine.commands.reset import retry  # A late import (LI-1).
+    from fusee.client.reset_source import call_prepared, prepare_source  # A late import (LI-1).
+    from fusee.engine.commands.reset import may_cut, retry
 
     workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member
+    run = _find(local, workflow_id, ordinal)
+    prepared = await prepare_source(local, workflow_id, run) if run and may_cut(run) else None
     await local.admit()
     unique, actor = request.id_or_new(local.entropy), local.actor_of(request.by, request.reason)
-    result, ticket = await local.call_or_refuse(
-        retry, local.core, workflow_id, ordinal, member, unique, actor, request.accepts_inputs
+    result, ticket = await call_prepared(
+        local,
+        retry,
+        local.core,
+        workflow_id,
+        ordinal,
+        member,
+        unique,
+        actor,
+        request.accepts_inputs,
+        prepared,
     )
     await local.committed(ticket)
     return await _with_state(local, workflow_id, result)

@@ -16,13 +16,13 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ordinal, ShardId
 from fusee.base.limits import MIB
 from fusee.engine.commands import reset
-from fusee.engine.journal_copy import append_copy, group_sizes
+from fusee.engine.commands.reset_plan import Choice, options_of
+from fusee.engine.journal_copy import append_copy
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
 from fusee.engine.reset_types import ResetResult, StoredTurns
 from fusee.engine.run_state import RunState
 from fusee.journal.links import Links
-from fusee.journal.prefix import Prefix, cut_at, detached
 from fusee.record.group import STARTS, split_journal
 from fusee.record.kinds import Status, UpdatesKnown
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.base.ids import Ticket
+    from fusee.engine.commands.reset_plan import Source
     from fusee.engine.core import Core
     from fusee.engine.reset_types import Reapply
     from fusee.engine.run_state import FinishedRun
@@ -90,45 +91,36 @@ def fork(
     confirmed_to: int,
     is_dry_run: bool,
     actor: Actor,
+    prepared: Source | None = None,
 ) -> tuple[ResetResult, Ticket]:
     """Start a fork. Raises `CommandRefusal`, and then changes nothing; see `reset.reset`."""
     if (repeated := find_fork(core, workflow_id, request_id)) is not None:
         return repeated
     reset.check_source(core, source, version, versions_of)
-    records, history = reset.read_source(core, source)
+    journal = reset.read_source(core, source, prepared)
+    history = journal.history
     timeout_us = reset.renewed_timeout_us(core, source, history)
-    position = reset.position_of(core, source, history, to)
-    _check_settled(core, source, records, history, position)
-    ordinal = core.table.last_ordinal(workflow_id) + 1
-    plan = replace(
-        reset.plan_of(core, source, records, request_id, cut_at(records, position), reapply),
-        by=actor.by,
-        reason=actor.reason,
-        keys=((1, ordinal),),
-        forked_at=position,
-        source_id=source.workflow_id,
-        source_ordinal=source.ordinal,
-    )
-    result = reset.result_of(ordinal, records, plan)
+    position = reset.position_of(core, source, journal, to)
+    _check_settled(core, source, journal.records, history, position)
+    planned = journal.plan(Choice(position, reapply, core.table.last_ordinal(workflow_id) + 1))
     if is_dry_run:
-        return result, core.log.appended
-    reset.check_confirmed(core, source, records, plan, confirmed_to)
+        return planned.result, core.log.appended
+    reset.check_confirmed(core, source, planned, confirmed_to)
 
-    copy = list(detached(Prefix(records, plan).records, ordinal))
-    plan = replace(plan, groups=group_sizes(copy))
+    plan, copy = planned.at(core.log.now_us(), request_id, actor)
     old = history.started  # With the input of a debounced start.
     # The fork keeps the format level and the Python version that its replay depends on.
     started = replace(
         old, at_us=plan.at_us, version=version or old.version, request_id=request_id, parent=None
     )
-    options = reset.options_of(records, plan, timeout_us, is_open=False)
+    options = options_of(journal.others, plan, timeout_us, is_open=False)
     run = core.table.add(workflow_id, started)
     run.reset = plan
     first = [started, plan, *(one for one in options if not isinstance(one, UpdatesKnown))]
     core.append_together([(run, first, STARTS)])
     append_copy(core, run, copy)
     core.queue(run)
-    return result, run.last_ticket
+    return planned.result, run.last_ticket
 
 
 def _check_settled(

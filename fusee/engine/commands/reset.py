@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.durations import LATEST_US
 from fusee.base.errors import (
     ResetNotConfirmed,
     ResetRefused,
@@ -25,43 +24,29 @@ from fusee.base.errors import (
     UpgradeRequired,
 )
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.base.limits import REPEATED_LISTED_MAX
 from fusee.engine.commands.control import RETRY_RUNS_MAX, has_request
+from fusee.engine.commands.reset_plan import Choice, Source, options_of, result_of
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.encryption import unreadable_error
-from fusee.engine.journal_copy import all_records, append_copy, group_sizes
+from fusee.engine.journal_copy import all_records, append_copy
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
-from fusee.engine.ops.continue_as_new import inherit, signals_in
+from fusee.engine.ops.continue_as_new import inherit
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.reopening import notify_parent
-from fusee.engine.reset_types import RepeatedOperation, ResetResult
+from fusee.engine.reset_types import ResetResult
 from fusee.engine.run_state import RunState, records_of
 from fusee.engine.run_table import reset_reasons
 from fusee.journal.control import read_control
 from fusee.journal.history import DamagedJournal, build_history
-from fusee.journal.prefix import Prefix, cut_at, cut_of_retry, next_position
-from fusee.journal.texts import operation_text
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import INHERITED, STARTS, split_journal
 from fusee.record.kinds import (
     NO_ACTOR,
-    OP_TRAITS,
-    SCHEDULED_READ_ONLY,
-    Action,
-    Completed,
-    Configured,
     Continues,
-    Controlled,
     OpKind,
     Outcome,
-    QueueStage,
-    Reset,
     Resumed,
-    Scheduled,
     Status,
-    StepWriter,
-    TurnWritten,
-    UpdatesKnown,
 )
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 
@@ -69,12 +54,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.base.ids import Ticket
+    from fusee.engine.commands.reset_plan import Plan
     from fusee.engine.core import Core
     from fusee.engine.reset_types import Reapply
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.turn_split import Part
     from fusee.journal.history import History
-    from fusee.record.kinds import Actor, AnyRecord
+    from fusee.record.kinds import Actor
 
 _NAMED_MAX = 10
 """How many operations the message of `ResetNotConfirmed` names."""
@@ -93,6 +79,7 @@ def reset(
     confirmed_to: int,
     is_dry_run: bool,
     actor: Actor = NO_ACTOR,
+    prepared: Source | None = None,
 ) -> tuple[ResetResult, Ticket]:
     """Reset a run. Raises `CommandRefusal`, and then changes nothing.
 
@@ -101,16 +88,15 @@ def reset(
     check_level(core, "reset()")
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
-    source = _check_newest(core, workflow_id, ordinal, core.table.find(workflow_id, ordinal))
-    check_source(core, source, version, versions_of)
-    records, history = read_source(core, source)
-    timeout_us = renewed_timeout_us(core, source, history)
-    position = position_of(core, source, history, to)
-    plan = plan_of(core, source, records, request_id, cut_at(records, position), reapply)
+    run = _check_newest(core, workflow_id, ordinal, core.table.find(workflow_id, ordinal))
+    check_source(core, run, version, versions_of)
+    source = read_source(core, run, prepared)
+    timeout_us = renewed_timeout_us(core, run, source.history)
+    choice = Choice(position_of(core, run, source, to), reapply)
     if is_dry_run:
-        return result_of(source.ordinal + 1, records, plan), ticket_of(core, source)
-    check_confirmed(core, source, records, plan, confirmed_to)
-    return _start_successor(core, source, request_id, position, reapply, version, timeout_us, actor)
+        return source.plan(choice).result, ticket_of(core, run)
+    check_confirmed(core, run, source.plan(choice), confirmed_to)
+    return _start_successor(core, run, source, choice, request_id, version, timeout_us, actor)
 
 
 def retry(
@@ -121,6 +107,7 @@ def retry(
     request_id: bytes,
     actor: Actor = NO_ACTOR,
     accepts_inputs: bool = False,
+    prepared: Source | None = None,
 ) -> tuple[ResetResult, Ticket]:
     """Retry a failed, timed-out or held run, which must be in the chain of run `member`.
 
@@ -141,20 +128,26 @@ def retry(
         assert isinstance(run, RunState), "only a closed run is compacted"
         if run.held is None:
             return ResetResult(ordinal, has_changed=False), run.last_ticket
-        may_cut = (
-            run.held.reason.startswith("hold_on:") and run.facts().workflow != SCHEDULE_WORKFLOW
-        )
-        history = read_source(core, run)[1] if may_cut else None
-        if history is None or not _has_new_failure(history):
+        source = read_source(core, run, prepared) if may_cut(run) else None
+        if source is None or not _has_new_failure(source.history):
             return ResetResult(ordinal), _release(core, run, request_id, actor, accepts_inputs)
-    elif run.closed_status in (Status.FAILED, Status.TIMED_OUT):
-        history = read_source(core, run)[1]
+    elif may_cut(run):
+        source = read_source(core, run, prepared)
     else:
         status = run.closed_status.name.lower()
         text = f"has ended as {status}; only a failed, timed-out or held run is retried"
         raise refusal(core, run, f"{text}. Use a reset")
-    timeout_us = renewed_timeout_us(core, run, history)
-    return _start_successor(core, run, request_id, None, "all", None, timeout_us, actor)
+    timeout_us = renewed_timeout_us(core, run, source.history)
+    return _start_successor(core, run, source, Choice(None), request_id, None, timeout_us, actor)
+
+
+def may_cut(run: RunState | FinishedRun) -> bool:
+    """Return whether the retry of a run reads its journal, because it may have to copy that."""
+    if run.closed_status is not None:
+        return run.closed_status in (Status.FAILED, Status.TIMED_OUT)
+    held = run.held if isinstance(run, RunState) else None
+    is_held_on = held is not None and held.reason.startswith("hold_on:")
+    return is_held_on and run.facts().workflow != SCHEDULE_WORKFLOW
 
 
 # ---------------------------------------------------------------- checks
@@ -223,11 +216,10 @@ def _check_complete(core: Core, run: RunState | FinishedRun) -> None:
         raise refusal(core, run, "has only a part of the journal that it was reset from")
 
 
-def read_source(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord], History]:
-    """Return the records and the history of a run, if a new run can continue from them."""
+def read_source(core: Core, run: RunState | FinishedRun, prepared: Source | None) -> Source:
+    """Return the journal of a run, if a new run can continue from it."""
     try:
-        records = all_records(run)
-        history = build_history([records])
+        source = _current(run, prepared)
     except UnreadableTurn as error:
         unreadable = unreadable_error(run, error.unreadable)
         raise CommandRefusal(unreadable, ticket_of(core, run)) from None
@@ -236,7 +228,15 @@ def read_source(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord
     if core.storage_full:
         full = StorageFull("the disk is nearly full, so no new run can start; free some space")
         raise CommandRefusal(full, core.gate.committed)
-    return records, history
+    return source
+
+
+def _current(run: RunState | FinishedRun, source: Source | None) -> Source:
+    """Return `source`, or decode the run's journal if that has changed since (BG-7)."""
+    if source is not None and source.is_current(run):
+        return source
+    records = all_records(run)
+    return Source(run, records, build_history([records]))
 
 
 def renewed_timeout_us(core: Core, run: RunState | FinishedRun, history: History) -> int:
@@ -261,16 +261,14 @@ def renewed_timeout_us(core: Core, run: RunState | FinishedRun, history: History
     return timeout_us
 
 
-def position_of(core: Core, run: RunState | FinishedRun, history: History, to: int | str) -> int:
+def position_of(core: Core, run: RunState | FinishedRun, source: Source, to: int | str) -> int:
     """Return the position that a number or the name of an operation stands for."""
-    last = history.position_last
-    if isinstance(to, int):
-        if 1 <= to <= last + 1:
-            return to
-        raise refusal(core, run, f"has no position {to}; choose one from 1 to {last + 1}")
-    found = [position for position, record in history.scheduled.items() if record.name == to]
+    found = source.positions_of(to)
     if len(found) == 1:
         return found[0]
+    if isinstance(to, int):
+        last = source.history.position_last
+        raise refusal(core, run, f"has no position {to}; choose one from 1 to {last + 1}")
     if found:
         where = f"from position {found[0]} to {found[-1]}"
         raise refusal(core, run, f"has called {to!r} {len(found)} times, {where}; give a position")
@@ -278,14 +276,10 @@ def position_of(core: Core, run: RunState | FinishedRun, history: History, to: i
 
 
 def check_confirmed(
-    core: Core,
-    source: RunState | FinishedRun,
-    records: Sequence[AnyRecord],
-    plan: Reset,
-    confirmed_to: int,
+    core: Core, source: RunState | FinishedRun, plan: Plan, confirmed_to: int
 ) -> None:
     """Refuse a reset that may repeat an effect after the position that its caller has confirmed."""
-    operations = _repeated(records, Prefix(records, plan), plan)
+    operations = plan.repeated
     if all(operation.position <= confirmed_to for operation in operations):
         return
     lines = [f"the reset of run {source.workflow_id}/{source.ordinal} may repeat effects:"]
@@ -356,73 +350,38 @@ def _release(
 # ---------------------------------------------------------------- the next run
 
 
-def plan_of(
-    core: Core,
-    source: RunState | FinishedRun,
-    records: Sequence[AnyRecord],
-    request_id: bytes,
-    cut: int,
-    reapply: Reapply,
-    *,
-    is_retry: bool = False,
-) -> Reset:
-    """Return the record of a reset or a retry, without the sizes of its groups."""
-    now_us, position = core.log.now_us(), next_position(records[:cut])
-    keys = ((1, source.ordinal),) if source.reset is None else source.reset.keys
-    if not is_retry:
-        keys = (*(key for key in keys if key[0] < position), (position, source.ordinal + 1))
-    replayed = build_history([records[:cut]])
-    has_past = replayed.position_last or replayed.deliveries
-    started_us = replayed.first_turn_us if has_past else now_us
-    forked_at = 0 if source.reset is None else min(source.reset.forked_at, position)
-    is_accepted = any(isinstance(one, Resumed) and one.accepts_inputs for one in records[cut:])
-    return Reset(
-        now_us,
-        request_id,
-        is_retry,
-        position,
-        cut,
-        len(records),
-        reapply,
-        started_us,
-        keys,
-        forked_at=forked_at,
-        accepted_to=position - 1 if is_accepted else min(replayed.accepted_to, position - 1),
-    )
-
-
 def _start_successor(
     core: Core,
     source: RunState | FinishedRun,
+    journal: Source,
+    choice: Choice,
     request_id: bytes,
-    position: int | None,
-    reapply: Reapply,
     version: str | None,
     timeout_us: int,
     actor: Actor,
 ) -> tuple[ResetResult, Ticket]:
-    """End the source if it is open, and start the next run (RE-1). No position means a retry."""
+    """End the source if it is open, and start the next run (RE-1)."""
     parts: list[Part] = []
     open_source = source if isinstance(source, RunState) and source.is_open else None
     if open_source is not None:
         try:
-            while inherit(core, open_source, signals_in(open_source)[0]):
-                pass  # The new run can copy only the signals that the source has recorded.
+            # The new run can copy only the signals that the source has recorded.
+            while inherit(core, open_source, journal.history.signals):
+                journal = _current(source, journal)
         except UnreadableTurn as error:
             unreadable = unreadable_error(source, error.unreadable)
             raise CommandRefusal(unreadable, ticket_of(core, source)) from None
         reset, retried = reset_reasons(source.ordinal)
-        parts.append(begin_termination(core, open_source, retried if position is None else reset))
-    records = all_records(source)  # With the outcomes that were waiting for a turn.
-    cut = cut_of_retry(records) if position is None else cut_at(records, position)
-    plan = plan_of(core, source, records, request_id, cut, reapply, is_retry=position is None)
-    copy = Prefix(records, plan).records
+        reason = retried if choice.position is None else reset
+        parts.append(begin_termination(core, open_source, reason))
+        journal = _current(source, journal)  # With the outcomes that were waiting for a turn.
+    planned, records = journal.plan(choice), journal.others
+    plan, copy = planned.at(core.log.now_us(), request_id, actor)
     old = read_control([records]).replaced(source.facts())
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
-    plan = replace(plan, groups=group_sizes(copy), notifies_parent=notifies)
-    plan = replace(plan, by=actor.by, reason=actor.reason)
+    plan = replace(plan, notifies_parent=notifies)
     if core.log.format_level >= FormatLevel.OUTLASTING_STREAMS:
-        plan = replace(plan, keeps_items=_keeps_items(records, plan))
+        plan = replace(plan, keeps_items=planned.keeps_items)
 
     # The run keeps the format level and the Python version that its replay depends on.
     started = replace(old, at_us=plan.at_us, version=version or old.version)
@@ -441,96 +400,11 @@ def _start_successor(
         core.queues.note(run, first)
     append_copy(core, run, copy)
     if open_source is not None:
-        finish_termination(core, open_source, reports_unread=reapply == "none")
+        finish_termination(core, open_source, reports_unread=choice.reapply == "none")
     if notifies:
         links_of(run).is_due = True
         if core.remote is None:
             with suppress(RunStoreDamaged):  # The outbox tries again, and holds the run (OB-8).
                 notify_parent(core, run)
     core.queue(run)
-    return result_of(run.ordinal, records, plan), run.last_ticket
-
-
-def options_of(
-    records: Sequence[AnyRecord], plan: Reset, timeout_us: int, *, is_open: bool
-) -> list[AnyRecord]:
-    """Return the records that pass on the start's options, known update IDs, and a pause.
-
-    A `timeout_us` other than 0 is the length of a fresh time limit.
-    """
-    options: list[AnyRecord] = []
-    pause: Controlled | None = None
-    state = read_control([records])
-    queues_again = state.queued is not None and (state.needs_slot or not is_open)
-    now_us = plan.at_us
-    for record in records:
-        if isinstance(record, Configured):
-            copy = replace(state.options, at_us=now_us)
-            if plan.position > 1:  # The code has begun, perhaps because a cancel ended the delay.
-                copy = replace(copy, start_us=min(copy.start_us, plan.started_us))
-            if timeout_us:
-                ends_us = min(now_us + timeout_us, LATEST_US)
-                copy = replace(copy, deadline_us=ends_us, timeout_us=timeout_us)
-            options.append(replace(copy, deadline_us=0) if queues_again else copy)
-        elif isinstance(record, UpdatesKnown):
-            options.append(replace(record, at_us=now_us))
-        elif isinstance(record, Controlled) and record.action in (Action.PAUSE, Action.RESUME):
-            pause = record if record.action == Action.PAUSE else None
-    if state.queued is not None:
-        stage = QueueStage.OUTSIDE if queues_again else QueueStage.KEPT
-        options.append(replace(state.queued, at_us=now_us, stage=stage))
-    if is_open and state.next_start is not None:
-        options.append(replace(state.next_start, at_us=now_us))
-    if is_open and pause is not None:
-        options.append(Controlled(Action.PAUSE, now_us, pause.reason, by=pause.by))
-    return options
-
-
-def _repeated(records: Sequence[AnyRecord], prefix: Prefix, plan: Reset) -> list[RepeatedOperation]:
-    """Return the operations that run again. For a reset, only those with effects."""
-    records = records[: plan.source_records]
-    outcomes = {r.position: r.outcome for r in records if isinstance(r, Completed)}
-    # A retry drops only cancellations of children, and the code need not send those again.
-    later = () if plan.is_retry else records[plan.cut :]
-    dropped = (record for record in later if isinstance(record, Scheduled))
-    kept_below = 0 if plan.source_id else plan.position
-    operations: list[RepeatedOperation] = []
-    for call in (*prefix.unfinished, *dropped):
-        has_effects = OP_TRAITS[call.op].has_effects and not call.flags & SCHEDULED_READ_ONLY
-        if has_effects or plan.is_retry:
-            outcome = outcomes.get(call.position)
-            ended = "finished" if outcome == Outcome.VALUE else "failed"
-            operations.append(
-                RepeatedOperation(
-                    call.position,
-                    operation_text(call.op, call.name),
-                    "unfinished" if outcome is None else ended,
-                    keeps_key=call.position < kept_below and call.op == OpKind.STEP,
-                )
-            )
-    return operations
-
-
-def result_of(ordinal: int, records: Sequence[AnyRecord], plan: Reset) -> ResetResult:
-    """Return what a plan reports, with the ordinal of its new run."""
-    prefix = Prefix(records, plan)
-    operations = _repeated(records, prefix, plan)
-    return ResetResult(
-        ordinal,
-        plan.position,
-        operations[:REPEATED_LISTED_MAX],
-        len(operations),
-        next_position(records[: plan.source_records]) - 1,
-        prefix.signal_count,
-        prefix.update_count,
-    )
-
-
-def _keeps_items(records: Sequence[AnyRecord], plan: Reset) -> bool:
-    """Return whether the code or a step may have written to a stream before the cut (IT-11)."""
-    return any(
-        (type(record) is TurnWritten and index < plan.cut)
-        or (type(record) is StepWriter and record.position < plan.position)
-        or (type(record) is Reset and record.keeps_items and plan.position > 1)
-        for index, record in enumerate(records)
-    )
+    return planned.result, run.last_ticket

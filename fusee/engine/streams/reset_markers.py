@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.reports.page_types import ItemEntry
 from fusee.engine.run_state import records_of
-from fusee.journal.prefix import Prefix
+from fusee.journal.prefix import prefix_of
 from fusee.record.items import offset_of
 from fusee.record.kinds import Completed, Status, StepWriter, TurnWritten
 
@@ -68,7 +68,7 @@ class _VoidItems:
     """
 
     def __init__(self, source: list[AnyRecord], reset: Reset) -> None:
-        unfinished = {call.position for call in Prefix(source, reset).unfinished}
+        unfinished = {call.position for call in prefix_of(source, reset).unfinished}
         later = (one.position for one in source if isinstance(one, Completed | StepWriter))
         self._first_position = min([reset.position, *unfinished])
         self._positions = unfinished | {one for one in later if one >= reset.position}
