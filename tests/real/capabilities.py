@@ -17,6 +17,8 @@ from pathlib import Path
 import pytest
 
 _TRY_S = 120.0
+AS_PID_1 = ("unshare", "--map-root-user", "--pid", "--fork", "--kill-child")
+"""Runs a command as a container runs its first process."""
 
 
 def _linux() -> str:
@@ -62,6 +64,13 @@ def _strace() -> str:
     return f"strace cannot inject here: {tried.stderr.strip() or tried.returncode}"
 
 
+def _pid_namespaces() -> str:
+    if missing := _linux() or _program("unshare")():
+        return missing
+    tried = subprocess.run([*AS_PID_1, "true"], capture_output=True, timeout=_TRY_S, check=False)
+    return "may not create a user and a PID namespace" if tried.returncode else ""
+
+
 def _fuse() -> str:
     missing = _root()
     if missing:
@@ -103,6 +112,7 @@ CHECKS: Checks = {
     "python": _python,
     "root": _root,
     "strace": cache(_strace),
+    "namespaces": cache(_pid_namespaces),
     "fuse": _fuse,
     "loop": cache(_loop),
     "ext4": _ext4,

@@ -1,5 +1,7 @@
 /** What Ctrl-C and SIGTERM do to open engines and step workers: they drain, and the process ends. */
 
+import { constants } from "node:os";
+
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 /** One Ctrl-C arrives twice if a launcher such as npm passes on what the terminal has sent to both. */
 const ECHO_MS = 100;
@@ -34,6 +36,8 @@ function onSignal(name: NodeJS.Signals): void {
   if (process.listenerCount(name) > 1) return;
   const end = () => {
     stopListening();
+    // Linux drops a signal to the first process of a container unless that listens for it.
+    if (process.pid === 1) process.exit(128 + constants.signals[name]);
     process.kill(process.pid, name);
   };
   if (drainingSince === undefined) {

@@ -53,6 +53,26 @@ test("a run survives SIGKILL and SIGTERM with the same key, values and order", a
   ]);
 });
 
+test("SIGTERM ends the first process of a container after its drain", async (t) => {
+  const isolated = ["--map-root-user", "--pid", "--fork", "--kill-child"];
+  try {
+    await execute("unshare", [...isolated, "true"]);
+  } catch {
+    return t.skip("needs unshare, and the right to create a PID namespace");
+  }
+  const file = fileURLToPath(new URL("shop.js", import.meta.url));
+  const command = [process.execPath, file, temporaryDirectory(t), "drain"];
+  const container = new Program(t, "unshare", [...isolated, ...command]);
+  await container.line("charging ");
+  await container.line("watching");
+  const { stdout } = await execute("ps", ["-o", "pid=", "--ppid", `${container.child.pid}`]);
+
+  process.kill(Number(stdout), "SIGTERM");
+
+  assert.deepEqual(await container.ended, [143, null]);
+  assert.ok(container.lines.includes("drained"));
+});
+
 test("the host's death fails calls and stops steps; changed code is held, and a patch is not", async (t) => {
   const dir = join(temporaryDirectory(t), "data");
   const go = signal("go");
