@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import resource
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from fusee.runtime.config import EngineConfig
 
 LOGGER = logger("fusee")
+FALLBACK_FILE_LIMITS = (65_536, 10_240)
+"""macOS reports an unlimited hard limit, and may refuse a soft one above its OPEN_MAX of 10,240."""
 
 
 @click.command()
@@ -89,16 +92,18 @@ def exporting_spans(config: EngineConfig) -> AbstractContextManager[None]:
 
     The workers report the metrics, and one of them may need the port of an exporter.
     """
-    resource = {"service.name": "fusee"}
+    attributes = {"service.name": "fusee"}
     if (cluster := config.cluster) is not None:
-        resource |= {"fusee.cluster": cluster.name, "fusee.replica": cluster.me}
-    return exporting(resource, ("traces",))
+        attributes |= {"fusee.cluster": cluster.name, "fusee.replica": cluster.me}
+    return exporting(attributes, ("traces",))
 
 
 def raise_file_limit() -> None:
     """Use all descriptors that the system allows: connections must not starve the log of them."""
-    import resource
-
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):  # macOS refuses an unlimited value.
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY:
+        return
+    for limit in (hard, *(one for one in FALLBACK_FILE_LIMITS if one > soft)):
+        with suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+            return
