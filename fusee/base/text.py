@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import codecs
+import re
+
+_LINE_END = re.compile("\r\n|[\r\n\N{LINE SEPARATOR}\N{PARAGRAPH SEPARATOR}]")
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]")
 
 
 def decode_text(data: bytes, errors: str = "strict") -> str:
@@ -12,6 +16,16 @@ def decode_text(data: bytes, errors: str = "strict") -> str:
     """
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     return data.decode("utf-16" if is_utf16 else "utf-8-sig", errors)
+
+
+def stripped_lines(text: str) -> list[str]:
+    """Return the stripped lines of a text. Only CR and LF are control characters that end one."""
+    return [stripped(line) for line in _LINE_END.split(text)]
+
+
+def has_control_characters(line: str) -> bool:
+    """Return whether a line has a control character other than a tab."""
+    return _CONTROL.search(line) is not None
 
 
 def stripped(line: str) -> str:

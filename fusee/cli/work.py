@@ -20,7 +20,7 @@ from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import logger
-from fusee.base.text import decode_text, stripped
+from fusee.base.text import decode_text, has_control_characters, stripped_lines
 from fusee.cli.app_loader import interceptors_option, load_interceptors, load_module
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.key_option import command_cipher, key_option
@@ -176,12 +176,14 @@ def _token_in(path: Path | None) -> str:
     if path is None:
         return ""
     try:
-        lines = [stripped(line) for line in decode_text(path.read_bytes()).splitlines()]
+        lines = stripped_lines(decode_text(path.read_bytes()))
     except UnicodeError:
         lines = []
     tokens = [line for line in lines if line and not line.startswith("#")]
     if len(tokens) != 1:
         raise ConfigError(f"--token-file {path} must have one line, with only the token")
+    if has_control_characters(tokens[0]):
+        raise ConfigError(f"--token-file {path} has control characters; write the token again")
     return tokens[0]
 
 

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
 from fusee.base.names import storable_name
-from fusee.base.text import decode_text, stripped
+from fusee.base.text import decode_text, has_control_characters, stripped_lines
 from fusee.web.identity import ALL_ROLES, Role, parse_roles
 
 if TYPE_CHECKING:
@@ -37,6 +37,8 @@ SETTLE_S = 1.0
 REMINDER_S = 60.0
 """How often the problems of a file are logged again while clients send requests."""
 _ADVICE = "write one token on each line, for example with: openssl rand -hex 32"
+_CONTROL = "a line with control characters is no token; remove it, or write it again"
+"""A crash can leave zero bytes in a file, and anybody could guess such a token."""
 _HAS_FIELDS = re.compile(r"(?:^|\s)(?:name|roles?)\s*=", re.IGNORECASE)
 _FIELDS = re.compile(
     r"""name\s*=\s*(?P<name>"[^"]+"|'[^']+'|[^\s"']+)\s+"""
@@ -64,7 +66,7 @@ class TokenFile:
     A file without a single valid line changes nothing: its writer has probably failed.
 
     Raises:
-        ConfigError: The file cannot be read, has no token, or has a bad line.
+        ConfigError: The file cannot be read, has no token, or has a mistake in a line.
     """
 
     def __init__(self, path: StrPath, clock: Callable[[], float] = time.time) -> None:
@@ -72,10 +74,14 @@ class TokenFile:
         self._origin = f"web.token_file {path}"
         self._applied = self._seen = self._read()
         self.tokens, problems = self._parse(self._applied)
-        if problems or not self.tokens:
-            raise ConfigError((*problems, f"{self._origin} has no token; {_ADVICE}")[0])
+        # Earlier releases opened a file with control characters, so its other lines still apply.
+        refused = [one for one in problems if not (self.tokens and one.endswith(_CONTROL))]
+        if refused or not self.tokens:
+            raise ConfigError((*refused, f"{self._origin} has no token; {_ADVICE}")[0])
         self._can_change = self._path.is_file()  # A pipe can be read only once.
-        self._problems: list[str] = []
+        self._problems = [f"{problem}. The other lines apply" for problem in problems]
+        for problem in self._problems:
+            LOGGER.error("%s", problem)
         self._checked_s = self._reported_s = clock()
 
     def find(self, presented: bytes) -> Token | None:
@@ -123,24 +129,27 @@ class TokenFile:
     def _parse(self, data: bytes, *, warns: bool = True) -> tuple[list[Token], list[str]]:
         """Return the tokens of the valid lines, and a message for each other line."""
         try:
-            lines = list(map(stripped, decode_text(data).splitlines()))
+            lines = stripped_lines(decode_text(data))
         except UnicodeError:
             return [], [f"{self._origin} is not UTF-8; {_ADVICE}"]
         if not any(lines):
             return [], [f"{self._origin} has no token; {_ADVICE}"]
         tokens: dict[bytes, Token] = {}
         problems: list[str] = []
-        is_named = False
+        is_named = is_damaged = False
         for number, line in enumerate(lines, start=1):
             if not line or line.startswith("#"):
                 continue
             origin, text = f"{self._origin}, line {number}", _COMMENT.split(line, maxsplit=1)[0]
             try:
-                if _HEADER.fullmatch(text):
+                if has_control_characters(line):
+                    is_damaged = True  # It may have been the header.
+                    problems.append(f"{origin}: {_CONTROL}")
+                elif _HEADER.fullmatch(text):
                     is_named = True  # Also after a typo, or the next lines would get every role.
                     if text.lower() != _NAMED:
                         problems.append(f"{origin}: the only header is {_NAMED}")
-                elif is_named:
+                elif is_named or (is_damaged and _HAS_FIELDS.search(text)):
                     token = _named_token(text, origin)
                     if tokens.pop(token.secret, token) != token:
                         problems.append(f"{origin}: an earlier line has the same token; remove one")

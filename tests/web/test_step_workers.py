@@ -504,6 +504,15 @@ def test_the_command_says_what_is_wrong(arguments, text):
     assert (result.exit_code != 0, text in result.stderr) == (True, True), result.stderr
 
 
+def test_the_command_refuses_a_token_with_control_characters(tmp_path):
+    (tmp_path / "token").write_bytes(bytes(32))
+    arguments = [__name__, "--pool", "shop", "--token-file", str(tmp_path / "token")]
+
+    result = CliRunner().invoke(cli, ["work", *arguments])
+
+    assert (result.exit_code != 0, "control characters" in result.stderr) == (True, True)
+
+
 @pytest.mark.real
 def test_the_command_connects_with_a_client_certificate_and_says_when_it_is_ready(tmp_path):
     authority = Authority.at(tmp_path, "shop")

@@ -127,6 +127,33 @@ def test_a_mistake_in_a_named_line_is_refused_without_quoting_it(tmp_path, text,
     assert TOKEN not in str(raised.value)
 
 
+DAMAGED = ["\0" * 32, f"{TOKEN}\x1b[A", f"{TOKEN}x\x7f", f"{TOKEN}x\x1c{TOKEN}y", f"\x9b{TOKEN}"]
+
+
+@pytest.mark.parametrize("line", DAMAGED)
+def test_a_line_with_control_characters_is_no_token(tmp_path, caplog, line):
+    assert tokens_of(tmp_path, f"{TOKEN}\n{line}\n") == {TOKEN}
+    assert "line 2: a line with control characters is no token" in caplog.text
+    with pytest.raises(ConfigError, match="line 1: a line with control characters"):
+        tokens_of(tmp_path, line)
+
+
+def test_a_damaged_header_gives_no_named_token_every_role(tmp_path):
+    (tmp_path / "tokens").write_text(f"[na\0\0\0\0\nname=anna roles=read token={TOKEN}")
+
+    assert TokenFile(tmp_path / "tokens").tokens == [(TOKEN.encode(), "anna", {Role.READ})]
+
+
+def test_a_file_that_a_crash_has_filled_with_zeros_changes_nothing(tmp_path):
+    followed = Followed(tmp_path / "tokens", TOKEN)
+
+    followed.write("\0" * len(TOKEN))
+    followed.now_s += 2 * SETTLE_S
+
+    assert followed.file.find(bytes(len(TOKEN))) is None
+    assert followed.file.find(TOKEN.encode()) is not None
+
+
 ANNA = f"[named]\nname=anna-with-a-long-name roles=read token={TOKEN}a\n"
 BEN = f"[named]\nname=ben roles=call token={TOKEN}b\n"
 
