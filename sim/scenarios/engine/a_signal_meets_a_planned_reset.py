@@ -19,6 +19,9 @@ STEPS = 200
 class Listener:
     """A run of many steps, which then waits for a word."""
 
+    def __init__(self, play: EngineHarness) -> None:
+        self._play = play
+
     def workflows(self, service: Service) -> list:
         async def fetch() -> None:
             service.call()
@@ -35,8 +38,7 @@ class Listener:
     async def drive(self, client: Client) -> None:
         await client.start(self.listener, "one")
         run = client.engine.get(self.listener, "one")
-        while (await run.describe()).journal_operations <= STEPS:
-            await asyncio.sleep(0.01)
+        await client.until(lambda: f"one/1/{STEPS + 1}" in self._play.ledger.facts.scheduled)
         await run.pause()
 
         reset = asyncio.ensure_future(run.reset(to=STEPS + 1))
@@ -51,5 +53,5 @@ class Listener:
 
 
 def play(play: EngineHarness) -> None:
-    play.app(Listener())
+    play.app(Listener(play))
     play.finish()
