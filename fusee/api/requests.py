@@ -514,6 +514,28 @@ class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
         return Deleted(error.gone, was_there=False)
 
 
+class DismissRequest(Request[None], frozen=True, tag="dismiss"):
+    """Dismiss the failure of a run, or take that back."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    is_dismissed: bool
+    by: By = ""
+    reason: Reason = ""
+
+    traits = Traits(
+        changes=True,
+        level=FormatLevel.DISMISSALS,
+        user_data="none",
+        executor="owner",
+        feature="dismissing a failure",
+    )
+
+    @property
+    def identity(self) -> str:
+        return f"{self.workflow_id}/{self.ordinal}"  # It only sets a state.
+
+
 ControlVerb = Literal["cancel", "terminate", "pause", "resume"]
 
 

@@ -139,6 +139,8 @@ class FormatLevel(IntEnum):
     """The restart markers of a reset or a retry name all the items that it takes back."""
     OUTLASTING_STREAMS = 6
     """A run records what its readers need from earlier runs that would expire before it."""
+    DISMISSALS = 6
+    """An operator can dismiss the failure of a run."""
     COMPRESSED_CHUNKS = 6
     """The run store may compress the chunks of a journal."""
     SCHEMA_EFFECTS = 6

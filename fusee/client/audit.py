@@ -27,11 +27,13 @@ if TYPE_CHECKING:
         ChangeLimitRequest,
         ChangeQueueRequest,
         DeleteRequest,
+        DismissRequest,
         UpdateRequest,
     )
     from fusee.client.local import LocalDispatcher
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.control_info import ControlEvent
+    from fusee.engine.reports.describe import RunInfo
     from fusee.engine.reports.list_types import QueueInfo
     from fusee.record.kinds import AuditEntry, AuditKind
 
@@ -49,7 +51,11 @@ async def record(
     kind: AuditKind,
     name: str,
     action: str,
-    request: ChangeLimitRequest | ChangeQueueRequest | DeleteRequest | UpdateRequest,
+    request: ChangeLimitRequest
+    | ChangeQueueRequest
+    | DeleteRequest
+    | DismissRequest
+    | UpdateRequest,
     detail: str = "",
 ) -> None:
     """Append the entry of an action, which then commits before anything that is appended later.
@@ -60,6 +66,8 @@ async def record(
         return
     actor = Actor(request.by, request.reason)
     request_id = repr(actor) if kind == "run" else request.identity  # A deletion has no own ID.
+    if kind == "dismissal":  # The same request takes effect again after its opposite.
+        request_id = local.entropy(16).hex()
     subject = subject_of(kind, name)
     entry = audit_trail.new_entry(local.core, subject, action, detail, actor, request_id)
     if local.router is None:
@@ -134,6 +142,15 @@ async def with_deletion(
     run = f"{workflow_id}/{error.gone}"
     (events,) = await _events(local, "run", [run], hides_data=hides_data)
     return audit_trail.with_deletion(error, run, events)
+
+
+async def with_dismissals(local: LocalDispatcher, info: RunInfo, *, hides_data: bool) -> RunInfo:
+    """Add to the description of a failed run who has dismissed it."""
+    if local.core.log.format_level < FormatLevel.DISMISSALS:
+        return info
+    run = f"{info.id}/{info.ordinal}"
+    (events,) = await _events(local, "dismissal", [run], hides_data=hides_data)
+    return audit_trail.with_dismissals(info, events)
 
 
 async def describe_schedule(local: LocalDispatcher, name: str, query: Awaitable[bytes]) -> bytes:

@@ -119,6 +119,11 @@ def delete() -> requests.DeleteRequest:
     return requests.DeleteRequest("", None)
 
 
+def dismiss(*, is_dismissed: bool) -> requests.DismissRequest:
+    """Return the template of a dismissal, or of its opposite."""
+    return requests.DismissRequest("", 1, is_dismissed)
+
+
 def _id_of(what: str, request_id: str) -> bytes:
     return hash128(f"bulk\0{what}\0{request_id}".encode())
 
@@ -168,6 +173,8 @@ def _scope_of(template: requests.Request[Any], query: str) -> str:
         return "status = 'running'"
     if isinstance(template, requests.DeleteRequest):
         return "NOT status = 'running'"
+    if isinstance(template, requests.DismissRequest):
+        return f"status = 'failed' AND run.dismissed = {str(not template.is_dismissed).lower()}"
     if not isinstance(template, requests.RetryRequest):
         return ""
     # A time limit may end runs on purpose, so the query must ask for those runs.

@@ -30,6 +30,7 @@ READS_JOURNAL = frozenset(
         *(requests.UpdateRequest, requests.UpdateResultRequest, requests.ResultRequest),
         *(requests.ShowRequest, requests.NewestRequest, requests.DeleteRequest),
         *(requests.ResetRequest, requests.RetryRequest, requests.StoredTurnsRequest),
+        requests.DismissRequest,
     )
 )
 """The requests that always wait for their journal."""

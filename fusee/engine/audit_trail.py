@@ -1,7 +1,7 @@
-"""The audit trail: who has deleted a run, or changed a schedule, a limit or a queue (CT-15).
+"""The audit trail: who has deleted or dismissed a run, or changed a schedule, a limit or a queue.
 
-These actions leave no run that could record them, so their entries are kept in hidden runs. Every
-list of runs must skip those, and so one run holds a whole page of entries.
+These actions have no open run that could record them, so their entries are kept in hidden runs
+(CT-15). Every list of runs must skip those, and so one run holds a whole page of entries.
 
     full page, full page, ..., newest page      each action replaces the newest page
 
@@ -10,7 +10,11 @@ The newest page names the others. When there are too many, the oldest is deleted
 
 from __future__ import annotations
 
+from itertools import groupby
+from operator import attrgetter
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import instant
@@ -19,7 +23,12 @@ from fusee.base.limits import KIB
 from fusee.engine.encryption import is_confidential
 from fusee.engine.hidden_runs import record_in
 from fusee.engine.reports.control_info import EVENTS_MAX, ControlEvent
-from fusee.engine.run_table import DELETIONS_ID, SCHEDULE_CHANGES_ID, SETTING_CHANGES_ID
+from fusee.engine.run_table import (
+    DELETIONS_ID,
+    DISMISSALS_ID,
+    SCHEDULE_CHANGES_ID,
+    SETTING_CHANGES_ID,
+)
 from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.group import encode_records
@@ -29,6 +38,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from fusee.engine.core import Core
+    from fusee.engine.reports.describe import RunInfo
     from fusee.engine.run_state import FinishedRun, RunState
     from fusee.engine.run_table import RunTable
     from fusee.record.encryption.cipher import Cipher
@@ -42,6 +52,7 @@ TRAIL_IDS: dict[AuditKind, str] = {
     "schedule": SCHEDULE_CHANGES_ID,
     "limit": SETTING_CHANGES_ID,
     "queue": SETTING_CHANGES_ID,
+    "dismissal": DISMISSALS_ID,
 }
 """The trails are separate, so that a bulk deletion does not displace the changes of a limit."""
 _CONTEXT = b"fusee audit"
@@ -125,6 +136,12 @@ def _reason(entry: AuditEntry, cipher: Cipher | None) -> str:
         except (KeyMissing, BadCiphertext) as error:
             return Unreadable(key_id_of(reason), is_damaged=isinstance(error, BadCiphertext)).text
     return reason.decode(errors="replace")
+
+
+def with_dismissals(info: RunInfo, events: Sequence[ControlEvent]) -> RunInfo:
+    """Add a run's dismissals to its events. Of a request that was repeated, the first counts."""
+    firsts = [next(same) for _, same in groupby(events, attrgetter("action", "by", "reason"))]
+    return replace(info, control_events=[*info.control_events, *firsts][-EVENTS_MAX:])
 
 
 def deletion_text(event: ControlEvent) -> str:

@@ -20,7 +20,7 @@ from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
-from fusee.record.group import CLOSES, DELETES, ITEMS, OUTBOX, STARTS, decode_group
+from fusee.record.group import CLOSES, DELETES, DISMISSAL_MARKS, ITEMS, OUTBOX, STARTS, decode_group
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -234,6 +234,8 @@ def _undo_group(table: RunTable, encoded: bytes) -> None:
         return  # A deletion changes the table only when it commits (RS-15).
     if group.marks == ITEMS:
         return  # So do items (IT-3).
+    if group.marks in DISMISSAL_MARKS:
+        return  # A dismissal changes only the store (RS-50).
     if group.marks == OUTBOX:
         table.sending[group.workflow_id, group.ordinal] = None
         return

@@ -46,7 +46,8 @@ WAITING_CALLS_ID, REFUSED_CALLS_ID = "      ", "       "
 """The IDs of the runs that hold a server's stored calls."""
 QUEUES_ID = " " * 9
 """The ID of the run that stores the settings of the queues."""
-DELETIONS_ID, SCHEDULE_CHANGES_ID, SETTING_CHANGES_ID = AUDIT_IDS = " " * 10, " " * 11, " " * 12
+AUDIT_IDS = " " * 10, " " * 11, " " * 12, " " * 16
+DELETIONS_ID, SCHEDULE_CHANGES_ID, SETTING_CHANGES_ID, DISMISSALS_ID = AUDIT_IDS
 """The IDs of the runs that hold the audit trail."""
 HIDDEN_IDS = (
     *AUDIT_IDS,

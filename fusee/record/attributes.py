@@ -19,6 +19,8 @@ Shown = str | int | float | bool | tuple[str, ...] | datetime
 
 PARENT = "parent"
 """The attribute that the run store gives every child: the workflow ID of its parent."""
+DISMISSED = "fusee.dismissed"
+"""The attribute that the run store gives a failed run while it is dismissed (RS-50)."""
 
 
 class AttributeKind(IntEnum):
@@ -65,7 +67,7 @@ def values_of(attributes: Attributes) -> dict[str, Any]:
     return {
         name: list(one.value) if isinstance(one.value, tuple) else one.shown
         for name, one in sorted(attributes.items())
-        if name not in (PARENT, SCHEDULE)
+        if name not in (PARENT, SCHEDULE, DISMISSED)
     }
 
 

@@ -47,6 +47,13 @@ OUTBOX = 64
 """Mark: with `CLOSES`, the run's end sends messages to other runs. Alone, those messages are all
 delivered; that group has no records and is not a turn (OB-4). From format level 4 on."""
 
+DISMISSES = OUTBOX | DESCRIBES
+UNDISMISSES = DISMISSES | INHERITED
+DISMISSAL_MARKS = (DISMISSES, UNDISMISSES)
+"""Marks: an operator has dismissed the failure of a run, or has taken that back (RS-50). The group
+has no records and is not a turn. From format level 6 on. No single bit was left, and no turn has
+these combinations."""
+
 ITEMS = 128
 """Mark: the group holds items of an open run's streams. It has no other mark, and is not a turn
 (IT-1). From format level 5 on."""
@@ -65,6 +72,7 @@ _ARRAY32 = b"\xdd"
 _array_head = Struct(">cI").pack
 _HEAD_BYTES = len(SECTION_OF_ONE)
 _NO_RECORDS = b"\x90"
+_NO_TURNS = (OUTBOX, ITEMS, *DISMISSAL_MARKS)
 
 
 class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -78,7 +86,7 @@ class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
     @property
     def is_turn(self) -> bool:
         """Whether the records belong to the run's journal."""
-        return not self.marks & DELETES and self.marks not in (OUTBOX, ITEMS)
+        return not self.marks & DELETES and self.marks not in _NO_TURNS
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -114,6 +122,12 @@ def encode_group(workflow_id: str, ordinal: int, marks: int, records: bytes) -> 
 def encode_deletion(workflow_id: str, ordinal: int, *, is_successor: bool = False) -> bytes:
     """Return the group by which a run is deleted."""
     marks = DELETES_SUCCESSOR if is_successor else DELETES
+    return encode_group(workflow_id, ordinal, marks, _NO_RECORDS)
+
+
+def encode_dismissal(workflow_id: str, ordinal: int, *, is_dismissed: bool) -> bytes:
+    """Return the group which says whether a failed run is dismissed."""
+    marks = DISMISSES if is_dismissed else UNDISMISSES
     return encode_group(workflow_id, ordinal, marks, _NO_RECORDS)
 
 

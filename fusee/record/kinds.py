@@ -866,7 +866,7 @@ class CallStored(Record, frozen=True, tag=60):
     """A hash of the queue, the key and the priority of a start that keeps its order, or 0."""
 
 
-AuditKind = Literal["run", "schedule", "limit", "queue"]
+AuditKind = Literal["run", "schedule", "limit", "queue", "dismissal"]
 """What an entry of the audit trail is about."""
 
 

@@ -27,8 +27,8 @@ LATE_MODULES = _modules("""
     api.step_documents base.iso_times base.measurements base.worker_report client.audit
     client.broker_service client.bulk client.code_types client.marker_bounds client.reset_source
     client.schedules client.start_check client.streams embed.bulk embed.queues embed.schedules
-    embed.streams engine.audit_trail engine.broker engine.commands.debounce engine.commands.fork
-    engine.commands.namespace engine.commands.reset engine.commands.reset_plan
+    embed.streams engine.audit_trail engine.broker engine.commands.debounce engine.commands.dismiss
+    engine.commands.fork engine.commands.namespace engine.commands.reset engine.commands.reset_plan
     engine.outcome_transfer engine.queues.admitter engine.queues.policy engine.queues.runs
     engine.queues.settings engine.reports.journal_entries engine.reports.journal_index
     engine.reports.journal_reader engine.reports.tree engine.reports.unread_signal

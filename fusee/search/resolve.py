@@ -51,6 +51,7 @@ ERROR = "run.error"
 ERROR_TYPE = "run.error_type"
 ERROR_PATTERN = "run.error_pattern"
 HAS_LATER_RUN = "run.has_later_run"
+DISMISSED = "run.dismissed"
 QUEUE = "run.queue"
 FIELDS: Mapping[str, AttributeKind] = {
     "id": TEXT,
@@ -68,6 +69,7 @@ FIELDS: Mapping[str, AttributeKind] = {
     ERROR_TYPE: TEXT,
     ERROR_PATTERN: TEXT,
     HAS_LATER_RUN: BOOL,
+    DISMISSED: BOOL,
     QUEUE: TEXT,
 }
 """The built-in fields, each by the name that no attribute can have."""
@@ -83,6 +85,7 @@ GROUPS = (
     ERROR_TYPE,
     ERROR_PATTERN,
     HAS_LATER_RUN,
+    DISMISSED,
     QUEUE,
 )
 ORDERS = ("started", "closed")

@@ -25,6 +25,7 @@ from fusee.record.group import (
     CLOSES,
     DELETES,
     DELETES_SUCCESSOR,
+    DISMISSAL_MARKS,
     ITEMS,
     OUTBOX,
     PARKS,
@@ -60,6 +61,7 @@ _ticket_of, _shard_and_data_of, _data_of = itemgetter(0), itemgetter(1, 2), item
 _LATER_MARKS = {
     ITEMS: ("a group of items", FormatLevel.STREAMS),
     DELETES_SUCCESSOR: ("marking a run as superseded", FormatLevel.DELETED_SUCCESSORS),
+    **dict.fromkeys(DISMISSAL_MARKS, ("dismissing a failure", FormatLevel.DISMISSALS)),
 }
 """The marks that the first release with servers cannot read, each with its name and level."""
 
@@ -265,8 +267,8 @@ def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:
     shard, last, is_open = head
     marks, ordinal = group.marks, group.ordinal
     run = f"run {group.workflow_id[:100]}/{ordinal}"
-    if marks & DELETES or marks == OUTBOX:
-        if records or marks not in (DELETES, DELETES_SUCCESSOR, OUTBOX):
+    if marks & DELETES or marks in (OUTBOX, *DISMISSAL_MARKS):
+        if records or marks not in (DELETES, DELETES_SUCCESSOR, OUTBOX, *DISMISSAL_MARKS):
             raise BadGroup(f"a group after the end of {run} has records or other marks")
         if not 1 <= ordinal <= last - is_open:
             raise BadGroup(f"{run} has not ended")

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 STARTED = 0
 """The `status` under which the rollups count starts."""
+DISMISSED_STATE = "dismissed"
+"""The `state` under which `problems` counts the failed runs that are dismissed."""
 FILL_RUNS = 10_000
 """How many runs `fill` counts at a time."""
 _COMPLETED = int(Status.COMPLETED)
@@ -46,12 +48,15 @@ _COUNT_STATE = """
     WHERE number = {row}.number
     ON CONFLICT (workflow, version, state) DO UPDATE SET count = count + excluded.count;
 """
-_OF_ROW = ", ".join(f"{{row}}.{column}" for column in _GROUP.split(", "))
+_OF_PROBLEM = (
+    f"iif({{row}}.is_dismissed, '{DISMISSED_STATE}', {{row}}.state),"
+    " {row}.workflow, {row}.step, {row}.error_type"
+)
 _COUNT_PROBLEM = f"""
     INSERT INTO problems VALUES
-        (0, {_OF_ROW}, '', '', {{sign}}),
-        (1, {_OF_ROW}, {{row}}.error_pattern, '', {{sign}}),
-        (2, {_OF_ROW}, {{row}}.error_pattern, {{row}}.error_text, {{sign}})
+        (0, {_OF_PROBLEM}, '', '', {{sign}}),
+        (1, {_OF_PROBLEM}, {{row}}.error_pattern, '', {{sign}}),
+        (2, {_OF_PROBLEM}, {{row}}.error_pattern, {{row}}.error_text, {{sign}})
     ON CONFLICT ({_PROBLEM_KEY}) DO UPDATE SET count = count + excluded.count;
 """
 
@@ -107,7 +112,7 @@ END""",
     WHERE depth = 2""",
     f"""CREATE TRIGGER drop_empty_problem AFTER UPDATE ON problems WHEN new.count = 0 BEGIN
     DELETE FROM problems WHERE ({_PROBLEM_KEY})
-        = (new.depth, {_OF_ROW.format(row="new")}, new.error_pattern, new.error_text);
+        = ({", ".join(f"new.{column}" for column in _PROBLEM_KEY.split(", "))});
 END""",
     _trigger("add_state", "INSERT", "new", _HAS_RARE_STATE, _COUNT_STATE),
     _trigger("drop_state", "DELETE", "old", _HAS_RARE_STATE, _COUNT_STATE),

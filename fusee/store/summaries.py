@@ -11,7 +11,7 @@ import sqlite3
 from typing import TYPE_CHECKING
 
 import msgspec
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.projection.fold import checksum_of, digest_of, paced
@@ -46,6 +46,7 @@ SCHEMA = (
     error_type TEXT NOT NULL,
     error_text TEXT NOT NULL,
     error_pattern TEXT NOT NULL,
+    is_dismissed INTEGER NOT NULL,
     checksum INTEGER NOT NULL,
     has_later_run INTEGER NOT NULL,
     summary TEXT NOT NULL,
@@ -71,6 +72,7 @@ class SummaryRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     error_type: str = ""
     error_text: str = ""
     error_pattern: str = ""
+    is_dismissed: int = 0
 
 
 class _Stored(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -160,6 +162,22 @@ def write(
     for first in range(0, len(grown), ROWS_AT_ONCE_MAX):
         _write_some(connection, grown[first : first + ROWS_AT_ONCE_MAX], pause)
     update_predecessors(connection, [one.row for one in changes if not one.start])
+    dismissals = [one.row for one in changes if one.is_described and not one.groups]
+    for first in range(0, len(dismissals), ROWS_AT_ONCE_MAX):
+        _write_dismissals(connection, dismissals[first : first + ROWS_AT_ONCE_MAX], pause)
+
+
+def _write_dismissals(
+    connection: sqlite3.Connection, runs: Sequence[RunRow], pause: Callable[[], None]
+) -> None:
+    """Follow the only change of a run that has ended earlier. This reads no journal."""
+    stored = _stored_rows(connection, runs)
+    values: list[Value] = []
+    for run in paced([run for run in runs if run.number in stored], pause):
+        row = replace(stored[run.number], is_dismissed=int(run.is_dismissed))
+        values += *astuple(row), checksum_of(digest_of(row)), "", 0
+    connection.execute(_DELETE, _json(stored))
+    _INSERT.execute(connection, values, pause)
 
 
 def _write_some(
@@ -239,7 +257,8 @@ def _row(run: RunRow, summary: Summary) -> SummaryRow:
     step, attempt, error = summary.problem
     state = "" if run.status else summary.state.value
     pattern = error.text and pattern_of(error.text)
-    return SummaryRow(run.number, run.workflow, state, attempt, step, *error, pattern)
+    is_dismissed = int(run.status == _FAILED and run.is_dismissed)
+    return SummaryRow(run.number, run.workflow, state, attempt, step, *error, pattern, is_dismissed)
 
 
 def _values(run: RunRow, summary: Summary) -> tuple[Value, ...]:
@@ -297,13 +316,18 @@ def _intact_values(
 
 def read_summaries(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> list[SummaryRow]:
     """Return what lists show of each run. Raises `RunStoreDamaged` (RS-7)."""
+    rows = _stored_rows(connection, runs)
+    return [rows.get(run.number) or _implied_row(run) for run in runs]
+
+
+def _stored_rows(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> dict[int, SummaryRow]:
     rows: dict[int, SummaryRow] = {}
     found = connection.execute(_READ_ROWS, _json(run.number for run in runs)).fetchone()
     for row, checksum in decoded(_decode_rows, found):
         if checksum_of(digest_of(row)) != checksum:
             raise RunStoreDamaged(f"the summary of run number {row.number} is damaged")
         rows[row.number] = row
-    return [rows.get(run.number) or _implied_row(run) for run in runs]
+    return rows
 
 
 def _implied_row(run: RunRow) -> SummaryRow:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.record.attributes import Attribute, AttributeKind
+from fusee.record.attributes import DISMISSED, Attribute, AttributeKind
+from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
     from random import Random
@@ -16,7 +17,8 @@ if TYPE_CHECKING:
 RUN_MARKS: Final = tuple(
     f"run:{what}"
     for what in (
-        "continued", "deleted-on-request", "described", "items", "large", "parked", "woken",
+        "continued", "deleted-on-request", "described", "dismissed", "items", "large", "parked",
+        "woken",
     )
 )  # fmt: skip
 HOUR_US: Final = 3_600_000_000
@@ -49,7 +51,8 @@ def change(log: RunLog, random: Random, marks: Marks) -> None:
         log.park(name, random.choice((0, log.now_us + HOUR_US * random.randrange(3))))
         marks.hit("run:parked")
     elif chance < 0.5:
-        log.close(name, is_sending=chance > 0.45)
+        status = Status.FAILED if 0.4 < chance < 0.48 else Status.COMPLETED
+        log.close(name, status, is_sending=chance > 0.45)
     elif chance < 0.6:
         log.continue_run(name, unread=random.randrange(2), retention_s=random.choice((1, 7200)))
         marks.hit("run:continued")
@@ -60,6 +63,9 @@ def change(log: RunLog, random: Random, marks: Marks) -> None:
     elif chance < 0.8:
         log.describe(name, random.choice(CHANGES))
         marks.hit("run:described")
+        for key in [key for key, one in log.runs.items() if one.has_failed][-2:]:
+            log.dismiss(*key, is_dismissed=DISMISSED not in log.runs[key].attributes)
+            marks.hit("run:dismissed")
     else:
         if known.is_parked:
             marks.hit("run:woken")

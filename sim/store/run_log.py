@@ -14,6 +14,7 @@ from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.ids import OpNumber
 from fusee.base.limits import SHARD_COUNT
 from fusee.log.batch import DATA, Batch, BatchKind, build_batch
+from fusee.record.attributes import DISMISSED, Attribute, AttributeKind
 from fusee.record.group import (
     CLOSES,
     DESCRIBES,
@@ -23,6 +24,7 @@ from fusee.record.group import (
     PARKS,
     STARTS,
     encode_deletion,
+    encode_dismissal,
     encode_group,
     encode_journal,
     encode_outbox_end,
@@ -71,6 +73,7 @@ class ExpectedRun:
     is_sending: bool = False
     """It has ended, and its outbox has messages."""
     is_superseded: bool = False
+    has_failed: bool = False
     heir: ExpectedRun | None = None
     """The run that continues this one and lacks something of it."""
 
@@ -180,6 +183,7 @@ class RunLog:
         self.add(workflow_id, Closed(status, self.now_us), marks=marks)
         known = self.runs[workflow_id, self.ordinals[workflow_id]]
         known.closed_us, known.is_sending = self.now_us, is_sending
+        known.has_failed = status is Status.FAILED
 
     def end_outbox(self, workflow_id: str, ordinal: int) -> None:
         """Say that a closed run has delivered its messages, perhaps again or after its deletion."""
@@ -201,6 +205,15 @@ class RunLog:
         if is_successor and (source := self.runs.get((workflow_id, ordinal - 1))):
             source.is_superseded = True
         group = encode_deletion(workflow_id, ordinal, is_successor=is_successor)
+        self._groups.append((workflow_id, group))
+
+    def dismiss(self, workflow_id: str, ordinal: int, *, is_dismissed: bool = True) -> None:
+        """Dismiss a failed run or take that back, perhaps after a mark has deleted it."""
+        if (known := self.runs.get((workflow_id, ordinal))) is not None:
+            known.attributes = {k: v for k, v in known.attributes.items() if k != DISMISSED}
+            if is_dismissed:
+                known.attributes[DISMISSED] = Attribute(AttributeKind.BOOL, value=True)
+        group = encode_dismissal(workflow_id, ordinal, is_dismissed=is_dismissed)
         self._groups.append((workflow_id, group))
 
     def add(self, workflow_id: str, *records: AnyRecord, marks: int = 0) -> None:

@@ -13,6 +13,7 @@ import pytest
 
 import fusee
 from fusee import Context, workflow
+from fusee.api.requests import DismissRequest
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -158,6 +159,12 @@ async def record_runs(engine):
     await superseded.reset(to=1, reapply="none")
     await finish(superseded)
     await engine.delete("superseded")
+
+    dismissed = await engine.start(payment, "dismissed")
+    await dismissed.signal(app.go, "decline")
+    with suppress(fusee.WorkflowFailed):
+        await dismissed.result()
+    await engine.runtime.client.call(DismissRequest("dismissed", 1, is_dismissed=True, by="anna"))
 
 
 async def finish(run):

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.page_types import PERIODS
+from fusee.record.attributes import DISMISSED
 from fusee.record.failure.encode import encode_failure
 from fusee.record.group import CLOSES
 from fusee.record.kinds import (
@@ -32,7 +33,7 @@ from fusee.store.search.executor import SearchExecutor
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from fusee.web.ui.charts import TimeAxis
-from fusee.web.ui.overview import KINDS, charts_of, query_of
+from fusee.web.ui.overview import DISMISSED_RUNS, KINDS, charts_of, query_of
 from sim.store.run_log import GROUP_ID, RunLog
 
 MINUTE_US = 60_000_000
@@ -68,7 +69,8 @@ class ShopLog(RunLog):
         scheduled = Scheduled(2, OpKind.STEP, step, now_us)
         steps = [scheduled, Completed(2, Outcome.FAILURE, now_us, failure)] if step else []
         self.add(workflow_id, *steps, Closed(Status.FAILED, now_us, failure), marks=CLOSES)
-        self.runs[workflow_id, self.ordinals[workflow_id]].closed_us = now_us
+        known = self.runs[workflow_id, self.ordinals[workflow_id]]
+        known.closed_us, known.has_failed = now_us, True
 
 
 def random_log(rng):
@@ -99,6 +101,10 @@ def random_log(rng):
         ordinal = rng.randint(1, log.ordinals[name])
         if rng.random() < 0.2 and (name, ordinal) in log.runs and log.may_delete(name, ordinal):
             log.delete(name, ordinal)
+        for dismissed in (ordinal, log.ordinals[name]):
+            known = log.runs.get((name, dismissed))
+            if (known is None or known.has_failed) and rng.random() < 0.4:
+                log.dismiss(name, dismissed, is_dismissed=rng.random() < 0.7)
         log.mark() if rng.random() < 0.02 else log.seal()
     return log
 
@@ -150,6 +156,25 @@ def test_each_problem_is_in_one_group_whose_query_finds_it(shop, code):
         found.update((row.id, row.ordinal) for row in rows)
     assert len(found) == found.total() == sum(overview.problem_counts.values())
     assert {group.kind for group in overview.problems} == set(KINDS)
+
+
+def test_exactly_the_dismissed_runs_are_counted_and_found(shop):
+    log, database, held = shop
+    executor = SearchExecutor(database.connection)
+    count = counter(log, executor, held)
+    wanted = {key for key, one in log.runs.items() if DISMISSED in one.attributes}
+    schedules = f"dismissed = true AND workflow = '{SCHEDULE_WORKFLOW}'"
+
+    rows = [
+        row
+        for query in ("dismissed = true", schedules)
+        for row in executor.find(ListRequest(query, 1000), held, log.now_us).rows
+    ]
+
+    assert {(row.id, row.ordinal) for row in rows} == wanted
+    assert all(DISMISSED in row.attributes and row.search == {} for row in rows)
+    assert count("GROUP BY dismissed").groups["true"] == count("NOT dismissed = false")
+    assert executor.overview("1h", "", held, log.now_us).dismissed == count(DISMISSED_RUNS) > 0
 
 
 @pytest.mark.parametrize("period", PERIODS)

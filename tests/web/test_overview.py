@@ -245,7 +245,8 @@ def test_a_store_of_each_release_has_an_overview(fixture, tmp_path):
 
     with command_ui(tmp_path / "closed") as browser:
         problems = sorted(one for group in groups_in(browser) for one in group)
-        wanted = browser.ids(state="failed") + browser.ids(state="retrying")
+        wanted = browser.ids(state="failed", query="dismissed = false")
+        wanted += browser.ids(state="retrying")
 
     assert problems == sorted(wanted) != []
 

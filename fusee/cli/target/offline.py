@@ -83,7 +83,7 @@ class OfflineCaller:
 
         def read(runs: OfflineRuns) -> RunReply:
             run = _find(runs.table, message.id, message.ordinal)
-            info = describe(run, table=runs.table)
+            info = _with_dismissals(runs.table, describe(run, table=runs.table))
             has_result = message.with_result and info.status == RunStatus.COMPLETED
             closed = build_history(records_of(run)).closed if has_result else None
             result = None if closed is None else closed.payload
@@ -160,7 +160,8 @@ class OfflineCaller:
         while not journals.advance(run, hides_data=False):
             pass
         first, limit = request.first, request.limit
-        return journals.page(table, run, first, limit, None, now_us, hides_data=False)
+        page = journals.page(table, run, first, limit, None, now_us, hides_data=False)
+        return replace(page, info=_with_dismissals(table, page.info))
 
 
 def _search(runs: OfflineRuns) -> SearchExecutor:
@@ -186,6 +187,17 @@ def _not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNot
         table, "run", [audit_trail.subject_of("run", run)]
     ).values()
     return audit_trail.with_deletion(error, run, audit_trail.events_of(entries, table.codec.cipher))
+
+
+def _with_dismissals(table: RunTable, info: RunInfo) -> RunInfo:
+    """Add to the description of a failed run who has dismissed it."""
+    if info.status is not RunStatus.FAILED:
+        return info
+    from fusee.engine import audit_trail  # A late import (LI-1).
+
+    subject = audit_trail.subject_of("dismissal", f"{info.id}/{info.ordinal}")
+    entries = audit_trail.find_entries(table, "dismissal", [subject])[subject]
+    return audit_trail.with_dismissals(info, audit_trail.events_of(entries, table.codec.cipher))
 
 
 def _read_items(table: RunTable, request: requests.ReadItemsRequest) -> ItemPage:

@@ -35,6 +35,7 @@ HANDLERS: HandlerTable = {
     requests.QueryRequest: messages.query,
     requests.ControlRequest: control.control_run,
     requests.DeleteRequest: control.delete_run,
+    requests.DismissRequest: control.dismiss_run,
     requests.ResetRequest: control.reset_run,
     requests.ForkRequest: control.fork_run,
     requests.StoredTurnsRequest: control.stored_turns,

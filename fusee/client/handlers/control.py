@@ -1,4 +1,4 @@
-"""Cancel, terminate, pause, resume, delete, reset and retry runs."""
+"""Cancel, terminate, pause, resume, delete, dismiss, reset and retry runs."""
 
 from __future__ import annotations
 
@@ -72,6 +72,25 @@ async def delete_run(local: LocalDispatcher, request: requests.DeleteRequest) ->
     else:
         await local.confirmed()
     return deleted
+
+
+async def dismiss_run(local: LocalDispatcher, request: requests.DismissRequest) -> None:
+    """Dismiss the failure of a run or take that back, and record who has done so."""
+    from fusee.client import audit  # Late imports (LI-1).
+    from fusee.engine.commands import dismiss
+
+    core, workflow_id, ordinal = local.core, request.workflow_id, request.ordinal
+    run, action = f"{workflow_id}/{ordinal}", "dismiss" if request.is_dismissed else "undismiss"
+    await local.admit()
+    await local.call_or_refuse(dismiss.check_dismissable, core, workflow_id, ordinal)
+    # The entry comes first, so no failure is hidden without one.
+    await audit.record(local, "dismissal", run, action, request)
+    local.check_usable()
+    ticket = await local.call_or_refuse(
+        dismiss.set_dismissed, core, workflow_id, ordinal, is_dismissed=request.is_dismissed
+    )
+    await local.committed(ticket)
+    log_action(f"{action}ed run {run!r}", request.by, request.reason)
 
 
 async def reset_run(local: LocalDispatcher, request: requests.ResetRequest) -> ResetResult:

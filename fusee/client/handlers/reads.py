@@ -8,7 +8,7 @@ from functools import partial
 from types import MethodType
 from typing import TYPE_CHECKING, TypeVar
 
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from fusee.api import requests
 from fusee.base.errors import FuseeError, NotPrimary
@@ -105,6 +105,8 @@ async def show(
         else:
             all(pieces)
     info = await _with_later_runs(local, info)
+    if request.with_journal:
+        info = await _with_dismissals(local, info, hides_data=hides_data)
     await local.committed(core.log.appended if info.later_runs else ticket)
     await local.confirmed()
     return info, entries
@@ -139,6 +141,17 @@ async def _with_later_runs(local: LocalDispatcher, info: describe.RunInfo) -> de
         await local.wait_for_index(miss)
 
 
+async def _with_dismissals(
+    local: LocalDispatcher, info: describe.RunInfo, *, hides_data: bool
+) -> describe.RunInfo:
+    """Add the dismissals of a failed run. That reads a whole trail, so `describe()` does not."""
+    if info.status is not describe.RunStatus.FAILED:
+        return info
+    from fusee.client.audit import with_dismissals  # A late import (LI-1).
+
+    return await with_dismissals(local, info, hides_data=hides_data)
+
+
 async def _signal_state(
     local: LocalDispatcher, request: requests.ShowRequest
 ) -> describe.RunInfo | None:
@@ -170,6 +183,7 @@ async def journal_page(local: LocalDispatcher, request: requests.JournalPageRequ
         await asyncio.sleep(0)
     limits, now_us = core.journal_limits, core.log.now_us()
     page = journals.page(core.table, run, first, limit, limits, now_us, hides_data=hides_data)
+    page = replace(page, info=await _with_dismissals(local, page.info, hides_data=hides_data))
     await local.committed(core.log.appended if page.info.later_runs else run.last_ticket)
     await local.confirmed()
     return page

@@ -23,6 +23,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import KIB
 from fusee.log.batch import Batch, shards_and_contents
 from fusee.record.attributes import (
+    DISMISSED,
     PARENT,
     Attribute,
     AttributeKind,
@@ -35,6 +36,8 @@ from fusee.record.group import (
     DELETES,
     DELETES_SUCCESSOR,
     DESCRIBES,
+    DISMISSAL_MARKS,
+    DISMISSES,
     INHERITED,
     ITEMS,
     OUTBOX,
@@ -97,6 +100,11 @@ class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Whether the run was reset or retried, and the run that this started was deleted."""
         return self.inherits == SUPERSEDED
 
+    @property
+    def is_dismissed(self) -> bool:
+        """Whether an operator has dismissed the run's failure."""
+        return DISMISSED in self.search and DISMISSED in read_attributes(self.search)
+
 
 class Change(msgspec.Struct, frozen=True, gc=False):
     """The effect of some batches on one run: its new row, and the turns added to its journal."""
@@ -133,7 +141,7 @@ class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 _encode = msgspec.msgpack.Encoder().encode
 _new_digest = blake2b(digest_size=DIGEST_BYTES).copy  # Faster than making a hash.
 _records_of = attrgetter("records")
-_SORTED_MARKS = STARTS | ITEMS | DELETES
+_SORTED_MARKS = STARTS | ITEMS | DELETES | OUTBOX
 """A group with none of these marks is only added to the groups of its run."""
 
 
@@ -191,7 +199,16 @@ def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
 class Fold:
     """Collects the effects of the batches of one transaction."""
 
-    __slots__ = ("_groups", "_items", "_new", "_pause", "_superseded", "deleted", "state")
+    __slots__ = (
+        "_dismissed",
+        "_groups",
+        "_items",
+        "_new",
+        "_pause",
+        "_superseded",
+        "deleted",
+        "state",
+    )
 
     def __init__(self, state: StoreState, pause: Callable[[], None] = no_pause) -> None:
         self.state = state
@@ -202,6 +219,8 @@ class Fold:
         """The initial rows of the runs that start in these batches."""
         self._superseded: dict[RunKey, None] = {}
         """The runs whose reset or retry these batches delete."""
+        self._dismissed: dict[RunKey, bool] = {}
+        """The runs that these batches dismiss, or no longer do."""
         self.deleted: list[tuple[RunRow, int]] = []
         """After `finish`: the rows to delete, with the digests that `state` still includes."""
 
@@ -240,6 +259,9 @@ class Fold:
                     if group.marks & _SORTED_MARKS:
                         if group.marks == ITEMS:
                             self._items[key].append(group.records)
+                            continue
+                        if group.marks in DISMISSAL_MARKS:
+                            self._dismissed[key] = group.marks == DISMISSES
                             continue
                         if group.marks & STARTS:
                             started, inherits = _start_records(group)
@@ -281,7 +303,7 @@ class Fold:
 
     def needs(self) -> list[RunKey]:
         """Return the runs whose existing rows the fold needs: those that started earlier."""
-        keys = {**self._groups, **self._items, **self._superseded}
+        keys = {**self._groups, **self._items, **self._superseded, **self._dismissed}
         return [key for key in keys if key not in self._new]
 
     def items(
@@ -345,21 +367,32 @@ class Fold:
             open_count=open_count,
             content=(content % DIGEST_SPACE).to_bytes(DIGEST_BYTES),
         )
-        return self._with_superseded(changes, rows) if self._superseded else changes
+        return self._with_marked(changes, rows) if self._superseded or self._dismissed else changes
 
-    def _with_superseded(
+    def _with_marked(
         self, changes: list[Change], rows: Mapping[RunKey, tuple[RunRow, int]]
     ) -> list[Change]:
-        """Return the changes with each kept run of `_superseded` marked, and update `state`."""
+        """Add `_superseded` and `_dismissed` to the rows of the kept runs, and update `state`."""
         by_run = {(change.row.id, change.row.ordinal): change for change in changes}
-        for key in self._superseded:
+        for key in paced({**self._superseded, **self._dismissed}, self._pause):
             if key in rows and key not in self._groups:
                 row, digest = rows[key]
                 by_run[key] = Change(row, digest, row.journal_bytes, b"")
-            if (change := by_run.get(key)) is not None:
-                row = msgspec.structs.replace(change.row, inherits=SUPERSEDED)
-                by_run[key] = msgspec.structs.replace(change, row=row, digest=digest_of(row))
-                self.state = with_content(self.state, by_run[key].digest - change.digest)
+            if (change := by_run.get(key)) is None:
+                continue
+            row = change.row
+            if key in self._superseded:
+                row = msgspec.structs.replace(row, inherits=SUPERSEDED)
+            if key in self._dismissed:
+                row = _with_dismissal(row, is_dismissed=self._dismissed[key])
+            is_described = change.start > 0 and row.search != change.row.search
+            by_run[key] = msgspec.structs.replace(
+                change,
+                row=row,
+                digest=digest_of(row),
+                is_described=change.is_described or is_described,
+            )
+            self.state = with_content(self.state, by_run[key].digest - change.digest)
         return list(by_run.values())
 
     def _delete(self, row: RunRow, digest: int) -> None:
@@ -386,6 +419,13 @@ def _first_attributes(started: Started) -> str:
         return attributes_text(started.attributes)
     parent = Attribute(AttributeKind.TEXT, started.parent.workflow_id)
     return attributes_text(changed(started.attributes, {PARENT: parent}))
+
+
+def _with_dismissal(row: RunRow, *, is_dismissed: bool) -> RunRow:
+    """Return the row of a failed run with or without the attribute of a dismissal (RS-50)."""
+    value = Attribute(AttributeKind.BOOL, value=True) if is_dismissed else None
+    attributes = changed(read_attributes(row.search), {DISMISSED: value})
+    return msgspec.structs.replace(row, search=attributes_text(attributes))
 
 
 def _with_outbox(change: Change, *, is_sending: bool) -> Change:

@@ -18,6 +18,7 @@ from fusee.record.group import (
     CLOSES,
     DELETES,
     DELETES_SUCCESSOR,
+    DISMISSAL_MARKS,
     ITEMS,
     OUTBOX,
     PARKS,
@@ -97,6 +98,8 @@ class Recovery:
         if group.marks == OUTBOX:
             self.table.sending.pop((group.workflow_id, group.ordinal), None)
             return
+        if group.marks in DISMISSAL_MARKS:
+            return  # It changes only the store (RS-50).
         records = bytes(group.records)
         if group.marks == ITEMS:
             self.table.open_tail().add(group.workflow_id, group.ordinal, records, self.op)

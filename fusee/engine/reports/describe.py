@@ -250,7 +250,8 @@ class RunListRow(msgspec.Struct, frozen=True):
     started_at: datetime
     closed_at: datetime | None
     attributes: Attributes = {}
-    """The search attributes as they are stored, and `parent` and `schedule`. Prefer `search`."""
+    """The search attributes as they are stored, with `parent`, `schedule` and `fusee.dismissed`.
+    Prefer `search`."""
     state: OpenState | None = None
     """What the run is doing; None once it has ended."""
     step: str | None = None

@@ -175,3 +175,5 @@ class Overview(msgspec.Struct, frozen=True):
     """False for a closed directory, because only an engine knows which runs are held."""
     paused: int = 0
     """The number of paused runs. They are in no group, even if a step of theirs is failing."""
+    dismissed: int = 0
+    """The number of failed runs that are in no group only because they are dismissed."""

@@ -29,12 +29,13 @@ from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.reports.page_types import PERIODS, StatusCounts
 from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
+from fusee.record.attributes import DISMISSED as DISMISSED_KEY
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
 from fusee.search.expressions import All, Among, AnyOf, Compare, IsNull, Not, QueryField, narrowed
 from fusee.search.parser import parse
-from fusee.search.resolve import ATTEMPT, HAS_LATER_RUN, STATE, resolve
+from fusee.search.resolve import ATTEMPT, DISMISSED, HAS_LATER_RUN, STATE, resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, read_transaction
@@ -51,6 +52,7 @@ from fusee.store.search.sql import (
     numbers,
     parameter,
     sql,
+    undismissed_failures,
     where,
 )
 from fusee.store.sqlite_version import MATERIALIZED
@@ -81,6 +83,7 @@ _GROUPS = {
     "held": WHY_HELD,
     **COMPUTED,
     ATTEMPT: f"CAST({COMPUTED[ATTEMPT]} AS TEXT)",
+    DISMISSED: f"iif({COMPUTED[DISMISSED]}, 'true', 'false')",
     HAS_LATER_RUN: f"iif({LATER_RUN_EXISTS}, 'true', 'false')",
 }
 _WITH_LATER_RUN = (
@@ -120,7 +123,7 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
             " SELECT name FROM names WHERE name IS NOT NULL LIMIT ?",
             (KEYS_MAX,),
         )
-        stored = (name for (name,) in found.fetchall() if name != SUMMARY)
+        stored = (name for (name,) in found.fetchall() if name not in (SUMMARY, DISMISSED_KEY))
         return iter(dict.fromkeys((*stored, *self._declared)))
 
     def __len__(self) -> int:
@@ -422,6 +425,8 @@ class SearchExecutor:
         """Choose the indexed condition from which the scan starts."""
         tests = condition.conditions if isinstance(condition, All) else (condition,)
         starts = [found for test in tests if test is not None and (found := numbers(test))]
+        if (undismissed := undismissed_failures(tests)) is not None:
+            starts.append((undismissed, False))
         if not starts:
             return None
         counted = "(SELECT count(*) FROM ({} LIMIT {}))"

@@ -25,7 +25,7 @@ from fusee.engine.reports.page_types import (
 from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.search.resolve import STATE
-from fusee.store.rollups import STARTED
+from fusee.store.rollups import DISMISSED_STATE, STARTED
 from fusee.store.rows import decoded
 from fusee.store.search.sql import COMPUTED, STATUSES, WHY_HELD, Sql
 
@@ -183,6 +183,7 @@ class RollupReader:
                 kind, is_encrypted=is_encrypted, knows_patterns=knows_patterns
             )
             problems += groups
+        dismissed = self._execute(Sql(_GROUPS, (True, DISMISSED_STATE, *_INTERNAL)))
         return Overview(
             instant(begin * period.interval_s * 1_000_000),
             self._activity(names[:PAGE_WORKFLOWS], period, begin),
@@ -191,6 +192,7 @@ class RollupReader:
             problems,
             is_encrypted,
             paused=_by_kind(self._states, self.workflows())[OpenState.PAUSED],
+            dismissed=sum(count for *_, count in dismissed),
         )
 
     def _activity(self, names: list[str], period: Period, begin: int) -> list[WorkflowActivity]:

@@ -27,6 +27,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.resolve import (
     ATTEMPT,
+    DISMISSED,
     ERROR,
     ERROR_PATTERN,
     ERROR_TYPE,
@@ -41,7 +42,7 @@ from fusee.search.resolve import (
 from fusee.store.summaries import IMPLIED_STATE, LATER_RUN_EXISTS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Sequence
 
     from fusee.search.expressions import Condition, Test, Value
 
@@ -117,6 +118,7 @@ COMPUTED = {
         f" ELSE coalesce((SELECT state {_OF_SUMMARY}), {IMPLIED_STATE}) END"
     ),
     HAS_LATER_RUN: f"({LATER_RUN_EXISTS})",
+    DISMISSED: f"EXISTS (SELECT 1 {_OF_SUMMARY} AND is_dismissed)",
     QUEUE: "(SELECT queue FROM queued_runs WHERE queued_runs.number = runs.number)",
     **{
         name: f"(SELECT {value} {_OF_SUMMARY} AND {has_one})"
@@ -133,6 +135,7 @@ _WITHOUT_SUMMARY: dict[Value, str] = {
 
 _IS_HELD = Not(IsNull(QueryField(HELD)))
 _IS_OPEN = IsNull(QueryField("closed"))
+_IS_FAILED = Compare(QueryField("status"), "=", "failed")
 _BEGAN = """(SELECT started_us >= at_us FROM runs WHERE number >= (low + high) / 2
         ORDER BY number LIMIT 1)"""
 _FIRST_SINCE = f"""(
@@ -215,6 +218,16 @@ def numbers(condition: Condition) -> tuple[Sql, bool] | None:
             return _numbers(condition)
 
 
+def undismissed_failures(tests: Sequence[Condition | None]) -> Sql | None:
+    """Return the candidates for failed runs that are not dismissed, if the tests ask for those.
+
+    Each test alone may match nearly every run, when both together match a few.
+    """
+    if _IS_FAILED in tests and Compare(QueryField(DISMISSED), "=", value=False) in tests:
+        return Sql("SELECT number FROM summaries WHERE +state = '' AND NOT is_dismissed")
+    return None
+
+
 def begins_at_number(condition: Condition | None) -> bool:
     """Return whether the condition limits the start time, and thus the range of run numbers."""
     if isinstance(condition, All):
@@ -240,6 +253,8 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
     if name in _SUMMARY_COLUMNS:
         is_indexed = is_equal and name not in (ERROR, ERROR_PATTERN)
         return sql("SELECT number FROM summaries WHERE {}", _summary_test(condition)), is_indexed
+    if condition == Compare(QueryField(DISMISSED), "=", value=True):
+        return Sql("SELECT number FROM summaries WHERE is_dismissed"), False
     if name in _INDEXED:
         test = _compared(_COLUMNS[name], _stored(condition))
         return sql("SELECT number FROM runs WHERE {}", test), is_equal

@@ -50,6 +50,17 @@ ACTIONS = {
             "The retry is recorded.",
         ),
         RunAction(
+            "dismiss",
+            "The run leaves the overview's problems, and is otherwise unchanged. If a later run of"
+            " this ID fails, that one appears there as usual. You can undismiss the run.",
+            "The dismissal is recorded.",
+        ),
+        RunAction(
+            "undismiss",
+            "The run returns to the overview's problems, unless it has a later run.",
+            "The run is no longer dismissed.",
+        ),
+        RunAction(
             "pause",
             "Running steps finish, but no step starts until the run is resumed. Signals are"
             " buffered, and the run's time limit still applies.",
@@ -87,8 +98,8 @@ _CONTROL_VERBS: dict[str, requests.ControlVerb] = {v: v for v in get_args(reques
 _REAPPLY: dict[str, Reapply] = {choice: choice for choice in get_args(Reapply)}
 
 
-def actions_for(info: RunInfo) -> list[RunAction]:
-    """Return the actions that apply to a run in its present state."""
+def actions_for(info: RunInfo, *, is_dismissed: bool | None = None) -> list[RunAction]:
+    """Return the actions that apply to a run. `is_dismissed` is None if it cannot be dismissed."""
     if info.workflow == SCHEDULE_WORKFLOW:
         return [ACTIONS["retry"]] if info.held and not info.later_runs else []
     names = {"fork"}
@@ -98,6 +109,10 @@ def actions_for(info: RunInfo) -> list[RunAction]:
         names.add("reset")
         if info.status in (RunStatus.FAILED, RunStatus.TIMED_OUT) or info.held:
             names.add("retry")
+    if is_dismissed:
+        names.add("undismiss")
+    elif is_dismissed is not None and not info.later_runs:
+        names.add("dismiss")
     return [action for action in ACTIONS.values() if action.name in names]
 
 
@@ -159,6 +174,9 @@ async def _send(call: PageCall, action: RunAction, info: RunInfo, form: Form) ->
     if action.name == "retry":
         retry = requests.RetryRequest(info.id, info.ordinal, request_id, info.ordinal)
         return {"run": (await target.call(retry)).ordinal}
+    if action.name in ("dismiss", "undismiss"):
+        await target.call(requests.DismissRequest(info.id, info.ordinal, action.name == "dismiss"))
+        return {}
     if verb := _CONTROL_VERBS.get(action.name):
         await target.call(
             requests.ControlRequest(info.id, info.ordinal, verb, "", request_id, is_retry=True)

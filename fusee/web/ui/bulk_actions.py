@@ -10,6 +10,8 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from urllib.parse import urlencode
 
+from fusee.api.requests import DismissRequest
+from fusee.base.errors import BadQuery
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id
@@ -59,6 +61,21 @@ ACTIONS = {
             "failed or held, and the newest of their ID",
             "Finished steps are not repeated. A failed step runs again with its idempotency key.",
             "Retried",
+        ),
+        BulkAction(
+            "dismiss",
+            "failed, and not dismissed yet",
+            "They leave the overview's problems, and are otherwise unchanged. Any later failure"
+            " appears there as usual. You can undismiss them.",
+            "Dismissed",
+            shows_newest=False,
+        ),
+        BulkAction(
+            "undismiss",
+            "dismissed",
+            "Those that have no later run return to the overview's problems.",
+            "Undismissed",
+            shows_newest=False,
         ),
         BulkAction("pause", "open", "No step starts until they are resumed.", "Paused"),
         BulkAction("resume", "open", "Those that are paused continue.", "Resumed"),
@@ -131,6 +148,8 @@ class _Wanted(NamedTuple):
                 return bulk.signal(*signal, request_id)
             case "retry":
                 return bulk.retry(request_id)
+            case "dismiss" | "undismiss" as verb:
+                return bulk.dismiss(is_dismissed=verb == "dismiss")
             case "delete":
                 return bulk.delete()
             case verb:
@@ -233,7 +252,12 @@ class BulkPages:
     async def _select(self, call: PageCall, wanted: _Wanted, form: Form) -> BulkJob:
         request_id = forms.request_id(form)
         key, template = (call.identity.name, request_id, wanted), wanted.template(request_id)
-        return await self._jobs.select(key, call.target, template, wanted.runs())
+        try:
+            return await self._jobs.select(key, call.target, template, wanted.runs())
+        except BadQuery:
+            if isinstance(template, DismissRequest):  # An older primary lacks the field for it.
+                template.check_level(call.target.format_level)
+            raise
 
     def _form_page(
         self, wanted: _Wanted, job: BulkJob, form: Form, error: Exception | None = None

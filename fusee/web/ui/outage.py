@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from http import HTTPStatus
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import poll_group
@@ -62,11 +62,12 @@ async def _watch(
     if target.group() is None and target.server_url() is None:
         return None
     probe = asyncio.create_task(_probe(target))
+    requests: list[asyncio.Future[Any]] = [page, probe]
     outage, wait_s = None, WAIT_S
     try:
         while True:
             done, _ = await asyncio.wait(
-                [page, probe], timeout=wait_s, return_when=asyncio.FIRST_COMPLETED
+                requests, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED
             )
             if done or outage is not None:
                 return None if done else outage

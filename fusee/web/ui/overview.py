@@ -6,23 +6,30 @@ from typing import TYPE_CHECKING
 
 from fusee.api.requests import OverviewRequest
 from fusee.base.errors import UpgradeRequired
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.reports.page_types import PERIODS
 from fusee.web.ui.charts import TimeAxis, duration_rows, percentiles
 from fusee.web.ui.formats import equals, quoted
 from fusee.web.ui.page import Page
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from fusee.engine.reports.page_types import ProblemGroup, WorkflowActivity
     from fusee.web.ui.charts import Series
     from fusee.web.ui.page import PageCall
 
 DEFAULT_PERIOD = "24h"
+_FAILED = "status = 'failed' AND run.has_later_run = false"
 KINDS = {
     "held": "run.state = 'held'",
     "retrying": "run.state = 'retrying'",
-    "failed": "status = 'failed' AND run.has_later_run = false",
+    "failed": f"{_FAILED} AND run.dismissed = false",
 }
 """The query for each kind of problem."""
+_KINDS_WITHOUT_DISMISSALS = {**KINDS, "failed": _FAILED}
+"""The same for a group whose primary may be of a release that has no such field."""
+DISMISSED_RUNS = f"{_FAILED} AND run.dismissed = true"
 
 
 async def overview_page(call: PageCall) -> Page:
@@ -36,14 +43,18 @@ async def overview_page(call: PageCall) -> Page:
     except UpgradeRequired as error:
         return Page("overview.html", {"overview": None, "unavailable": str(error)})
     axis = TimeAxis(overview.since, PERIODS[name])
+    can_dismiss = call.target.format_level >= FormatLevel.DISMISSALS
+    kinds = KINDS if can_dismiss or overview.dismissed else _KINDS_WITHOUT_DISMISSALS
     values = {
         "overview": overview,
         "period": name,
         "periods": PERIODS,
         "first": first,
-        "kinds": KINDS,
+        "kinds": kinds,
+        "can_dismiss": can_dismiss,
+        "dismissed_runs": DISMISSED_RUNS,
         "problems": [
-            (group, query_of(group, is_encrypted=overview.is_encrypted))
+            (group, query_of(group, kinds, is_encrypted=overview.is_encrypted))
             for group in overview.problems
         ],
         "axis": axis,
@@ -55,12 +66,12 @@ async def overview_page(call: PageCall) -> Page:
     return Page("overview.html", values)
 
 
-def query_of(group: ProblemGroup, *, is_encrypted: bool) -> str:
+def query_of(group: ProblemGroup, kinds: Mapping[str, str] = KINDS, *, is_encrypted: bool) -> str:
     """Return the query that selects exactly the runs of a group (RU-2)."""
     workflow = equals("workflow", group.workflow)
     if group.kind == "held":
         return f"{equals('held', group.reason)} AND {workflow}"
-    conditions = [KINDS[group.kind], workflow, _equals_or_none("run.step", group.step)]
+    conditions = [kinds[group.kind], workflow, _equals_or_none("run.step", group.step)]
     if not is_encrypted:
         conditions.append(_equals_or_none("run.error_type", group.error_type))
     if group.error_pattern is not None:

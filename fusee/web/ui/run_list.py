@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING
 
 from fusee.api.requests import ListRunsRequest, StatusCountsRequest
 from fusee.base.errors import BadQuery, UpgradeRequired
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import COUNTED_RUNS
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
+from fusee.record.attributes import DISMISSED
 from fusee.web.ui.formats import equals
 from fusee.web.ui.page import Page
 from fusee.web.ui.run_filter import PERIODS, RunFilter, narrowed
@@ -65,6 +67,7 @@ async def list_page(call: PageCall) -> Page:
         "next_cursor": page.cursor,
         "counts": counts,
         "is_exact": is_exact,
+        "dismissals": _dismissals(call, rows),
         "states": STATES if counts and counts.states is not None else (),
         "workflows": sorted(names - {""}),
         "is_also_query": meaning.whole_id is not None and is_query(wanted.q),
@@ -92,6 +95,14 @@ async def _runs_of(
         if is_query(wanted.q) and (other := await as_error_text(call, wanted.q)).is_error_text:
             return await page_of(other)
         raise
+
+
+def _dismissals(call: PageCall, rows: list[RunListRow]) -> list[str]:
+    """Return those of the actions "dismiss" and "undismiss" that apply to any of the rows."""
+    if call.target.format_level < FormatLevel.DISMISSALS:
+        return []
+    failed = (row for row in rows if row.status is RunStatus.FAILED)
+    return sorted({"undismiss" if DISMISSED in row.attributes else "dismiss" for row in failed})
 
 
 def _with_first(first: list[RunListRow], page: RunPage, *, is_first_page: bool) -> list[RunListRow]:

@@ -12,9 +12,13 @@ from fusee.api.requests import (
     ShowRequest,
     StatusCountsRequest,
 )
+from fusee.base.errors import EngineError
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.base.names import check_id
+from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.unread_signal import signal_warning
+from fusee.record.attributes import DISMISSED
 from fusee.record.schedules import SCHEDULE, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.web.ui.actions import ACTIONS, actions_for
 from fusee.web.ui.formats import equals
@@ -64,6 +68,8 @@ async def run_page(call: PageCall) -> Page:
     info = page.info
     done = ACTIONS.get(call.parameters.get("done", ""))
     streams, other_streams = await streams_of(call, info)
+    is_dismissed = await _is_dismissed(call, info)
+    actions = actions_for(info, is_dismissed=is_dismissed)
     values = {
         "page": page,
         "info": info,
@@ -77,7 +83,8 @@ async def run_page(call: PageCall) -> Page:
         "streams": streams,
         "other_streams": other_streams,
         "children": await _children(call, page),
-        "actions": [action for action in actions_for(info) if call.may(action.role)],
+        "actions": [action for action in actions if call.may(action.role)],
+        "is_dismissed": is_dismissed,
         "signal_warning": await _signal_warning(call, info),
         "done": done and done.done,
     }
@@ -94,6 +101,20 @@ async def _journal_page(call: PageCall, single: int | None, limit: int) -> Journ
         return page
     first = max(1, min(focus, info.journal_operations) - ROWS_ABOVE_FOCUS)
     return await call.target.call(JournalPageRequest(info.id, info.ordinal, first, limit))
+
+
+async def _is_dismissed(call: PageCall, info: RunInfo) -> bool | None:
+    """Return whether a run is dismissed, or None if it cannot be or that is unknown."""
+    if info.status is not RunStatus.FAILED:
+        return None
+    query = f"{equals('id', info.id)} AND run = {info.ordinal}"
+    try:
+        rows = (await call.target.call(ListRunsRequest(query, 1))).rows
+    except EngineError:
+        return None  # A full disk stops lists, and must not hide the run's error too.
+    if rows and DISMISSED in rows[0].attributes:
+        return True
+    return False if rows and call.target.format_level >= FormatLevel.DISMISSALS else None
 
 
 def _focus_of(page: JournalPage) -> int:
