@@ -78,6 +78,19 @@ def test_a_dismissed_group_leaves_the_overview_until_it_is_undismissed(served):
     assert 'id="dismissed"' not in browser.text("overview") + browser.text("run", id="card-1")
 
 
+def test_the_overview_offers_no_dismissal_of_a_group_with_several_causes(served):
+    engine, browser = served
+    for name in "abcdefghij":
+        fail(engine, f"cause {name}", name)
+
+    page = browser.text("overview")
+
+    assert [len(group) for group in groups_in(browser)] == [10, 3, 2]
+    assert re.findall(r">(\d+ runs|Dismiss)</a>", page) == [
+        *("10 runs", "3 runs", "Dismiss", "2 runs", "Dismiss")
+    ]
+
+
 def test_a_dismissal_hides_no_later_failure_of_its_id(served):
     engine, browser = served
     followed(browser, browser.form("bulk", do="dismiss", query="")())
