@@ -1,4 +1,4 @@
-"""Choose the next primary, and decide when a primary hands over by itself (GN-8, GN-10)."""
+"""Choose the next primary, and decide when a primary hands over by itself (GN-8, GN-10, GN-21)."""
 
 from __future__ import annotations
 
@@ -23,6 +23,8 @@ class HandoverPolicy:
     def __init__(self, state: ReplicaState, tracker: StatusTracker, clock: Clock) -> None:
         self.target: tuple[int, int] | None = None
         """The successor's slot, and until when this primary first waits for its commits."""
+        self.has_missed_election = False
+        """Whether the engine's loop has been blocked since before this replica was elected."""
         self._state = state
         self._tracker = tracker
         self._clock = clock
@@ -34,15 +36,16 @@ class HandoverPolicy:
     def best(self) -> int:
         """Return the best successor, or this replica's own slot if it has no peers.
 
-        Members rank by being connected, then by being able to take work, then by log length. A tie
-        goes to the next in line, so that no view is skipped.
+        Members rank by being connected, then by having a working engine, then by being able to take
+        work, then by log length. A tie goes to the next in line, so that no view is skipped.
         """
         state = self._state
 
-        def rank(slot: int) -> tuple[bool, bool, int, int]:
+        def rank(slot: int) -> tuple[bool, bool, bool, int, int]:
             ahead = (slot - state.view) % state.member_count
             is_connected = slot in self._tracker.connected
-            return is_connected, self._can_take_work(slot), state.durable.get(slot, 0), -ahead
+            is_fit, can_take_work = slot not in state.unfit, self._can_take_work(slot)
+            return is_connected, is_fit, can_take_work, state.durable.get(slot, 0), -ahead
 
         return max(state.others, key=rank, default=state.slot)
 
@@ -52,6 +55,12 @@ class HandoverPolicy:
         state = self._state
         near_op = state.commit_op - state.limits.window_batches
         return slot in state.roomy and state.durable.get(slot, 0) >= near_op
+
+    def _good_successor(self) -> int | None:
+        """Return the best successor if it could run the workflows at once, else None."""
+        slot = self.best()
+        is_there = slot in self._tracker.connected and slot not in self._state.unfit
+        return slot if is_there and self._can_take_work(slot) else None
 
     def aim(self, slot: int | None) -> None:
         """Plan a handover to a member, or with None to the best successor (SD-4)."""
@@ -70,8 +79,13 @@ class HandoverPolicy:
         return slot
 
     def hands_over_at_once(self) -> bool:
-        """Return whether this newly elected primary hands over at once, as a drained one does."""
-        is_unwilling = self._tracker.is_drained and bool(self._state.others)
+        """Return whether this newly elected primary hands over at once.
+
+        A drained one does. So does one whose engine could not lead, if another's could (GN-21).
+        """
+        is_unwilling = (self._tracker.is_drained and bool(self._state.others)) or (
+            self._state.is_unfit and self._good_successor() is not None
+        )
         if self.target is None and is_unwilling and self._may_hand_over():
             self.target = (self.best(), self._clock.monotonic_ns())
         return self.target is not None
@@ -89,6 +103,8 @@ class HandoverPolicy:
             return "this replica is waiting for a copy of another replica's run store"
         if self._state.is_store_stuck:
             return "the run store of this replica cannot be written"
+        if self.has_missed_election:
+            return "the application's event loop has been blocked since this replica was elected"
         since_ns = self._disk_waited_ns
         if since_ns is not None and self._clock.monotonic_ns() - since_ns >= HUNG_NS:
             return "the disk of this replica hangs"
@@ -102,9 +118,8 @@ class HandoverPolicy:
         self._track_disk_stall()
         if not (self._tracker.is_leading and self.health_problem):
             return None
-        slot = self.best()
-        is_better = slot in self._tracker.connected and self._can_take_work(slot)
-        return slot if is_better and self._may_hand_over() else None
+        slot = self._good_successor()
+        return slot if slot is not None and self._may_hand_over() else None
 
     def _track_disk_stall(self) -> None:
         """Track how long the disk has stalled. A hung write raises no error and stops no

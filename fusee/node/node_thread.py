@@ -33,6 +33,7 @@ from fusee.node.admin.handover import HandoverBridge
 from fusee.node.alarm import Alarm
 from fusee.node.change_reporter import ChangeReporter
 from fusee.node.checkpoint_worker import CheckpointWorker
+from fusee.node.engine_monitor import EngineMonitor
 from fusee.node.group_clock import ClockSkewMonitor
 from fusee.node.group_node import GroupNode
 from fusee.node.lag import LagProbe
@@ -160,6 +161,7 @@ class NodeThread:
         self._peers: Peers
         self._clocks: ClockSkewMonitor
         self._reporter: ChangeReporter
+        self._engine_monitor: EngineMonitor
         self._history_writer = SerialExecutor(
             environment.start_long_job, self._wake, "fusee-history"
         )
@@ -343,6 +345,9 @@ class NodeThread:
             )
             self._clocks = ClockSkewMonitor(opened.state)
             self._reporter = ChangeReporter(opened.state)
+            self._engine_monitor = EngineMonitor(
+                self.node, self._wake_engine, self._environment.clock
+            )
             if self._history_file is not None:
                 self.node.tracker.saved_views = self._history_file.load()
             if self._checkpoints is not None:
@@ -398,6 +403,8 @@ class NodeThread:
         elif self._leads != (snapshot.leading is not None):
             self._leads = not self._leads
             self._log.lead(leads=self._leads)
+            if self._leads:
+                self._engine_monitor.on_elected()
         self._up.ring()
 
     def _take(self) -> None:
@@ -428,6 +435,7 @@ class NodeThread:
         if self._tls is not None:
             self._tls.tick(clock.wall_us() / 1e6)
             self._peers.tick()
+        self._engine_monitor.tick()
         self.handovers.tick()
         self._log.tick()
 

@@ -38,6 +38,8 @@ class StatusTracker:
         self.is_leading = False
         self.is_drained = False
         """Whether the replica is about to be stopped, so that it hands over if it is elected."""
+        self.is_blocked = False
+        """Whether the application's event loop has stopped answering."""
         self.stopped = ""
         self.connected: set[int] = set()
         self.refused: dict[str, int] = {}
@@ -211,6 +213,7 @@ class StatusTracker:
             views_begun=dict(self._views_begun),
             learners=self.learners,
             is_undecided=state.undecided is not None,
+            is_blocked=self.is_blocked,
         )
 
     def _primary_heard_ms(self) -> float | None:

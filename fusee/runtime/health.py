@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.admin.health.checks import ApplyLagTracker, Certificate, EngineStage, Vitals
-from fusee.runtime.watchdog import LoopProbe
+from fusee.io.host.loop_probe import LoopProbe
 from fusee.vr.status import Condition
 
 if TYPE_CHECKING:

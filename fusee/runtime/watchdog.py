@@ -16,10 +16,10 @@ import threading
 from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
+from fusee.io.host.loop_probe import LoopProbe
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
 
 if TYPE_CHECKING:
-    from fusee.base.clock import Clock
     from fusee.engine.run_state import RunState
     from fusee.engine.turn_monitor import TurnMonitor
     from fusee.io.host.environment import Environment
@@ -37,28 +37,6 @@ LOOP_ADVICE = (
     "no run can continue meanwhile: make a step that blocks a plain `def`, which runs in a"
     " thread; elsewhere, use `await asyncio.to_thread(...)`"
 )
-
-
-class LoopProbe:
-    """Checks from another thread whether an event loop is responding."""
-
-    def __init__(self, wake: Wake, clock: Clock) -> None:
-        self._wake = wake
-        self._clock = clock
-        self._asked_ns: int | None = None
-
-    def poll(self) -> float:
-        """Return for how many ms the last probe has gone unanswered; if it was answered, probe
-        again."""
-        now_ns, asked_ns = self._clock.monotonic_ns(), self._asked_ns
-        if asked_ns is not None:
-            return (now_ns - asked_ns) / 1e6
-        self._asked_ns = now_ns
-        self._wake(self._answer)
-        return 0.0
-
-    def _answer(self) -> None:
-        self._asked_ns = None
 
 
 class Watchdog:

@@ -104,6 +104,7 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
         echo_us=state.echo_us,
         has_room=not (state.is_full or state.is_store_stuck) and state.checkpoints.fetch is None,
         checkpoint=state.checkpoints.own,
+        is_unfit=state.is_unfit,
     )
     ready.messages.append((state.primary, message))
 

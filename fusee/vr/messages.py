@@ -74,6 +74,8 @@ class PrepareOk(Message, frozen=True, tag=2):
     """Whether the sender could lead at once: its disk has free space and its run store works."""
     checkpoint: Checkpoint = Checkpoint()
     """The checkpoint in the sender's superblock (C-1, C-5)."""
+    is_unfit: bool = False
+    """Whether the sender's engine could not run the workflows if it were elected (GN-20)."""
 
 
 class Commit(Message, frozen=True, tag=3):

@@ -252,6 +252,10 @@ class ReplicaState(LocalState, msgspec.Struct):
     """Whether the local run store is far behind and makes no progress, so new work would wait."""
     roomy: set[int] = set()
     """The backups whose last ack said that they could lead at once (GN-10)."""
+    is_unfit: bool = False
+    """Whether the local engine could not run the workflows. The replica still votes (GN-20)."""
+    unfit: set[int] = set()
+    """The backups whose last reply to a heartbeat said so."""
 
     # Group time (TM-2). Each clock is stored as its value at time 0 of the local monotonic clock.
     clock_us: int | None = None

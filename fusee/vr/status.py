@@ -144,6 +144,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """The silence timeout that back-off has set, or 0 (N-14). `silence_ms` includes it."""
     format_level: int = INITIAL_LEVEL
     """The format level that the group has committed, as far as this replica knows (K-4)."""
+    is_blocked: bool = False
+    """Whether the application's event loop has stopped answering."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -317,6 +317,8 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """The newest format level that its release reads."""
     format_level: Level = INITIAL_LEVEL
     """The level of its directory: the one that its group has committed, as far as it knows."""
+    is_blocked: bool = False
+    """Whether its application's event loop has stopped answering."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

@@ -19,10 +19,11 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import seconds
 from fusee.base.format_levels import FormatLevel
 from fusee.base.logging import logger
+from fusee.io.host.loop_probe import LoopProbe
 from fusee.runtime.blocker import find_blocker
 from fusee.runtime.lifecycle import EXIT_CODE_STOPPED
 from fusee.runtime.service import Service
-from fusee.runtime.watchdog import LOOP_ADVICE, LoopProbe, is_debugged
+from fusee.runtime.watchdog import LOOP_ADVICE, is_debugged
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.worker_messages import Blocked
 from fusee.worker.transport import ConnectFailed

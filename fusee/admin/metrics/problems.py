@@ -36,8 +36,9 @@ def _problems(vitals: Vitals) -> Samples:
 def _of_engine(vitals: Vitals) -> Iterator[ReasonCode]:
     if vitals.measurements is None:
         return
+    is_elected = vitals.leads or (vitals.status is not None and vitals.status.is_leading)
     facts = EngineFacts(
-        is_blocked=vitals.leads and not holds(Check.LOOP, vitals),
+        is_blocked=is_elected and not holds(Check.LOOP, vitals),
         is_paused=vitals.leads and vitals.is_paused,
         is_storage_full=vitals.status is None and vitals.is_storage_full,
         held_runs=sum((vitals.measurements.held_runs or {}).values()),
@@ -61,6 +62,7 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
         ReasonCode.STORES_DIFFER: status.is_disputed,
         ReasonCode.DISK_FULL: status.is_full,
         ReasonCode.STORE_STUCK: status.is_store_stuck,
+        ReasonCode.REPLICA_BLOCKED: status.is_blocked and not status.is_leading,
         ReasonCode.UNDECIDED: status.is_undecided,
         ReasonCode.CLOCK_APART: is_clock_apart(status.clock_ms),
     }

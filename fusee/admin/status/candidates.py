@@ -48,6 +48,8 @@ def _candidate(replica: ReplicaView) -> Candidate:
         why_not = "it is repairing its log"
     elif replica.write_obstacle:
         why_not = f"it {replica.write_obstacle}"
+    elif replica.lead_obstacle:
+        why_not = f"it {replica.lead_obstacle}"
     elif "drained" in replica.flags:
         why_not = "it is drained, about to be stopped"
     elif not replica.keeps_up or (replica.lag_ops or 0) > WINDOW_BATCHES_MAX:
@@ -90,4 +92,8 @@ def loss_of(view: GroupView, name: str) -> LossImpact | None:
         return LossImpact(
             False, f"{said}, and {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY
         )
+    if not lost.lead_obstacle and all(one.lead_obstacle for one in left):
+        why = "; ".join(f"{one.name} {one.lead_obstacle}" for one in left)
+        text = f"{said}, but none of them could run the workflows: {why}"
+        return LossImpact(False, text, lost.role is ReplicaRole.PRIMARY)
     return LossImpact(True, f"{said}; {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY)

@@ -20,7 +20,7 @@ from fusee.admin.messages import (
     decode_answer,
     encode_message,
 )
-from fusee.admin.status.group_view import ReplicaRole, RunCounts, State
+from fusee.admin.status.group_view import BLOCKED, ReplicaRole, RunCounts, State
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
 from fusee.admin.status.problems import BACKUP_FAILING_S, EngineFacts, problems_of
 from fusee.admin.status.replies import PollFailure
@@ -73,9 +73,11 @@ async def with_engine_status(view: GroupView, tls: Tls | None) -> GroupView:
     async def count(query: str) -> RunCount | None:
         return count_of(await ask_primary(view, AskCount(query), tls))
 
-    info, runs = None, None
+    info, runs, primary = None, None, view.replicas[view.primary.slot]
+    # An older release does not report a blocked loop, so only the whole wait can tell.
+    wait_s = MEMBER_S if BLOCKED in primary.flags else BLOCKED_S
     try:
-        answer = await _ask_engine(view.replicas[view.primary.slot], AskInfo(), tls, BLOCKED_S)
+        answer = await _ask_engine(primary, AskInfo(), tls, wait_s)
     except NoAnswer as error:
         facts = EngineFacts(is_blocked=error.was_sent and error.trouble is PollFailure.NO_ANSWER)
     else:

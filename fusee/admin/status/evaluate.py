@@ -37,6 +37,7 @@ from fusee.admin.status.members import (
     with_connectivity,
 )
 from fusee.admin.status.replies import NoReply, PollResult, Reply, group_of
+from fusee.admin.status.takeover import takeover_problems
 from fusee.base.ids import OpNumber
 from fusee.vr.quorum import quorum_op, quorum_size
 from fusee.wire.admin_messages import PeerReport, ReplicaCondition
@@ -105,6 +106,7 @@ def evaluate_group(
     )
     replicas = with_connectivity(replicas, answers.by_slot)
     reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
+    reasons += takeover_problems(replicas)
     if leader is None:
         reasons.insert(0, _no_primary_reason(answers, claims))
     newest = answers.newest.report

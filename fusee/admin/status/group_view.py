@@ -26,7 +26,10 @@ CUT_OFF = "cut_off"
 """The flag of a replica that is in the primary's view but does not answer its heartbeats."""
 BEHIND = "behind"
 """The flag of a backup whose disk is so far behind that commits would wait for it."""
+BLOCKED = "blocked"
+"""The flag of a replica whose application's event loop does not answer."""
 
+_LEAD_OBSTACLES = {BLOCKED: "has a blocked event loop"}
 _WRITE_OBSTACLES = {"full": "has a full disk", "store_stuck": "cannot write its run store"}
 
 
@@ -39,6 +42,7 @@ def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
         "full": replica.is_full,
         "disputed": replica.is_disputed,
         "store_stuck": replica.is_store_stuck,
+        BLOCKED: replica.is_blocked,
     }
 
 
@@ -46,7 +50,7 @@ class State(StrEnum):
     """The overall state of a group."""
 
     HEALTHY = "healthy"
-    """Every replica answers and is the primary or a working backup."""
+    """A start at any replica would run, any could take over, and what is configured works."""
     DEGRADED = "degraded"
     """The group commits, but needs an operator's attention."""
     UNAVAILABLE = "unavailable"
@@ -89,6 +93,8 @@ class ReasonCode(StrEnum):
     """A worker has stopped answering, and has neither returned nor been replaced."""
     ENGINE_BLOCKED = "engine_blocked"
     """The primary replicates, but the event loop that runs its workflows does not answer."""
+    REPLICA_BLOCKED = "replica_blocked"
+    """A backup replicates and votes, but its event loop does not answer, so it could not lead."""
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"
@@ -207,6 +213,11 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     def write_obstacle(self) -> str:
         """Why it cannot keep writing, as words that follow its name; empty if it can (AD-11)."""
         return next((text for flag, text in _WRITE_OBSTACLES.items() if flag in self.flags), "")
+
+    @property
+    def lead_obstacle(self) -> str:
+        """Why its engine could not lead, as words that follow its name; else empty (AD-20)."""
+        return next((text for flag, text in _LEAD_OBSTACLES.items() if flag in self.flags), "")
 
     @property
     def counts_after_loss(self) -> bool:

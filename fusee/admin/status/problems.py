@@ -31,6 +31,7 @@ SERVER_URL = "SERVER_URL"
 """Stands in a remedy for the URL of the server. A command that knows the URL fills it in."""
 ENGINE_CODES = (
     ReasonCode.ENGINE_BLOCKED,
+    ReasonCode.REPLICA_BLOCKED,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.RUNS_HELD,
     ReasonCode.NO_WORKERS,
@@ -81,6 +82,9 @@ _REMEDIES = {
     " cluster history",
     ReasonCode.ENGINE_BLOCKED: "The primary's log says where its code is blocked. Restart that"
     " process, or move the work to another replica: fusee cluster failover",
+    ReasonCode.REPLICA_BLOCKED: "Calls at {name} hang, and it could not take over. Its log says"
+    " where its code is blocked. Restart that process, after: fusee cluster check --can-lose"
+    " {name}",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"

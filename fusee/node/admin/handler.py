@@ -143,6 +143,7 @@ class AdminHandler:
             backoff_ms=round(status.backoff_ms),
             readable_level=self._node.replica.state.readable_level,
             format_level=status.format_level,
+            is_blocked=status.is_blocked,
         )
 
     def _history(self) -> ViewHistoryReply:

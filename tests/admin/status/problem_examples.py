@@ -76,6 +76,7 @@ EXAMPLES = {
     ReasonCode.STORE_STUCK: node(is_store_stuck=True),
     ReasonCode.CLOCK_APART: peers(clock_ms=-9e3),
     ReasonCode.ENGINE_BLOCKED: engine(loop_silent_ms=9e3),
+    ReasonCode.REPLICA_BLOCKED: node(is_blocked=True, is_leading=False),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
     ReasonCode.NO_WORKERS: server(),
