@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import DecodeError, KeyMissing, UpgradeRequired
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.encryption import LEVEL_NEEDED, NO_KEY, begin_encryption
+from fusee.engine.encryption import KEY_NOT_SHARED, LEVEL_NEEDED, decide_encryption, no_key_text
 from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
 from fusee.record.encryption.fields import data_fields
 
@@ -93,15 +93,21 @@ def check_call(core: Core, request: Request[Any]) -> None:
     if core.draining:
         return  # The handler refuses the call, and another replica may be able to take it.
     if not core.encryption.encrypts and core.log.format_level >= FormatLevel.ENCRYPTION:
-        begin_encryption(core)  # The group has been upgraded during this reign.
+        decide_encryption(core)  # The group may have been upgraded, or have got the key, by now.
+        if core.encryption.is_withheld and _brings_data(request):
+            raise KeyMissing(KEY_NOT_SHARED)
     elif not core.encryption.encrypts:
         check_without_level(request)
     elif needs_key(request):
-        raise KeyMissing(NO_KEY)
+        raise KeyMissing(no_key_text(core))
 
 
 def check_without_level(request: Request[Any]) -> None:
     """Refuse new data on an engine that should encrypt, in a group that cannot do so yet."""
-    # An engine's own request records only what an open run has produced.
-    if request.traits.changes and not request.traits.is_internal and needs_key(request):
+    if _brings_data(request):
         raise UpgradeRequired(LEVEL_NEEDED)
+
+
+def _brings_data(request: Request[Any]) -> bool:
+    # An engine's own request records only what an open run has produced.
+    return request.traits.changes and not request.traits.is_internal and needs_key(request)

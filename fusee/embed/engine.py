@@ -360,7 +360,10 @@ class Engine(OpenableEngine):
             return
         # Imported here because a standalone engine never waits for a group.
         from fusee.runtime.backends.bootstrap import PendingOpen
+        from fusee.runtime.shared_settings import settings_of  # Most engines have no group.
 
+        if self._opening.settings is None:  # A server has set its own.
+            self._opening.settings = settings_of(self.config, self._registry, self._cipher)
         self._state.pending_open = PendingOpen(runtime, self._opening)
         await self._state.pending_open.begin(is_ready=self.config.wait == "ready")
 

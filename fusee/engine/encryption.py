@@ -40,6 +40,10 @@ NO_KEY = (
     "this directory uses payload encryption, and the engine has no key; give it one with"
     " Engine.open(key=...), the setting encryption_key_file or the option --key-file"
 )
+KEY_NOT_SHARED = (
+    "the primary does not encrypt with its key, because no quorum of replicas is known to have it;"
+    " give every replica the same key file, and restart it"
+)
 LEVEL_NEEDED = level_needed("payload encryption", _LEVEL)
 
 
@@ -48,15 +52,45 @@ def begin_encryption(core: Core) -> None:
 
     An engine with a key turns encryption on for its directory, unless it is told to defer that.
     """
-    state, is_marked = core.encryption, core.table.is_encrypted
-    if not is_marked and state.is_wanted and core.log.format_level >= _LEVEL:
-        _append_marker(core)
-        is_marked = True
-    state.decide(encrypts=is_marked)
+    decide_encryption(core)
+    state = core.encryption
     if state.refuses_data:
-        problem = NO_KEY if state.encrypts else LEVEL_NEEDED
+        problem = no_key_text(core) if state.encrypts or state.is_withheld else LEVEL_NEEDED
         held = "runs are held and " if state.encrypts else ""
         core.say([(WARNING, f"{problem}. Until then, {held}calls with data are refused")])
+
+
+def decide_encryption(core: Core) -> None:
+    """Do the same without a warning. A reign that does not encrypt yet may call this again."""
+    state, is_marked = core.encryption, core.table.is_encrypted
+    should_encrypt = is_marked or (state.is_wanted and core.log.format_level >= _LEVEL)
+    is_withheld = should_encrypt and _is_key_unsafe(core)
+    if should_encrypt and not (is_marked or is_withheld):
+        _append_marker(core)
+        is_marked = True
+    state.decide(encrypts=is_marked, is_withheld=is_withheld)
+
+
+def _is_key_unsafe(core: Core) -> bool:
+    """Return whether the loss of a minority could lose the key, and with it new data (EN-20).
+
+    A key that the newest data already needs adds no such risk. Without that exception, a group
+    whose other holders of the key are down would stop.
+    """
+    cipher = core.table.codec.cipher
+    if cipher is None or core.encryption.is_shared(cipher.key_ids[0]):
+        return False
+    from fusee.engine.stored_keys import newest_key_id  # A late import (LI-1).
+
+    try:
+        return newest_key_id(core.table) != cipher.key_ids[0]
+    except RunStoreDamaged:
+        return True
+
+
+def no_key_text(core: Core) -> str:
+    """Return why an engine that should encrypt cannot do so, and what to do."""
+    return KEY_NOT_SHARED if core.encryption.is_withheld else NO_KEY
 
 
 def marker_groups(core: Core, ordinal: int) -> list[bytes]:
@@ -124,13 +158,13 @@ def unreadable_hold(run: RunState, unreadable: Unreadable) -> Hold:
 
 
 def no_key_hold(run: RunState) -> Hold:
-    """Return the hold of a run on an engine that has no key. `begin_encryption` has logged it."""
+    """Return the hold of a run on an engine without a usable key, which has logged that."""
     reason: HoldReason = KEY_MISSING
     try:
         records_of(run, strict=True)
     except UnreadableTurn as error:
         reason = unreadable_hold(run, error.unreadable).reason
-    return Hold(reason, NO_KEY, is_expected=True)
+    return Hold(reason, NO_KEY if run.codec.cipher is None else KEY_NOT_SHARED, is_expected=True)
 
 
 def unreadable_error(run: RunState | FinishedRun, unreadable: Unreadable) -> PayloadError:

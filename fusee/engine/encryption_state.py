@@ -9,13 +9,23 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.engine.run_table import RunTable
 
 
 class EncryptionState:
     """The encryption flags of one engine. They are attributes, because each step reads them."""
 
-    __slots__ = ("_is_deferred", "_table", "encrypts", "lacks_key", "refuses_data")
+    __slots__ = (
+        "_is_deferred",
+        "_table",
+        "encrypts",
+        "is_shared",
+        "is_withheld",
+        "lacks_key",
+        "refuses_data",
+    )
 
     def __init__(self, table: RunTable, *, is_deferred: bool) -> None:
         """With `is_deferred`, the engine uses its key only in an encrypted directory."""
@@ -24,9 +34,13 @@ class EncryptionState:
         self.encrypts = False
         """The user data in appended records is encrypted."""
         self.refuses_data = False
-        """The engine should encrypt and cannot: it has no key, or the format level is too low."""
+        """The engine should encrypt and cannot: it has no usable key, or the level is too low."""
         self.lacks_key = False
-        """The engine must encrypt and has no key, so it may record no user data."""
+        """The engine must encrypt and has no key that it may use, so it may record no user data."""
+        self.is_withheld = False
+        """The engine should encrypt, but too few replicas have its key (EN-20)."""
+        self.is_shared: Callable[[str], bool] = lambda key_id: True
+        """Returns whether a quorum has a key. A replica replaces this."""
 
     @property
     def has_key(self) -> bool:
@@ -38,10 +52,11 @@ class EncryptionState:
         """Whether the engine has a key, and turns encryption on as soon as it can."""
         return self.has_key and not self._is_deferred
 
-    def decide(self, *, encrypts: bool) -> None:
+    def decide(self, *, encrypts: bool, is_withheld: bool = False) -> None:
         """Turn encryption on or off, and refuse user data if the engine cannot protect it."""
         self.encrypts = encrypts
-        self.lacks_key = encrypts and not self.has_key
+        self.is_withheld = is_withheld
+        self.lacks_key = encrypts and (is_withheld or not self.has_key)
         self.refuses_data = self.lacks_key if encrypts else self.is_wanted
 
     def follow_server(self, *, has_marker: bool, key_id: str) -> None:

@@ -1,33 +1,77 @@
 """Find out on the node's thread whether the replica's engine could lead (GN-20, GN-21).
 
-The node replicates and votes while the application's loop is blocked, so the protocol alone would
-take such a replica for a good successor.
+The node replicates and votes while the application's loop is blocked, and needs no encryption key.
+So the protocol alone would take such a replica for a good successor.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
+from fusee.base.logging import logger
+from fusee.engine.key_agreement import GroupKeys
 from fusee.io.host.loop_probe import LoopProbe
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.base.clock import Clock
     from fusee.io.host.wakeup import Wake
     from fusee.node.group_node import GroupNode
+    from fusee.vr.announcements import Announcement
 
+LOGGER = logger("fusee.node")
 PROBE_EVERY_NS = 1_000_000_000
 
 
 class EngineMonitor:
     """Probes the engine's loop, and tells the node's status and its handover policy."""
 
-    def __init__(self, node: GroupNode, wake_engine: Wake, clock: Clock) -> None:
+    def __init__(self, node: GroupNode, wake_engine: Wake, wake_node: Wake, clock: Clock) -> None:
+        self.on_announced: Callable[[], None] | None = None
+        """Called on the engine's thread after a peer has announced other settings than before."""
         self._node = node
+        self._wake_engine = wake_engine
+        self._wake_node = wake_node
+        self._announced: dict[bytes, Announcement] = {}
         self._clock = clock
         self._probe = LoopProbe(wake_engine, clock)
         self._election_probe = LoopProbe(wake_engine, clock)
         self._due_ns = 0
+        self._key_problem = ""
+        """The last that the engine has reported."""
+
+    # ------------------------------------------------------------ the engine's thread
+
+    def keys(self) -> GroupKeys:
+        """Return what this replica knows about the keys of the current members."""
+        state = self._node.replica.state
+        assert state.settings is not None, "only an engine that has announced its keys asks"
+        rows = [row for row in state.table.members if row.incarnation != state.incarnation]
+        known = list(filter(None, (state.announced.get(row.incarnation) for row in rows)))
+        peers = tuple(one.settings for one in known if one.settings is not None)
+        older, unknown = len(known) - len(peers), len(rows) - len(known)
+        return GroupKeys(state.settings, peers, older, unknown, state.quorum)
+
+    def note_key_problem(self, problem: str) -> None:
+        """Report why the engine's keys keep it from leading, or with "" that they do not."""
+        if problem != self._key_problem:
+            self._key_problem = problem
+            self._wake_node(partial(self._take_key_problem, problem))
+
+    def note_missing_code(self, missing: tuple[str, ...]) -> None:
+        """Report the code that open runs need and the engine lacks. Only operators use it."""
+        self._node.tracker.missing_code = missing
+
+    # ------------------------------------------------------------ the node's thread
+
+    def _take_key_problem(self, problem: str) -> None:
+        if problem:
+            LOGGER.warning("this replica %s; give every replica the same key file", problem)
+        self._node.tracker.key_problem = problem
+        self.tick()
 
     def on_elected(self) -> None:
         """Probe the loop ahead of the news, so that no work of the reign can delay the answer."""
@@ -43,4 +87,8 @@ class EngineMonitor:
         node.handover_policy.has_missed_election = (
             self._election_probe.silent_ms > LOOP_SILENT_MS_MAX
         )
-        node.replica.state.is_unfit = node.tracker.is_blocked
+        state = node.replica.state
+        state.is_unfit = node.tracker.is_blocked or bool(node.tracker.key_problem)
+        if self.on_announced is not None and state.announced != self._announced:
+            self._announced = dict(state.announced)
+            self._wake_engine(self.on_announced)

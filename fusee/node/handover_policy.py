@@ -103,6 +103,8 @@ class HandoverPolicy:
             return "this replica is waiting for a copy of another replica's run store"
         if self._state.is_store_stuck:
             return "the run store of this replica cannot be written"
+        if self._tracker.key_problem:
+            return f"this replica {self._tracker.key_problem}"
         if self.has_missed_election:
             return "the application's event loop has been blocked since this replica was elected"
         since_ns = self._disk_waited_ns

@@ -44,6 +44,7 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import OpNumber, Reign
     from fusee.base.measurements import Measurements
+    from fusee.base.replica_settings import ReplicaSettings
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
     from fusee.io.net.tls import Tls
@@ -113,6 +114,8 @@ class NodeThread:
     """Carries operators' requests about runs to the engine. Set once the node is open."""
     handovers: HandoverBridge
     """Carries handover requests to the engine. Set once the node is open."""
+    engine_monitor: EngineMonitor
+    """Knows whether the engine could lead. Set once the node is open."""
 
     def __init__(
         self,
@@ -124,6 +127,7 @@ class NodeThread:
         *,
         checkpoints: CheckpointStore | None = None,
         history_file: HistoryFile | None = None,
+        settings: ReplicaSettings | None = None,
         short_switches: bool = True,
         loop: asyncio.AbstractEventLoop | None = None,
     ) -> None:
@@ -131,6 +135,7 @@ class NodeThread:
 
         `checkpoints` holds this replica's checkpoints, and is None if the log is never trimmed.
         `history_file` keeps the view history across restarts; None keeps it in memory only.
+        `settings` are announced to the other members.
         `short_switches` shortens the thread switch interval of the whole process. `loop` is the
         node's event loop; by default a new one is created.
         """
@@ -139,6 +144,7 @@ class NodeThread:
         self._environment = environment
         self.timing = environment.timing
         """The configured timeouts, or None for the defaults."""
+        self.settings = settings
         self._tls = tls
         self._checkpoints = checkpoints
         self._history_file = history_file
@@ -161,7 +167,6 @@ class NodeThread:
         self._peers: Peers
         self._clocks: ClockSkewMonitor
         self._reporter: ChangeReporter
-        self._engine_monitor: EngineMonitor
         self._history_writer = SerialExecutor(
             environment.start_long_job, self._wake, "fusee-history"
         )
@@ -335,6 +340,7 @@ class NodeThread:
 
     async def _run_node(self, host: str, port: int) -> None:
         opened = self._log = self._open_log(self._wake)
+        opened.state.settings = self.settings
         try:
             self.node = self._node_class(
                 opened.state,
@@ -345,8 +351,8 @@ class NodeThread:
             )
             self._clocks = ClockSkewMonitor(opened.state)
             self._reporter = ChangeReporter(opened.state)
-            self._engine_monitor = EngineMonitor(
-                self.node, self._wake_engine, self._environment.clock
+            self.engine_monitor = EngineMonitor(
+                self.node, self._wake_engine, self._wake, self._environment.clock
             )
             if self._history_file is not None:
                 self.node.tracker.saved_views = self._history_file.load()
@@ -404,7 +410,7 @@ class NodeThread:
             self._leads = not self._leads
             self._log.lead(leads=self._leads)
             if self._leads:
-                self._engine_monitor.on_elected()
+                self.engine_monitor.on_elected()
         self._up.ring()
 
     def _take(self) -> None:
@@ -435,7 +441,7 @@ class NodeThread:
         if self._tls is not None:
             self._tls.tick(clock.wall_us() / 1e6)
             self._peers.tick()
-        self._engine_monitor.tick()
+        self.engine_monitor.tick()
         self.handovers.tick()
         self._log.tick()
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import VIEW_CHANGES_KEPT_MAX
 from fusee.base.logging import logger
+from fusee.base.replica_settings import differing_keys
 from fusee.vr import backoff
 from fusee.vr.clocks import ahead_us
 from fusee.vr.exit_view import asks
@@ -40,6 +41,8 @@ class StatusTracker:
         """Whether the replica is about to be stopped, so that it hands over if it is elected."""
         self.is_blocked = False
         """Whether the application's event loop has stopped answering."""
+        self.key_problem = ""
+        self.missing_code: tuple[str, ...] = ()
         self.stopped = ""
         self.connected: set[int] = set()
         self.refused: dict[str, int] = {}
@@ -214,7 +217,17 @@ class StatusTracker:
             learners=self.learners,
             is_undecided=state.undecided is not None,
             is_blocked=self.is_blocked,
+            key_problem=self.key_problem,
+            missing_code=self.missing_code,
+            differing_settings=self._differing_settings(),
         )
+
+    def _differing_settings(self) -> tuple[str, ...]:
+        state = self._state
+        rows = (row for row in state.table.members if row.slot in self.connected)
+        peers = filter(None, (state.announced.get(row.incarnation) for row in rows))
+        known = (state.settings, *(one.settings for one in peers))
+        return differing_keys([one for one in known if one is not None])
 
     def _primary_heard_ms(self) -> float | None:
         """Return the time since the primary's last message in that role, or None."""

@@ -19,9 +19,9 @@ from fusee.engine.encryption import unreadable_error
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.run_state import RunState, records_of
 from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.engine.stored_keys import item_groups, key_ids_of
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
-from fusee.offline.key_usage import item_groups, key_ids_of
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import encode_records, group_head

@@ -3,24 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
-from itertools import chain
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.engine.run_state import FinishedRun
 from fusee.engine.stored_calls import read_calls
+from fusee.engine.stored_keys import key_ids_of
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.cipher import key_id_of
-from fusee.record.encryption.turns import encrypted_in, has_data
-from fusee.record.group import decode_journal, decode_records, encode_journal
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from pathlib import Path
-
-    from fusee.engine.run_state import RunState
-    from fusee.engine.run_table import RunTable
 
 
 class KeyUsage(msgspec.Struct, frozen=True):
@@ -29,25 +22,6 @@ class KeyUsage(msgspec.Struct, frozen=True):
     key_id: str | None
     open: int
     closed: int
-
-
-def item_groups(table: RunTable, workflow_id: str, ordinal: int) -> Iterator[bytes]:
-    """Yield the records of each group of items that the table's store has for a run."""
-    if (items := table.index.items) is not None:
-        yield from (group for _, group in items.groups(workflow_id, ordinal, 0))
-
-
-def key_ids_of(table: RunTable, run: RunState | FinishedRun) -> set[str | None]:
-    """Return the IDs of the keys that a run's data needs, and None if it has unencrypted data."""
-    journal = run.journal if isinstance(run, FinishedRun) else encode_journal(run.groups)
-    found: set[str | None] = set()
-    items = map(decode_records, item_groups(table, run.workflow_id, run.ordinal))
-    for turn in chain(decode_journal(journal), items):
-        if (encrypted := encrypted_in(turn)) is not None:
-            found.add(key_id_of(encrypted.ciphertext))
-        elif has_data(turn):
-            found.add(None)
-    return found
 
 
 def read_key_usage(directory: Path) -> list[KeyUsage]:

@@ -32,10 +32,10 @@ LATE_MODULES = _modules("""
     engine.outcome_transfer engine.queues.admitter engine.queues.policy engine.queues.runs
     engine.queues.settings engine.reports.journal_entries engine.reports.journal_index
     engine.reports.journal_reader engine.reports.tree engine.reports.unread_signal
-    engine.streams.append engine.streams.ends engine.streams.latest engine.streams.read
-    engine.streams.reset_markers engine.streams.tail engine.streams.turn_items engine.streams.writes
-    executor.item_buffer executor.items executor.namespace executor.pools executor.process_pool
-    executor.worker io.host.cpus io.host.signals record.codec.changed_types
+    engine.stored_keys engine.streams.append engine.streams.ends engine.streams.latest
+    engine.streams.read engine.streams.reset_markers engine.streams.tail engine.streams.turn_items
+    engine.streams.writes executor.item_buffer executor.items executor.namespace executor.pools
+    executor.process_pool executor.worker io.host.cpus io.host.signals record.codec.changed_types
     record.codec.frozen_models record.codec.json_schema record.codec.model_snapshots
     record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations

@@ -6,16 +6,12 @@ every ciphertext shows in the clear, so it needs no record of its own.
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SESSIONS_MAX
 from fusee.base.logging import logger
-from fusee.engine.run_state import RunState
-from fusee.record.encryption.cipher import key_id_of
-from fusee.record.encryption.turns import encrypted_in
-from fusee.record.group import decode_records, split_journal
+from fusee.engine.stored_keys import newest_key_id
 from fusee.wire.worker_messages import EndReason, SessionEnd
 
 if TYPE_CHECKING:
@@ -28,8 +24,6 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee.server")
 ABSENCE_NS = 300 * 1_000_000_000
 """How long a worker that may return holds back the change to a key that it lacks."""
-_RUNS_IN_MEMORY_MAX = 1_000
-_PAGE_RUNS = 32
 _NAMED_KEYS_MAX = 5
 
 
@@ -95,33 +89,3 @@ class KeyInUse:
 
 def _workers_in(sessions: Iterable[Session]) -> Iterator[Session]:
     return (session for session in sessions if session.takes_shards)
-
-
-def newest_key_id(table: RunTable) -> str:
-    """Return the key of the newest ciphertext in a bounded sample of recent runs; "" without one.
-
-    Raises `RunStoreDamaged`.
-    """
-    found = [
-        _last_ciphertext(run.groups if isinstance(run, RunState) else split_journal(run.journal))
-        for run in islice(table.in_memory(), _RUNS_IN_MEMORY_MAX)
-    ]
-    # Deleted and hidden runs have numbers too, so look further back until there is a ciphertext.
-    after, distance = table.index.last_number, _PAGE_RUNS
-    while after > 0:
-        after, distance = max(0, after - distance), 2 * distance
-        page = table.index.page(after, _PAGE_RUNS)
-        stored = [_last_ciphertext(split_journal(run.journal)) for _, run in page]
-        if any(key_id for _, key_id in stored):
-            return max(found + stored)[1]
-    return max(found, default=(0, ""))[1]
-
-
-def _last_ciphertext(turns: Sequence[bytes | memoryview]) -> tuple[int, str]:
-    """Return the time and the key of a run's last encrypted turn, or (0, "")."""
-    for turn in reversed(turns):
-        records = decode_records(turn)
-        if (encrypted := encrypted_in(records)) is not None:
-            at_us = max(getattr(record, "at_us", 0) for record in records)
-            return at_us, key_id_of(encrypted.ciphertext)
-    return 0, ""

@@ -21,6 +21,7 @@ from fusee.io.net.tls import Tls, TlsFiles
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import MEMORY, check_config, tls_files_of
 from fusee.runtime.service import Service
+from fusee.runtime.shared_settings import settings_of_server
 from fusee.sdk.registry import Registry
 from fusee.server.backend import ServerBackend
 from fusee.server.leases import LeaseTiming
@@ -69,7 +70,7 @@ class Server:
             is_shared=settings.share_socket,
             may_poll=usable_cpus() > 1,  # Polling must leave a core for the worker.
         )
-        opening = OpenProgress(tls=self._tls)
+        opening = OpenProgress(tls=self._tls, settings=settings_of_server(config))
         self._open_inner = backend_opener(config, cluster, environment, opening, keeps_level=True)
         self._service = _ListenerService(self._listener, self.socket, self._tls, environment.clock)
         self.engine = Engine(

@@ -34,9 +34,9 @@ from fusee.engine.encryption import has_marker
 from fusee.engine.hidden_runs import hidden_groups
 from fusee.engine.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
 from fusee.engine.stored_calls import StoredCallInfo, find_call, hidden_id_of, read_calls
+from fusee.engine.stored_keys import newest_key_id
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import CallStored
-from fusee.server.keys import newest_key_id
 from fusee.server.routing import reply_of
 from fusee.server.session import PendingCall
 from fusee.server.stored_lanes import StoredLanes

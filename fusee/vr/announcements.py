@@ -1,6 +1,6 @@
-"""What each member announces when it connects: its format level and its silence timeout.
+"""What each member announces when it connects: its format level, silence timeout and settings.
 
-Both travel in `Introduction`. A primary counts no acknowledgement from a new connection until
+They travel in `Introduction`. A primary counts no acknowledgement from a new connection until
 that message has arrived (RM-2), so it knows the current settings of every member that it relies on.
 The first release announces nothing. It reads level 1 and waits 150 ms.
 """
@@ -13,6 +13,7 @@ import msgspec
 
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import SILENCE_NS_MIN
+from fusee.base.replica_settings import ReplicaSettings
 
 if TYPE_CHECKING:
     from fusee.vr.messages import Introduction
@@ -25,12 +26,15 @@ class Announcement(msgspec.Struct, frozen=True):
     readable_level: int = INITIAL_LEVEL
     silence_ns: int = SILENCE_NS_MIN
     """The configured silence timeout, without any back-off."""
+    settings: ReplicaSettings | None = None
 
 
 def on_introduction(state: ReplicaState, message: Introduction) -> None:
     """Record a member's announcement. It replaces that of the member's earlier process."""
     silence_ns = message.silence_ns or SILENCE_NS_MIN
-    state.announced[message.own.incarnation] = Announcement(message.readable_level, silence_ns)
+    state.announced[message.own.incarnation] = Announcement(
+        message.readable_level, silence_ns, message.settings
+    )
     limit_right_to_act(state)
 
 

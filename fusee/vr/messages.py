@@ -16,6 +16,7 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.replica_settings import ReplicaSettings
 from fusee.log.superblock import BatchId, Checkpoint, Member, MemberWatermark
 
 
@@ -197,6 +198,8 @@ class Introduction(Message, frozen=True, tag=14):
     """The newest format level that the sender reads (K-4)."""
     silence_ns: int = 0
     """The sender's configured silence timeout (N-15); 0 from the first release."""
+    settings: ReplicaSettings | None = None
+    """The sender's configuration (AD-21); None from a release that reads less than level 6."""
 
 
 class Offer(Message, frozen=True, tag=20):

@@ -224,6 +224,7 @@ def _introduction(state: ReplicaState, fault: str) -> Introduction:
         fault=fault,
         readable_level=state.readable_level,
         silence_ns=state.timing.silence_ns,
+        settings=state.settings,
     )
 
 

@@ -13,6 +13,7 @@ import msgspec
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, OpNumber
 from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BATCHES_MAX
+from fusee.base.replica_settings import ReplicaSettings
 from fusee.log.batch import Batch
 from fusee.log.superblock import BatchId, Checkpoint, Member, MemberWatermark, UncertainOps
 from fusee.vr.announcements import Announcement, limit_right_to_act
@@ -127,6 +128,8 @@ class ReplicaState(LocalState, msgspec.Struct):
 
     readable_level: int = NEWEST_LEVEL
     """The newest format level that this process reads. The group's is in `table` (K-4)."""
+    settings: ReplicaSettings | None = None
+    """The configuration that this process announces. The protocol does not read it."""
     announced: dict[bytes, Announcement] = {}
     """What the other members have announced to this process, by incarnation."""
     connected: set[int] = set()

@@ -146,6 +146,12 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """The format level that the group has committed, as far as this replica knows (K-4)."""
     is_blocked: bool = False
     """Whether the application's event loop has stopped answering."""
+    key_problem: str = ""
+    """Why its encryption keys keep it from leading, as words that follow its name (EN-21)."""
+    missing_code: tuple[str, ...] = ()
+    """Versions of workflows that it lacks and that open runs need, as "name@version" (AD-22)."""
+    differing_settings: tuple[str, ...] = ()
+    """The settings on which it and the members that are connected to it disagree (AD-21)."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

@@ -20,6 +20,7 @@ from fusee.base.limits import (
     MEMBERS_MAX,
     SHARD_COUNT,
 )
+from fusee.base.replica_settings import ReplicaSettings
 from fusee.log.superblock import BatchId, Member
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.frame import BadFrame, WireFrameFault
@@ -319,6 +320,11 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """The level of its directory: the one that its group has committed, as far as it knows."""
     is_blocked: bool = False
     """Whether its application's event loop has stopped answering."""
+    key_problem: Text = ""
+    """Why its encryption keys keep it from leading, as words that follow its name."""
+    missing_code: tuple[str, ...] = ()
+    """Versions of workflows that it lacks and that open runs need, as "name@version"."""
+    settings: ReplicaSettings | None = None
 
 
 class ViewBegun(AdminMessage, frozen=True):

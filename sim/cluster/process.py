@@ -25,6 +25,7 @@ from fusee.runtime.backends.replicated import (
 from fusee.runtime.backends.roles import RoleController
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.cluster import Cluster
+from fusee.runtime.shared_settings import settings_of
 from fusee.vr.checkpoint.fetch import ready_to_install
 from fusee.vr.state import Limits
 from sim.cluster.loops import NodeLoop, ThreadLoop
@@ -33,6 +34,7 @@ from sim.protocol.short_path import CheckedNode
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
+    from fusee.base.replica_settings import ReplicaSettings
     from fusee.engine.commit_log import BackupRole
     from fusee.io.host.wakeup import Wake
     from fusee.log.superblock import Checkpoint
@@ -70,7 +72,13 @@ class SimNode(NodeThread):
     def __init__(
         self, process: ReplicaProcess, *args: Any, checkpoints: CheckpointStore, loop: ThreadLoop
     ) -> None:
-        super().__init__(*args, checkpoints=checkpoints, short_switches=False, loop=loop)
+        super().__init__(
+            *args,
+            checkpoints=checkpoints,
+            settings=process.announced_settings(),
+            short_switches=False,
+            loop=loop,
+        )
         self._process = process
         self._main: asyncio.Task[None]
 
@@ -144,6 +152,10 @@ class ReplicaProcess(NetworkedProcess):
     def leads(self) -> bool:
         """Whether the engine takes calls itself."""
         return self.is_open and self.member.roles.leads
+
+    def announced_settings(self) -> ReplicaSettings:
+        """Return what it tells its peers about its configuration."""
+        return settings_of(self.engine.config, self.registry, self.engine._cipher)
 
     async def _assemble(self, clock: Clock, wake: Wake) -> ReplicatedBackend:  # type: ignore[override]
         """Do as `fusee.runtime.backends.replicated.open_replicated_backend` on the world's disk and

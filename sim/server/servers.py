@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.io.wal.files import NewGroup, format_directory
+from fusee.runtime.shared_settings import settings_of_server
 from fusee.sdk.registry import Registry
 from fusee.server.backend import ServerBackend
 from fusee.server.listener import WorkerListener
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     import asyncio
 
     from fusee.base.clock import Clock
+    from fusee.base.replica_settings import ReplicaSettings
     from fusee.io.host.wakeup import Wake
     from fusee.server.coordinator import Coordinator
     from fusee.server.leases import LeaseTiming
@@ -87,6 +89,10 @@ class StandaloneServerProcess(ServerProcess):
 
 class GroupServerProcess(ServerProcess, ReplicaProcess):
     """One process of one server of a group."""
+
+    def announced_settings(self) -> ReplicaSettings:
+        """See `ReplicaProcess.announced_settings`."""
+        return settings_of_server(self.engine.config)
 
     async def _assemble(self, clock: Clock, wake: Wake) -> Any:  # type: ignore[override]
         return await self._serve(await super()._assemble(clock, wake))

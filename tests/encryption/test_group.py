@@ -47,6 +47,11 @@ async def call_everywhere(group, label: str, text: str) -> None:
         assert await engine.run(echo, f"{label}-{name}", text) == text
 
 
+def note_stuck(group, names: str, *, is_stuck: bool) -> None:
+    for name in names:
+        group.engines[name].runtime.backend.thread.note_stuck(is_stuck)
+
+
 def leaked(group, directory) -> set[str]:
     return canaries_in_files(directory).union(*(canaries_in(bytes(t)) for t in group.traffic))
 
@@ -63,6 +68,7 @@ async def test_encryption_is_turned_on_and_rotated_without_a_failed_call(tmp_pat
                 await group.lead(name)
                 text = canary("before" if defer else "after")
                 await call_everywhere(group, f"{stage}{name}", text)
+                assert not any([(await group.standing(one)).key_problem for one in NAMES])
 
         old = group.engines[await group.backup()].get(wait, "old")
         await old.signal(go, canary("signal"))
@@ -83,12 +89,14 @@ async def test_a_replica_without_the_key_exposes_nothing_as_backup_or_as_primary
         with pytest.raises(KeyMissing):
             await keyless.start(echo, "refused", canary("start"))
         assert not canaries_in(repr(await keyless.get(wait, "run").journal()))
+        note_stuck(group, "bc", is_stuck=True)  # Otherwise it would hand over at once.
         await group.lead("a")
         for engine in (keyless, keyed):
             with pytest.raises(KeyMissing):
                 await engine.get(wait, "run").signal(go, canary("signal"))
             held = (await until_held(engine.get(wait, "run"))).held
             assert held == f"key-missing:{id_of_key(KEY)}"
+        note_stuck(group, "bc", is_stuck=False)
         await group.lead("b")
         await keyed.get(wait, "run").signal(go, "+")
         assert await keyed.get(wait, "run").result() == canary("input") + "+"

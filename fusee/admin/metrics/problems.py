@@ -63,6 +63,9 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
         ReasonCode.DISK_FULL: status.is_full,
         ReasonCode.STORE_STUCK: status.is_store_stuck,
         ReasonCode.REPLICA_BLOCKED: status.is_blocked and not status.is_leading,
+        ReasonCode.KEYS_DIFFER: bool(status.key_problem),
+        ReasonCode.SETTINGS_DIFFER: bool(status.differing_settings),
+        ReasonCode.CODE_MISSING: bool(status.missing_code) and not status.is_leading,
         ReasonCode.UNDECIDED: status.is_undecided,
         ReasonCode.CLOCK_APART: is_clock_apart(status.clock_ms),
     }

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.group_view import ReplicaRole
+from fusee.admin.status.group_view import BLOCKED, WRONG_KEYS, ReplicaRole
 from fusee.admin.status.members import largest_connected_set
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
@@ -29,7 +29,10 @@ class Candidate(msgspec.Struct, frozen=True):
 
 def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
     """Return every replica but the primary, the best candidate first."""
-    found = [_candidate(one) for one in view.replicas if one.role is not ReplicaRole.PRIMARY]
+    others = [one for one in view.replicas if one.role is not ReplicaRole.PRIMARY]
+    # If no replica has the right keys, each must still be drained for the restart that fixes it.
+    needs_keys = not all(WRONG_KEYS in one.flags for one in view.replicas if one.is_active)
+    found = [_candidate(one, needs_keys=needs_keys) for one in others]
     return tuple(sorted(found, key=_rank))
 
 
@@ -38,7 +41,7 @@ def _rank(candidate: Candidate) -> tuple[bool, int, int, int]:
     return not candidate.is_eligible, replica.lag_ops or 0, replica.lag_ms or 0, replica.slot
 
 
-def _candidate(replica: ReplicaView) -> Candidate:
+def _candidate(replica: ReplicaView, *, needs_keys: bool) -> Candidate:
     why_not = ""
     if not replica.is_reachable:
         why_not = replica.text
@@ -48,7 +51,7 @@ def _candidate(replica: ReplicaView) -> Candidate:
         why_not = "it is repairing its log"
     elif replica.write_obstacle:
         why_not = f"it {replica.write_obstacle}"
-    elif replica.lead_obstacle:
+    elif replica.lead_obstacle and (needs_keys or BLOCKED in replica.flags):
         why_not = f"it {replica.lead_obstacle}"
     elif "drained" in replica.flags:
         why_not = "it is drained, about to be stopped"

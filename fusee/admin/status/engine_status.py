@@ -73,18 +73,9 @@ async def with_engine_status(view: GroupView, tls: Tls | None) -> GroupView:
     async def count(query: str) -> RunCount | None:
         return count_of(await ask_primary(view, AskCount(query), tls))
 
-    info, runs, primary = None, None, view.replicas[view.primary.slot]
-    # An older release does not report a blocked loop, so only the whole wait can tell.
-    wait_s = MEMBER_S if BLOCKED in primary.flags else BLOCKED_S
-    try:
-        answer = await _ask_engine(primary, AskInfo(), tls, wait_s)
-    except NoAnswer as error:
-        facts = EngineFacts(is_blocked=error.was_sent and error.trouble is PollFailure.NO_ANSWER)
-    else:
-        facts = EngineFacts()
-        if isinstance(answer, OwnerInfo):  # Otherwise it is closing, or runs an older release.
-            info, runs = answer, await _count_runs(count)
-            facts = _facts_of(info, runs)
+    info, is_blocked = await _ask_info(view.replicas[view.primary.slot], tls, BLOCKED_S)
+    runs = None if info is None else await _count_runs(count)
+    facts = EngineFacts(is_blocked=is_blocked) if info is None else _facts_of(info, runs)
     reasons = problems_of(facts)
     if info is not None and info.backup_failing_s < BACKUP_FAILING_S:
         backups = [one for one in view.replicas if one.role is ReplicaRole.BACKUP]
@@ -125,13 +116,24 @@ async def _ask_engine(
         return None
 
 
+async def _ask_info(
+    replica: ReplicaView, tls: Tls | None, timeout_s: float
+) -> tuple[OwnerInfo | None, bool]:
+    """Return what a replica's engine says about itself, or None, and whether it is blocked."""
+    if BLOCKED in replica.flags:
+        return None, True  # A request would stay in its loop's queue for as long as that lasts.
+    try:
+        answer = await _ask_engine(replica, AskInfo(), tls, timeout_s)
+    except NoAnswer as error:
+        return None, error.was_sent and error.trouble is PollFailure.NO_ANSWER
+    # With another answer it is closing, or runs an older release.
+    return answer if isinstance(answer, OwnerInfo) else None, False
+
+
 async def _backup_problems(replica: ReplicaView, tls: Tls | None) -> tuple[Reason, ...]:
     """Report a replica that cannot read the archive, and so could not continue it as primary."""
-    try:
-        info = await _ask_engine(replica, AskInfo(), tls, MEMBER_S)
-    except NoAnswer:
-        return ()
-    if not isinstance(info, OwnerInfo):
+    info, _ = await _ask_info(replica, tls, MEMBER_S)
+    if info is None:
         return ()
     facts = EngineFacts(backup_failing_s=info.backup_failing_s, backup_error=info.backup_error)
     return tuple(

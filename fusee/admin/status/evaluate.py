@@ -106,7 +106,7 @@ def evaluate_group(
     )
     replicas = with_connectivity(replicas, answers.by_slot)
     reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
-    reasons += takeover_problems(replicas)
+    reasons += takeover_problems(replicas, answers.by_slot)
     if leader is None:
         reasons.insert(0, _no_primary_reason(answers, claims))
     newest = answers.newest.report

@@ -28,8 +28,10 @@ BEHIND = "behind"
 """The flag of a backup whose disk is so far behind that commits would wait for it."""
 BLOCKED = "blocked"
 """The flag of a replica whose application's event loop does not answer."""
+WRONG_KEYS = "wrong_keys"
+"""The flag of a replica whose encryption keys do not fit those of its group."""
 
-_LEAD_OBSTACLES = {BLOCKED: "has a blocked event loop"}
+_LEAD_OBSTACLES = {BLOCKED: "has a blocked event loop", WRONG_KEYS: "has other encryption keys"}
 _WRITE_OBSTACLES = {"full": "has a full disk", "store_stuck": "cannot write its run store"}
 
 
@@ -43,6 +45,7 @@ def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
         "disputed": replica.is_disputed,
         "store_stuck": replica.is_store_stuck,
         BLOCKED: replica.is_blocked,
+        WRONG_KEYS: bool(replica.key_problem),
     }
 
 
@@ -95,6 +98,12 @@ class ReasonCode(StrEnum):
     """The primary replicates, but the event loop that runs its workflows does not answer."""
     REPLICA_BLOCKED = "replica_blocked"
     """A backup replicates and votes, but its event loop does not answer, so it could not lead."""
+    KEYS_DIFFER = "keys_differ"
+    """The replica lacks a key that the group needs, or would encrypt with one that most lack."""
+    SETTINGS_DIFFER = "settings_differ"
+    """The replicas disagree on a setting, so a failover would change what the group does."""
+    CODE_MISSING = "code_missing"
+    """A backup lacks a version of a workflow, so it would hold open runs if it took over."""
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"

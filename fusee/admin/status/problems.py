@@ -32,6 +32,9 @@ SERVER_URL = "SERVER_URL"
 ENGINE_CODES = (
     ReasonCode.ENGINE_BLOCKED,
     ReasonCode.REPLICA_BLOCKED,
+    ReasonCode.KEYS_DIFFER,
+    ReasonCode.SETTINGS_DIFFER,
+    ReasonCode.CODE_MISSING,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.RUNS_HELD,
     ReasonCode.NO_WORKERS,
@@ -85,6 +88,15 @@ _REMEDIES = {
     ReasonCode.REPLICA_BLOCKED: "Calls at {name} hang, and it could not take over. Its log says"
     " where its code is blocked. Restart that process, after: fusee cluster check --can-lose"
     " {name}",
+    ReasonCode.KEYS_DIFFER: "Give every replica the same key file, with all keys that any of them"
+    " has used, and restart those whose file changes. To see the keys that the data needs: fusee"
+    " keys usage",
+    ReasonCode.SETTINGS_DIFFER: "A failover would change what the group does. Finish the deploy,"
+    " or give every replica the same value and restart it. To see a host's settings: fusee"
+    " config show",
+    ReasonCode.CODE_MISSING: "{name} would hold those runs if it took over. Finish the deploy, or"
+    ' deploy that version there too. To count the runs: fusee runs count --query "status ='
+    " 'running' GROUP BY version\"",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"

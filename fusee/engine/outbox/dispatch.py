@@ -15,7 +15,7 @@ from fusee.base.errors import KeyMissing, PayloadError, RunStoreDamaged
 from fusee.base.ids import ShardId
 from fusee.base.limits import MESSAGES_PER_TURN_MAX
 from fusee.engine.core import WARNING
-from fusee.engine.encryption import KEY_MISSING, NO_KEY, check_readable
+from fusee.engine.encryption import KEY_MISSING, check_readable, no_key_text
 from fusee.engine.lifecycle import hold
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.closing import send_to
@@ -168,7 +168,7 @@ def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
     assert run.closed_status is not None
     for receiver in links_of(run).receivers(run.facts().parent, run.closed_status):
         if core.encryption.lacks_key:
-            raise CommandRefusal(KeyMissing(NO_KEY), core.log.appended)
+            raise CommandRefusal(KeyMissing(no_key_text(core)), core.log.appended)
         try:
             send_to(core, run, receiver)
         except PayloadError as error:

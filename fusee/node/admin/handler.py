@@ -144,6 +144,9 @@ class AdminHandler:
             readable_level=self._node.replica.state.readable_level,
             format_level=status.format_level,
             is_blocked=status.is_blocked,
+            key_problem=status.key_problem,
+            missing_code=status.missing_code,
+            settings=self._node.replica.state.settings,
         )
 
     def _history(self) -> ViewHistoryReply:

@@ -45,7 +45,9 @@ from fusee.runtime.backends.standalone import (
     keep_locked_if_buffered,
 )
 from fusee.runtime.service import Service
+from fusee.runtime.shared_settings import is_of_server
 from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
+from fusee.runtime.takeover_check import TakeoverCheckService
 from fusee.store.stores import StoreFiles
 from fusee.vr.reconfig.members import is_replaced
 from fusee.vr.state import ProtocolTiming
@@ -121,7 +123,14 @@ async def open_replicated_backend(
         store.shelf.pause = environment.pacer.pause
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
-            me, open_log, environment, wake, tls, checkpoints=store.shelf, history_file=history
+            me,
+            open_log,
+            environment,
+            wake,
+            tls,
+            checkpoints=store.shelf,
+            history_file=history,
+            settings=opening.settings,
         )
         await open_node(thread, store, me, cluster)
         backend = create_backend(thread, space, clock, store, cluster.me)
@@ -225,10 +234,22 @@ class ReplicatedBackend:
 
     def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """Return the services that follow the group and answer operators over the network."""
-        return [
-            ReplicaStoreService(FeederParts.of(parts), self, self._controller),
+        store = ReplicaStoreService(FeederParts.of(parts), self, self._controller)
+        services: list[Service] = [
+            store,
             RemoteRequestService(self.thread.requests, parts.loop, parts.create_command_target()),
         ]
+        if self.thread.settings is not None and not is_of_server(self.thread.settings):
+            check = TakeoverCheckService(
+                parts.core,
+                self.thread.engine_monitor,
+                store,
+                loop=parts.loop,
+                runnable=parts.registry.runnable,
+                step_down=self._controller.step_down,
+            )
+            services.append(check)
+        return services
 
     def start(self, parts: EngineParts) -> None:
         """Pass the node's events to the engine. Runs resume when this replica becomes primary."""

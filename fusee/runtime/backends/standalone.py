@@ -48,6 +48,7 @@ from fusee.vr.local import LocalState, ReplicaStatus, on_recovered, on_view_pers
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
+    from fusee.base.replica_settings import ReplicaSettings
     from fusee.client.local import LocalDispatcher
     from fusee.engine.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
@@ -90,6 +91,8 @@ class OpenProgress(msgspec.Struct):
     """Set once the directory belongs to a group."""
     server_trouble: Callable[[], str] | None = None
     """On a worker or client, returns why it has no session with its server, or ""."""
+    settings: ReplicaSettings | None = None
+    """What a replica announces about its configuration."""
 
 
 class StandaloneBackend(msgspec.Struct):

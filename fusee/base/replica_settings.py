@@ -1,0 +1,36 @@
+"""What the replicas of a group tell each other about their configuration (AD-21)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+
+class ReplicaSettings(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The configuration of one process, as far as it matters to a failover. It holds no secret."""
+
+    values: dict[str, str] = {}
+    """The settings that must agree, by their keys in `fusee.toml`."""
+    key_ids: tuple[str, ...] = ()
+    """The IDs of its encryption keys. It encrypts with the first."""
+    wants_encryption: bool = False
+    """Whether it has a key, and does not defer encryption."""
+    code: str = ""
+    """A digest of the names and versions of its workflows."""
+
+
+def differing_keys(replicas: Collection[ReplicaSettings]) -> tuple[str, ...]:
+    """Return the settings on which replicas disagree.
+
+    A setting that a replica does not name is no difference: its release may not have it.
+    """
+    keys = {key for one in replicas for key in one.values}
+    return tuple(
+        key
+        for key in sorted(keys)
+        if len({one.values[key] for one in replicas if key in one.values}) > 1
+    )

@@ -1,0 +1,134 @@
+"""Which settings the replicas of a group compare (AD-21).
+
+A setting must agree if a failover would otherwise change what runs do, lose data, or switch
+something off. Each setting is in exactly one of the three collections below, and
+`tests/runtime/test_shared_settings.py` fails for a new one until it is.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.checksum import hash128
+from fusee.base.durations import seconds
+from fusee.base.replica_settings import ReplicaSettings
+from fusee.runtime.config import BACKUP, SETTINGS
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.record.encryption.cipher import Cipher
+    from fusee.runtime.config import EngineConfig
+    from fusee.sdk.registry import Registry
+
+NOT_SET = "not set"
+MODE = "mode"
+"""Compared like a setting: whether the replica runs the workflows itself, or is a server."""
+
+
+def _plain(value: object) -> str:
+    return NOT_SET if value is None else str(value).lower()
+
+
+def _duration(value: Any) -> str:
+    return f"{seconds(value):.15g} s"
+
+
+def _whether_set(value: object) -> str:
+    return NOT_SET if value is None else "set"
+
+
+def _endpoint(value: str | None) -> str:
+    """The check of this setting refuses a URL with credentials."""
+    return NOT_SET if value is None else value.rstrip("/")
+
+
+def _location(value: str | os.PathLike[str]) -> str:
+    url = os.fspath(value).removeprefix("file://")
+    location = url.rstrip("/") if "://" in url else os.path.abspath(url)
+    return location.encode(errors="backslashreplace").decode()
+
+
+COMPARED: dict[str, Callable[[Any], str]] = {
+    "accept_unknown_workflows": _plain,
+    "public_url": _whether_set,  # Each replica may name its own address, perhaps with a password.
+    "journal_operations": _plain,
+    "journal_bytes": _plain,
+    "stream_bytes": _plain,
+    "check_inputs": _plain,
+    "open_children": _plain,
+    "child_depth": _plain,
+    "backup.url": _location,
+    "backup.endpoint": _endpoint,
+    "backup.interval": _duration,
+    "backup.base_interval": _duration,
+    "backup.retention": _duration,
+    "backup.backlog_bytes": _plain,
+}
+"""The settings that must agree. Each function gives equal values the same text, without secrets."""
+_BACKUP_KEYS = [key for key in COMPARED if key.startswith(f"{BACKUP}.")]
+
+COMPARED_BY_KEY_IDS = ("encryption_key_file", "defer_encryption")
+"""These differ in each rotation, so `fusee.runtime.takeover_check` judges them by their effect."""
+
+NOT_COMPARED = {
+    "It concerns only this process, its machine or its own ports.": """
+        dir health ui api on_stop systemd_notify telemetry wait drain blocked_after cluster.me
+        cluster.listen web.actions web.decrypt web.token_file web.cert_file web.key_file
+        web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
+        web.roles server.listen server.socket server.share_socket server.cert_file server.key_file
+        server.ca_file server.plain
+    """,
+    "It fits the engine to its machine, and changes only the speed.": """
+        sync_threads async_steps step_processes memory_bytes
+    """,
+    "Replicas that disagree cannot connect, which the status reports.": """
+        cluster.name cluster.certificates cluster.cert_file cluster.key_file cluster.ca_file
+        cluster.plain
+    """,
+    "The group's member table replaces it.": "cluster.replicas",
+    "The protocol announces it, and is safe with different values (N-15).": """
+        cluster.silence_timeout cluster.max_silence_timeout
+    """,
+    "The primary tells its workers the value that it uses.": """
+        web.step_lease server.lease server.grace
+    """,
+    "Each replica reads the backup, and reports it if this keeps it from doing so.": """
+        backup.region backup.path_style backup.credentials_file backup.ca_file
+    """,
+    "No replica reads it.": """
+        worker.name worker.certificates worker.cert_file worker.key_file worker.ca_file worker.plain
+        worker.exit_after
+    """,
+}
+"""The settings that may differ, by the reason."""
+
+
+def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None) -> ReplicaSettings:
+    """Return what a replica that runs workflows announces to its peers and to operators."""
+    own = [key for key in COMPARED if key not in _BACKUP_KEYS]
+    return ReplicaSettings(
+        values={MODE: "embedded"} | _texts(config, own) | _backup_texts(config),
+        key_ids=() if cipher is None else cipher.key_ids,
+        wants_encryption=cipher is not None and not config.defer_encryption,
+        code=hash128(repr(sorted(registry.code)).encode()).hex(),
+    )
+
+
+def settings_of_server(config: EngineConfig) -> ReplicaSettings:
+    """Return what a replica of a server announces. Only its workers read the other settings."""
+    return ReplicaSettings({MODE: "server"} | _backup_texts(config))
+
+
+def is_of_server(settings: ReplicaSettings) -> bool:
+    """Return whether settings are those of a server, which has neither keys nor workflows."""
+    return settings.values[MODE] == "server"
+
+
+def _backup_texts(config: EngineConfig) -> dict[str, str]:
+    return {"backup.url": NOT_SET} if config.backup is None else _texts(config, _BACKUP_KEYS)
+
+
+def _texts(config: EngineConfig, keys: list[str]) -> dict[str, str]:
+    return {key: COMPARED[key](SETTINGS[key].value_in(config)) for key in keys}

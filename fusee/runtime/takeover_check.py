@@ -1,0 +1,142 @@
+"""Check whether a replica has the keys and the code to take over its group's runs (EN-21, AD-22).
+
+The service reads stored runs only while a peer has a key or code that this replica lacks, as in a
+rotation or a deploy. It then repeats the search, because runs end and are deleted.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import FuseeError
+from fusee.engine.encryption import has_marker
+from fusee.engine.run_table import DamagedTable
+from fusee.engine.stored_keys import key_ids_of, newest_key_id
+from fusee.io.host.background import StillWorking
+from fusee.runtime.service import Service
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.core import Core
+    from fusee.engine.key_agreement import GroupKeys
+    from fusee.node.engine_monitor import EngineMonitor
+    from fusee.runtime.store_sync.feeder import RunStoreService
+
+PAUSE_FACTOR = 20
+"""The pause after each slice of a search is this many times as long as the slice took."""
+SLICE_S, SLICE_RUNS = 0.002, 200
+REPEAT_S_MIN, REPEAT_S_MAX = 1.0, 60.0
+CODE_NAMED_MAX = 10
+_WITHHELD = "would encrypt with key {}, which no quorum of replicas is known to have"
+
+
+class TakeoverCheckService(Service):
+    """Tells the node what keeps this replica's engine from taking over."""
+
+    def __init__(
+        self,
+        core: Core,
+        monitor: EngineMonitor,
+        store: RunStoreService,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        runnable: list[tuple[str, str]],
+        step_down: Callable[[], object],
+    ) -> None:
+        self._core = core
+        self._monitor = monitor
+        self._store = store
+        self._loop = loop
+        self._runnable = frozenset(runnable)
+        self._step_down = step_down
+        self._inputs: tuple[GroupKeys, bool, bool] | None = None
+        self._stored_keys: frozenset[str] = frozenset()
+        self._search: asyncio.Task[None] | None = None
+        self._is_closed = False
+
+    def start(self) -> None:
+        self._core.encryption.is_shared = lambda key_id: self._monitor.keys().is_shared(key_id)
+        self._monitor.on_announced = self.tick
+        self.tick()
+
+    def tick(self) -> None:
+        """Judge again if the peers' settings or the engine's encryption have changed."""
+        core = self._core
+        if self._is_closed:
+            return
+        is_withheld = core.encryption.is_withheld and not core.gate.shut
+        inputs = self._monitor.keys(), has_marker(core), is_withheld
+        if inputs == self._inputs:
+            return
+        self._inputs = keys, is_encrypted, _ = inputs
+        if is_withheld and is_encrypted and keys.is_shared(keys.own.key_ids[0]):
+            self._step_down()  # Only a new reign resumes the runs that this one has held.
+        self._report_keys()
+        if self._search is not None:
+            self._search.cancel()
+        self._search = self._loop.create_task(self._search_while_needed(keys, is_encrypted))
+
+    def close(self) -> None:
+        self._is_closed = True
+        if self._search is not None:
+            self._search.cancel()
+
+    async def wait_closed(self) -> None:
+        if self._search is not None:
+            await asyncio.wait((self._search,))
+
+    def _report_keys(self) -> None:
+        assert self._inputs is not None
+        keys, is_encrypted, is_withheld = self._inputs
+        problem = keys.problem(is_encrypted=is_encrypted, stored=self._stored_keys)
+        if is_encrypted and not keys.own.key_ids:
+            problem = problem or "has no encryption key"
+        elif is_withheld and not keys.is_shared(keys.own.key_ids[0]):
+            problem = problem or _WITHHELD.format(keys.own.key_ids[0])
+        self._monitor.note_key_problem(problem)
+
+    async def _search_while_needed(self, keys: GroupKeys, is_encrypted: bool) -> None:
+        has_other_code = any(one.code != keys.own.code for one in keys.peers)
+        if not has_other_code:
+            self._monitor.note_missing_code(())
+        while True:
+            began_s, is_settled = self._loop.time(), False
+            # The store is busy, unreadable or replaced, or there is no thread: try again later.
+            with suppress(FuseeError, DamagedTable, RuntimeError, sqlite3.Error, StillWorking):
+                if is_encrypted:
+                    self._stored_keys = await self._find_keys(keys)
+                    self._report_keys()
+                if has_other_code:
+                    self._monitor.note_missing_code(await self._find_missing_code())
+                lacks_key = keys.lacked or self._stored_keys.difference(keys.own.key_ids)
+                is_settled = not (has_other_code or (is_encrypted and lacks_key))
+            if is_settled:
+                return
+            pause_s = PAUSE_FACTOR * (self._loop.time() - began_s)
+            await asyncio.sleep(min(REPEAT_S_MAX, max(REPEAT_S_MIN, pause_s)))
+
+    async def _find_keys(self, keys: GroupKeys) -> frozenset[str]:
+        """Return the key of the newest data, and the lacked keys of the first run that has any."""
+        table = self._core.table
+        newest = frozenset(filter(None, [newest_key_id(table)]))
+        if not keys.lacked or newest.difference(keys.own.key_ids):
+            return newest
+        began_s = self._loop.time()
+        for count, run in enumerate(table.all(), 1):
+            if needed := keys.lacked.intersection(key_ids_of(table, run)):
+                return newest | needed
+            if (took_s := self._loop.time() - began_s) > SLICE_S or count % SLICE_RUNS == 0:
+                await asyncio.sleep(min(REPEAT_S_MIN, PAUSE_FACTOR * took_s))
+                began_s = self._loop.time()
+        return newest
+
+    async def _find_missing_code(self) -> tuple[str, ...]:
+        needed = {
+            (name, version) for _, name, version in await self._store.feeder.search.open_code()
+        }
+        missing = sorted(needed - self._runnable)[:CODE_NAMED_MAX]
+        return tuple(f"{name}@{version}" for name, version in missing)
