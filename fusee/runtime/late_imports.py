@@ -48,7 +48,8 @@ LATE_MODULES = _modules("""
 METRICS_MODULES = _modules("""
     admin.metrics.archive admin.metrics.exposition admin.metrics.problems admin.metrics.replica
     admin.metrics.work admin.metrics.workers admin.plans.init admin.status.group_view
-    admin.status.members admin.status.problems admin.status.replies vr.clocks vr.messages
+    admin.status.members admin.status.problems admin.status.replies base.replica_settings
+    vr.clocks vr.messages
     vr.reconfig.members wire.admin_messages wire.hello wire.member_table
 """)
 """The late modules that only an engine with metrics needs."""
