@@ -40,16 +40,17 @@ class Listener:
         run = client.engine.get(self.listener, "one")
         await client.until(lambda: f"one/1/{STEPS + 1}" in self._play.ledger.facts.scheduled)
         await run.pause()
+        await client.signal("one", word, "early", "1")  # The next one need not wait for a decoder.
 
         reset = asyncio.ensure_future(run.reset(to=STEPS + 1))
         await asyncio.sleep(0)  # The reset reads the journal as it is now.
-        await client.signal("one", word, "late", "1")
+        await client.signal("one", word, "late", "2")
         await reset
 
         newest = client.engine.get(self.listener, "one")
-        client.expect((await newest.describe()).unread_signals, {"word": 1}, "the unread signals")
+        client.expect((await newest.describe()).unread_signals, {"word": 2}, "the unread signals")
         await newest.resume()
-        client.expect(await newest.result(), "late", "the word")
+        client.expect(await newest.result(), "early", "the word")
 
 
 def play(play: EngineHarness) -> None:
