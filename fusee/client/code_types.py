@@ -9,18 +9,21 @@ from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.api.code_types import CallTypes, CodeTypes
 from fusee.base.errors import EncodeError, PayloadError
 from fusee.record.codec.exact import plain_payload
-from fusee.record.codec.json_schema import DEFINITIONS, SchemaBuilder, with_references
+from fusee.record.codec.json_schema import RESULT_SUFFIX, SchemaBuilder
+from fusee.record.codec.schema_definitions import Definitions
 from fusee.sdk.messages import Query, Signal, Update
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from fusee.record.codec.json_schema import Schema
+    from fusee.record.codec.plan import Plan
+    from fusee.record.codec.schema_definitions import Schema
     from fusee.sdk.registry import Registry
 
     Message = Signal[Any] | Query[Any, Any] | Update[Any, Any]
@@ -32,36 +35,45 @@ VISITED_MAX = 5_000
 def code_types(registry: Registry) -> CodeTypes:
     """Return the types of a registry's code. Messages that share a name get a union."""
     builder = SchemaBuilder()
-    names = sorted({name for name, _ in registry.code})
-    found = CodeTypes(
-        {name: _workflow_types(builder, registry.newest(name)) for name in names},
-        definitions=builder.definitions,
-    )
+    found = CodeTypes()
+    workflows = [registry.newest(name) for name in sorted({name for name, _ in registry.code})]
+    messages: list[tuple[dict[str, CallTypes], str, Schema, Plan | None]] = []
+    arguments = [_arguments_of(builder, workflow) for workflow in workflows]
     for message in sorted(_messages_of(registry), key=lambda one: one.name):
         with suppress(EncodeError):  # Nobody can send a message whose type cannot be stored.
             if isinstance(message, Signal):
-                _add(found.signals, message.name, CallTypes(builder.schema_of(message.codec.plan)))
+                table, given, result = found.signals, message.codec.plan, None
             else:
-                given, result = (builder.schema_of(codec.plan) for codec in message.codecs)
                 table = found.queries if isinstance(message, Query) else found.updates
-                _add(table, message.name, CallTypes(given, result))
-    return found
+                given, result = (codec.plan for codec in message.codecs)
+            messages.append((table, message.name, builder.input_schema(given), result))
+    # The results come after all inputs, which therefore get the plain names of their classes.
+    for workflow, schema in zip(workflows, arguments, strict=True):
+        returned = builder.result_schema(workflow.signature.result_codec.plan)
+        description = inspect.cleandoc(workflow.__doc__ or "")
+        found.workflows[workflow.name] = CallTypes(schema, returned, workflow.version, description)
+    for table, name, schema, result in messages:
+        _add(table, name, CallTypes(schema, builder.result_schema(result) if result else {}))
+    return replace(found, definitions=builder.definitions)
 
 
 def merged(first: CodeTypes, second: CodeTypes) -> CodeTypes:
-    """Return the types of two workers. For a workflow that both have, the second counts."""
-    shared = first.definitions.keys() & second.definitions.keys()
-    if any(first.definitions[name] != second.definitions[name] for name in shared):
-        suffix = f"_{len(first.workflows)}"  # Other classes have the same names.
-        plain = with_references(msgspec.to_builtins(second), lambda n: DEFINITIONS + n + suffix)
-        plain["definitions"] = {name + suffix: one for name, one in plain["definitions"].items()}
-        second = msgspec.convert(plain, CodeTypes)
+    """Return the types of two workers. For a workflow that both have, the second counts.
+
+    The definitions of the first keep their names, and the second shares those that are the same.
+    """
+    definitions = Definitions(first.definitions)
+    plain = msgspec.to_builtins(replace(second, definitions={}))
+    plain = definitions.drafted(plain, second.definitions)
+    for key, suffix in (("input", ""), ("result", RESULT_SUFFIX)):
+        for call in (one for table in plain.values() for one in table.values()):
+            call[key] = definitions.resolved(call[key], suffix)
+    second = msgspec.convert(plain, CodeTypes)
     tables = dict(first.signals), dict(first.queries), dict(first.updates)
     for table, added in zip(tables, (second.signals, second.queries, second.updates), strict=True):
         for name, types in added.items():
             _add(table, name, types)
-    definitions = first.definitions | second.definitions
-    return CodeTypes(first.workflows | second.workflows, *tables, definitions)
+    return CodeTypes(first.workflows | second.workflows, *tables, definitions.named())
 
 
 def _add(table: dict[str, CallTypes], name: str, types: CallTypes) -> None:
@@ -70,14 +82,16 @@ def _add(table: dict[str, CallTypes], name: str, types: CallTypes) -> None:
 
 
 def _either(one: Schema, other: Schema) -> Schema:
-    return one if one == other else {"anyOf": [one, other]}
+    choices, added = (x["anyOf"] if x.keys() == {"anyOf"} else [x] for x in (one, other))
+    new = [choice for choice in added if choice not in choices]
+    return {"anyOf": [*choices, *new]} if new else one
 
 
-def _workflow_types(builder: SchemaBuilder, workflow: Workflow[Any, Any]) -> CallTypes:
+def _arguments_of(builder: SchemaBuilder, workflow: Workflow[Any, Any]) -> Schema:
     properties: dict[str, Schema] = {}
     required: list[str] = []
     for key, codec, default in workflow.signature.parameters:
-        properties[key] = builder.schema_of(codec.plan)
+        properties[key] = builder.input_schema(codec.plan)
         if default is not inspect.Parameter.empty:
             try:
                 value = msgspec.json.decode(plain_payload(codec.encode(default)) or b"null")
@@ -87,14 +101,12 @@ def _workflow_types(builder: SchemaBuilder, workflow: Workflow[Any, Any]) -> Cal
             properties[key]["default"] = value
         elif key.isidentifier():  # Not "*" or "**".
             required.append(key)
-    given = {
+    return {
         "type": "object",
         "properties": properties,
         "required": required,
         "additionalProperties": False,
     }
-    result = builder.schema_of(workflow.signature.result_codec.plan)
-    return CallTypes(given, result, workflow.version, inspect.cleandoc(workflow.__doc__ or ""))
 
 
 def _messages_of(workflows: Iterable[Workflow[Any, Any]]) -> Iterator[Message]:

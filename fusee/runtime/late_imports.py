@@ -36,13 +36,14 @@ LATE_MODULES = _modules("""
     engine.streams.read engine.streams.reset_markers engine.streams.tail engine.streams.turn_items
     engine.streams.writes executor.item_buffer executor.items executor.namespace executor.pools
     executor.process_pool executor.worker io.host.cpus io.host.signals record.codec.changed_types
-    record.codec.frozen_models record.codec.json_schema record.codec.model_snapshots
-    record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
-    sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
-    sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
-    sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.instants
-    search.parser search.resolve search.tokenizer store.items store.search.executor
-    store.search.held store.search.overview store.search.sql wire.body wire.frame
+    record.codec.frozen_models record.codec.json_schema record.codec.model_schemas
+    record.codec.model_snapshots record.codec.schema_definitions record.failure.report record.items
+    runtime.admin_target sdk.interceptors sdk.queues sdk.schedules.calendar sdk.schedules.cron
+    sdk.schedules.messages sdk.schedules.operations sdk.schedules.planner sdk.schedules.started
+    sdk.schedules.state sdk.schedules.views sdk.schedules.workflow_v1 sdk.streams search.cursor
+    search.expressions search.instants search.parser search.resolve search.tokenizer store.items
+    store.search.executor store.search.held store.search.overview store.search.sql wire.body
+    wire.frame
 """)
 """`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
 METRICS_MODULES = _modules("""

@@ -1,4 +1,4 @@
-"""Real clients use the HTTP API: curl as the manual shows it, and a generated TypeScript client."""
+"""Real clients use the HTTP API: curl as the manual shows it, and generated clients."""
 
 from __future__ import annotations
 
@@ -7,15 +7,20 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 import textwrap
 from pathlib import Path
 
 import pytest
 
+from cluster.local.ports import free_ports
+from fusee import Engine
 from tests.support.children import ROOT
-from tests.support.web import served_api
+from tests.support.web import Client, served_api
+from tests.web import catalogue
 
 pytestmark = pytest.mark.real
+PYTHON_GENERATOR = "openapi-python-client==0.29.1"
 
 
 def run(*command, cwd=None):
@@ -57,3 +62,23 @@ def test_a_typescript_client_is_generated_from_the_document_and_works(tmp_path):
     *untyped, typed = json.loads(printed)
     assert untyped == [1, 2, ["eu/cart 7"], "running", "19.80", "WorkflowFinished"]
     assert typed == [3, ["tea"] * 3, "29.70", True]
+
+
+@pytest.mark.slow
+def test_a_python_client_is_generated_for_each_kind_of_class_and_works(tmp_path):
+    run(sys.executable, "-m", "venv", tmp_path / "tools")
+    tools, (port,) = tmp_path / "tools" / "bin", free_ports(1)
+    run(tools / "pip", "install", "--quiet", PYTHON_GENERATOR)
+    (tmp_path / "config.yml").write_text("post_hooks: []")
+    shutil.copy(Path(__file__).with_name("python_client.py"), tmp_path)
+    sent = json.dumps({name: case.sent for name, case in catalogue.CASES.items()})
+
+    with Engine.open(":memory:", workflows=catalogue.WORKFLOWS, api=f"127.0.0.1:{port}"):
+        (tmp_path / "openapi.json").write_bytes(Client(port).get("/openapi.json").data)
+        generate = "generate --path openapi.json --config config.yml --meta none --output-path shop"
+        run(tools / "openapi-python-client", *generate.split(), "--fail-on-warning", cwd=tmp_path)
+        url = f"http://127.0.0.1:{port}/api/v1"
+        printed = run(tools / "python", "python_client.py", url, sent, cwd=tmp_path)
+
+    returned = {name: case.returned or case.sent for name, case in catalogue.CASES.items()}
+    assert json.loads(printed.replace("+00:00", "Z")) == returned

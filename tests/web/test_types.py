@@ -131,7 +131,7 @@ class Order(pydantic.BaseModel):
 )
 def test_a_schema_accepts_a_stored_value_and_refuses_a_wrong_one(annotation, value, wrong):
     codec, builder = codec_for(annotation, where="the value"), SchemaBuilder()
-    schema = {**builder.schema_of(codec.plan), "$defs": builder.definitions}
+    schema = {**builder.result_schema(codec.plan), "$defs": builder.definitions}
     validator = jsonschema_rs.Draft202012Validator(schema, validate_formats=True)
 
     assert validator.is_valid(msgspec.json.decode(plain_payload(codec.encode(value)) or b"null"))

@@ -6,33 +6,36 @@ registered classes and mixtures of libraries. It leaves out the constraints of `
 
 from __future__ import annotations
 
-import re
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from enum import Flag
-from importlib import import_module
-from typing import TYPE_CHECKING, Any, cast
+from enum import Enum, Flag
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
+
+import msgspec
 
 from fusee.record.codec.containers import DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
 from fusee.record.codec.converters import Converter
+from fusee.record.codec.exact import plain_payload
+from fusee.record.codec.model_schemas import schemas_of
 from fusee.record.codec.objects import ObjectPlan, StructPlan
+from fusee.record.codec.plan import class_of
 from fusee.record.codec.pydantic_models import AdapterPlan, ModelPlan
-from fusee.record.codec.scalars import Choice, EnumScalar, Scalar, TextForm
+from fusee.record.codec.scalars import Choice, EnumScalar, Scalar, TextForm, write
+from fusee.record.codec.schema_definitions import Definitions, Schema
 from fusee.record.codec.subclasses import SubclassPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from fusee.record.codec.plan import Plan
 
-Schema = dict[str, Any]
-DEFINITIONS = "#/$defs/"
-
+RESULT_SUFFIX = "Output"
 _SCALARS: dict[type, Schema] = {
     type(None): {"type": "null"},
     bool: {"type": "boolean"},
     int: {"type": "integer"},
+    str: {"type": "string"},
     float: {"type": "number"},
     bytes: {"type": "string", "contentEncoding": "base64"},
     bytearray: {"type": "string", "contentEncoding": "base64"},
@@ -46,24 +49,52 @@ _SCALARS: dict[type, Schema] = {
 
 
 class SchemaBuilder:
-    """Builds schemas that share their `definitions`, which has one entry for each class."""
+    """Builds schemas that share their `definitions`, and refer to a class as `#/$defs/NAME`.
+
+    A class has one definition, unless it is read and written in different forms. Describe all
+    inputs before the results, so that the form of an input gets the plain name of its class.
+    """
 
     def __init__(self) -> None:
-        self.definitions: dict[str, Schema] = {}
-        self._names: dict[object, str] = {}
+        self._definitions = Definitions()
+        self._inputs = _Drafter(self._definitions, is_result=False)
+        self._results = _Drafter(self._definitions, is_result=True)
+
+    @property
+    def definitions(self) -> dict[str, Schema]:
+        """The definitions that the schemas so far refer to, by name."""
+        return self._definitions.named()
+
+    def input_schema(self, plan: Plan) -> Schema:
+        """Return the schema of the JSON that a plan accepts."""
+        schema: Schema = self._definitions.resolved(self._inputs.schema_of(plan))
+        return schema
+
+    def result_schema(self, plan: Plan) -> Schema:
+        """Return the schema of the JSON that a plan writes."""
+        schema: Schema = self._definitions.resolved(self._results.schema_of(plan), RESULT_SUFFIX)
+        return schema
+
+
+class _Drafter:
+    """Describes either inputs or results, with references to drafts."""
+
+    def __init__(self, definitions: Definitions, *, is_result: bool) -> None:
+        self._definitions = definitions
+        self._is_result = is_result
+        self._known: dict[object, Schema] = {}
 
     def schema_of(self, plan: Plan) -> Schema:
-        """Return a plan's schema. It refers to a class as `#/$defs/NAME`."""
         schema: Schema = {}
         match plan:
             case Scalar() | TextForm():
                 schema = dict(_SCALARS.get(plan.base, {"type": "string"}))
             case Choice():
-                schema = {"enum": list(plan.written)}
+                schema = _choice(plan.written)
             case EnumScalar() if issubclass(plan.base, Flag):  # Its members can be combined.
                 schema = {"type": "integer"}
             case EnumScalar():
-                schema = {"enum": [member.value for member in plan.base]}
+                schema = self._reference(plan, plan.base)
             case ListPlan() | SetPlan():
                 schema = {"type": "array", "items": self.schema_of(plan.item)}
             case TuplePlan() if plan.base is tuple:
@@ -75,39 +106,35 @@ class SchemaBuilder:
             case Converter() | SubclassPlan():
                 schema = self.schema_of(plan.children()[0])
             case ObjectPlan() | TuplePlan():
-                schema = self._reference(plan)
+                schema = self._reference(
+                    plan, plan.cls if isinstance(plan, ObjectPlan) else plan.base
+                )
             case ModelPlan() | AdapterPlan():
                 schema = self._pydantic(plan)
             case _:
                 pass  # Any value.
         return schema
 
-    def _reference(self, plan: ObjectPlan | TuplePlan) -> Schema:
-        key = plan.cls if isinstance(plan, ObjectPlan) else plan.base, plan.label
-        if key not in self._names:
-            name = self._reserve(key, plan.label)  # First, because a class may refer to itself.
-            self.definitions[name] = self._definition(plan)
-        return {"$ref": DEFINITIONS + self._names[key]}
+    def _reference(self, plan: Plan, cls: Any) -> Schema:
+        key = cls, plan.label  # The label has the arguments of a generic class.
+        if key not in self._known:
+            # The reference comes first, because a class may refer to itself.
+            self._known[key], draft = self._definitions.draft(_title_of(plan))
+            draft |= self._definition(plan, cls)
+        return self._known[key]
 
-    def _reserve(self, key: object, label: str) -> str:
-        """Choose a name that OpenAPI accepts and that no other class has."""
-        stem = re.sub(r"[^\w.]+", "_", label.rpartition("<locals>.")[2], flags=re.ASCII).strip("_")
-        name, number = stem or "Class", 1
-        while name in self.definitions:
-            number += 1
-            name = f"{stem}{number}"
-        self._names[key], self.definitions[name] = name, {}
-        return name
-
-    def _definition(self, plan: ObjectPlan | TuplePlan) -> Schema:
+    def _definition(self, plan: Plan, cls: Any) -> Schema:
+        if issubclass(cls, Enum):
+            return _choice([msgspec.json.decode(plain_payload(write(plan.lower(m)))) for m in cls])
         members = list(map(self.schema_of, plan.children()))
         if isinstance(plan, TuplePlan):
             return _array(members, len(plan.defaults))
+        assert isinstance(plan, ObjectPlan), plan
         properties = dict(zip((field.key for field in plan.fields), members, strict=True))
         required = [field.key for field in plan.fields if field.required]
         if isinstance(plan, StructPlan):
             if plan.config.tag_field is not None:
-                properties = {plan.config.tag_field: {"enum": [plan.config.tag]}, **properties}
+                properties = {plan.config.tag_field: _choice([plan.config.tag]), **properties}
                 required.insert(0, plan.config.tag_field)
             if plan.config.array_like:
                 return _array(list(properties.values()), len(properties) - len(required))
@@ -115,55 +142,26 @@ class SchemaBuilder:
 
     def _pydantic(self, plan: ModelPlan | AdapterPlan) -> Schema:
         key = plan.cls if isinstance(plan, ModelPlan) else plan
-        if key in self._names:
-            return {"$ref": DEFINITIONS + self._names[key]}
-        write = (
-            plan.cls.model_json_schema if isinstance(plan, ModelPlan) else plan.adapter.json_schema
-        )
-        try:
-            schema: Schema = write(by_alias=plan.by_alias, schema_generator=_pydantic_generator())
-        except Exception:  # The model has a type for which pydantic knows no schema.
-            return {}
-        nested: dict[str, Schema] = schema.pop("$defs", {})
-        if isinstance(plan, ModelPlan) and "$ref" not in schema:
-            nested[plan.label], schema = schema, {"$ref": DEFINITIONS + plan.label}
-        # Models share a definition if it is equal and refers to no other, which might differ.
-        keys = {
-            name: (key, name) if "'$ref'" in repr(one) else repr(one)
-            for name, one in nested.items()
-        }
-        names = {
-            name: self._names.get(one) or self._reserve(one, name) for name, one in keys.items()
-        }
-        renamed = with_references([schema, nested], lambda name: DEFINITIONS + names[name])
-        self.definitions |= {names[name]: one for name, one in renamed[1].items()}
-        if isinstance(plan, ModelPlan):
-            self._names[key] = renamed[0]["$ref"].removeprefix(DEFINITIONS)
-        return cast("Schema", renamed[0])
+        if key not in self._known:
+            try:
+                forms = schemas_of(plan, is_result=self._is_result)
+            except Exception:  # Pydantic cannot describe the model, or a hook of the model raises.
+                return {}
+            choices = [self._definitions.drafted(*one) for one in forms]
+            self._known[key] = {"anyOf": choices} if choices[1:] else choices[0]
+        return self._known[key]
 
 
-def _pydantic_generator() -> Any:
-    """Return a generator that marks a `Decimal`, which otherwise looks like `float | str`."""
-    base: Any = import_module("pydantic.json_schema").GenerateJsonSchema
+def _title_of(plan: Plan) -> str:
+    return plan.label.rpartition("<locals>.")[2]
 
-    def decimal_schema(self: object, schema: object) -> Schema:
-        return {**base.decimal_schema(self, schema), "format": "decimal"}
 
-    return type("DecimalMarker", (base,), {"decimal_schema": decimal_schema})
+def _choice(values: Sequence[Any]) -> Schema:
+    """Return the schema of some values. Generators need their type, if they have only one."""
+    first, *others = set(map(class_of, values))
+    return {"enum": list(values), **({} if others else _SCALARS.get(first, {}))}
 
 
 def _array(items: Sequence[Schema], optional_count: int) -> Schema:
     sizes = {"minItems": len(items) - optional_count, "maxItems": len(items)}
     return {"type": "array", **({"prefixItems": items} if items else {}), **sizes}
-
-
-def with_references(node: Any, reference_of: Callable[[str], str]) -> Any:
-    """Return a copy of a schema in which each `#/$defs/NAME` is `reference_of(NAME)`."""
-    if isinstance(node, dict):
-        members = cast("Schema", node).items()
-        return {key: with_references(one, reference_of) for key, one in members}
-    if isinstance(node, list):
-        return [with_references(one, reference_of) for one in cast("list[Any]", node)]
-    if isinstance(node, str) and node.startswith(DEFINITIONS):
-        return reference_of(node.removeprefix(DEFINITIONS))
-    return node

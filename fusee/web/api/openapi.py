@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import inspect
 from functools import cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
 from fusee.base.version import __version__
+from fusee.web.api.generators import adapt_schema
 from fusee.web.api.route import IDEMPOTENCY_HEADER
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.schemas import ErrorResponse
@@ -70,30 +71,13 @@ def openapi_document(base_path: str, types: CodeTypes | None = None) -> Schema:
 def _paths_and_schemas() -> tuple[Schema, Schema]:
     types = [ErrorResponse, *(one for r in ROUTES for one in (r.body, r.response) if one)]
     references, schemas = msgspec.json.schema_components(types, ref_template=COMPONENTS + "{name}")
-    _adapt_to_generators(schemas)
+    for schema in schemas.values():
+        adapt_schema(schema)
     schema_of = dict(zip(types, references, strict=True))
     paths: Schema = {}
     for route in ROUTES:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schema_of)
     return paths, schemas
-
-
-def _adapt_to_generators(node: object) -> None:
-    """Replace the forms that generators of clients misread by equivalent ones.
-
-    They read a bare "object" as empty, and openapi-python-client refuses the `items: false` of a
-    tuple, which its `maxItems` implies.
-    """
-    if isinstance(node, dict):
-        schema = cast("Schema", node)
-        if schema.get("type") == "object" and "properties" not in schema:
-            schema.setdefault("additionalProperties", True)
-        if schema.get("items") is False:
-            del schema["items"]
-        node = list(schema.values())
-    if isinstance(node, list):
-        for child in cast("list[object]", node):
-            _adapt_to_generators(child)
 
 
 def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:

@@ -14,11 +14,12 @@ from urllib.parse import quote
 import msgspec
 
 from fusee.api.code_types import CodeTypes
-from fusee.record.codec.json_schema import with_references
+from fusee.record.codec.schema_definitions import identifier_of, with_references
+from fusee.web.api.generators import adapt_classes, adapt_schema
 
 if TYPE_CHECKING:
     from fusee.api.code_types import CallTypes
-    from fusee.record.codec.json_schema import Schema
+    from fusee.record.codec.schema_definitions import Schema
 
 COMPONENTS = "#/components/schemas/"
 _NULL = {"type": "null"}
@@ -27,16 +28,22 @@ _NULL = {"type": "null"}
 def add_typed_paths(document: Schema, types: CodeTypes) -> None:
     """Add the typed copies of the routes, and the schemas of the application's classes."""
     schemas, paths = document["components"]["schemas"], document["paths"]
-    names = {name: f"app.{name}" if name in schemas else name for name in types.definitions}
-    plain = with_references(msgspec.to_builtins(types), lambda name: COMPONENTS + names[name])
+    own = set(map(identifier_of, schemas))
+    names = {n: f"app.{n}" if identifier_of(n) in own else n for n in types.definitions}
+    plain = with_references(msgspec.to_builtins(types), lambda n: COMPONENTS + names.get(n, n))
     types = msgspec.convert(plain, CodeTypes)
-    schemas |= {names[name]: schema for name, schema in types.definitions.items()}
+    classes = {names[name]: schema for name, schema in types.definitions.items()}
+    adapt_classes(classes)
+    schemas |= classes
     tables = {
         "workflows": types.workflows,
         "signals": types.signals,
         "queries": types.queries,
         "updates": types.updates,
     }
+    for call in (one for table in tables.values() for one in table.values()):
+        adapt_schema(call.input)
+        adapt_schema(call.result)
     used_ids: set[str] = set()
     for path, operations in list(paths.items()):
         kind = path.partition("/{name}")[0].rpartition("/")[2] if "/{name}" in path else ""
