@@ -59,7 +59,7 @@ def inventory(tmp_path):
         (THREE, {"vpc_id": "vpc-2"}, "instances are in vpc-1"),
         (THREE, {"image_id": "ami-2", "new_hosts": ["orders-2"]}, "orders-2 still exists as i-2"),
         (THREE, {"new_hosts": ["b"]}, "names b, but the hosts are"),
-        ([*THREE, instance(4)], {}, "a group cannot shrink"),
+        ([*THREE, instance(4)], {}, "fusee cluster shrink"),
         ([*THREE, instance(9, tags={"Name": "orders-1"})], {}, "i-1 and i-9 are both named"),
         ([*THREE[:2], instance(3, state={"name": "stopped"})], {}, "orders-3 is stopped"),
         (THREE[:2], {}, "fusee_aws_new_hosts=orders-3"),

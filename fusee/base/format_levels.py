@@ -147,6 +147,8 @@ class FormatLevel(IntEnum):
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
     MIXED_ERROR_BASES = 6
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
+    SHRINKING = 6
+    """A member table may be smaller than the one before it, and give a member another slot."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

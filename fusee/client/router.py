@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_REPLACED = "this replica was replaced, so use another replica of the group"
+_REPLACED = "this replica was replaced or removed, so use another replica of the group"
 
 
 class RequestRouter(RetryingCaller):

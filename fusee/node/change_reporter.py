@@ -43,7 +43,7 @@ class ChangeReporter:
             logging.WARNING if change.cause in _FAILURES else logging.INFO,
             "replica %s: the primary is %s in view %d; reason: %s (%s); the change took %.0f ms",
             self._name(self._state.slot),
-            self._name(change.primary),
+            change.name or self._name(change.primary),
             change.view,
             change.cause.value,
             _REASONS[change.cause],

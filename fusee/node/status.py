@@ -16,6 +16,7 @@ from fusee.base.replica_settings import differing_keys
 from fusee.vr import backoff
 from fusee.vr.clocks import ahead_us
 from fusee.vr.exit_view import asks
+from fusee.vr.reconfig.learners import late_members
 from fusee.vr.reconfig.members import GUESTS_FROM
 from fusee.vr.repair import is_missing
 from fusee.vr.state import ReplicaStatus
@@ -115,6 +116,9 @@ class StatusTracker:
                 took_ms=took_ns / MS,
                 views_failed=max(0, state.view - self._left_view - 1),
                 by=self.asked_by if cause in _ASKED_FOR else "",
+                name=next(
+                    (one.name for one in state.table.members if one.slot == state.primary), ""
+                ),
             )
         )
         self.unreported_views.append(self._views[-1])
@@ -156,7 +160,14 @@ class StatusTracker:
         """The new members in this node's pending member table."""
         state = self._state
         members = state.wish.members if state.wish is not None else ()
-        return tuple(one for one in members if one not in state.table.members)
+        known = {one.incarnation for one in state.table.members}
+        return tuple(one for one in members if one.incarnation not in known)
+
+    @property
+    def late_members(self) -> tuple[Member, ...]:
+        """The members that this node's pending member table still waits for (M-13)."""
+        state, now_ns = self._state, self._clock.monotonic_ns()
+        return tuple(state.table.members[slot] for slot in late_members(state, now_ns))
 
     @property
     def learners(self) -> tuple[PeerStatus, ...]:

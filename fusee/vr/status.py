@@ -168,3 +168,5 @@ class ViewChange(msgspec.Struct, frozen=True):
     """How many views in between never began here."""
     by: str = ""
     """The operator who requested the view change from this replica, if any."""
+    name: str = ""
+    """The primary's name. Earlier releases did not record it."""

@@ -134,7 +134,20 @@ class RaiseLevel(AdminMessage, frozen=True, tag="raise_level"):
     grace_ms: GraceMs = GRACE_MS
 
 
-EpochChange = Replace | Grow | RaiseLevel
+class Shrink(AdminMessage, frozen=True, tag="shrink"):
+    """Ask the primary to remove two of five members. Otherwise like `Replace`."""
+
+    group_id: Identity
+    epoch: Number
+    removed: tuple[Identity, Identity]
+    """The incarnations of those members."""
+    within_ms: TimeoutMs = 60_000
+    grace_ms: GraceMs = GRACE_MS
+
+
+MemberChange = Replace | Grow | Shrink
+"""The requests that change the member table."""
+EpochChange = MemberChange | RaiseLevel
 """The requests that end the epoch."""
 
 
@@ -200,6 +213,7 @@ Question = (
     | BecomeLearner
     | Replace
     | Grow
+    | Shrink
     | RaiseLevel
     | Release
     | HandOver
@@ -338,6 +352,8 @@ class ViewBegun(AdminMessage, frozen=True):
     views_failed: Number = 0
     """How many views in between never began here."""
     by: Text = ""
+    name: Text = ""
+    """The primary's name, if it was recorded. Its slot may belong to another member by now."""
 
 
 class ViewHistoryReply(AdminMessage, frozen=True, tag="history"):
@@ -373,7 +389,7 @@ class InterruptedStep(AdminMessage, frozen=True):
 
 
 class Replaced(AdminMessage, frozen=True, tag="replaced"):
-    """The change is committed: the learners are members, or the format level is raised."""
+    """The change of the members or of the format level is committed."""
 
     epoch: Number
     cut_off: tuple[InterruptedStep, ...] = ()
@@ -424,7 +440,7 @@ class RequestRefusalReason(StrEnum):
     CHANGING = "changing"
     """Another change of members is in progress."""
     NOT_NEAR = "not_near"
-    """Not all learners caught up in time. The members are unchanged."""
+    """Not all learners and awaited members caught up in time. The members are unchanged."""
     LEVEL_NOT_READ = "level_not_read"
     """A replica cannot read the format level, or is disconnected so that its level is unknown."""
     BAD_TABLE = "bad_table"

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import MEMBERS_MAX
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Set as AbstractSet
 
     from fusee.log.superblock import Member, Origin, Superblock
+    from fusee.vr.reconfig.members import MemberTable
 
 STRANGERS_FROM = 2 * GUESTS_FROM
 PEER_FORMAT = 1
@@ -163,15 +165,21 @@ def local_identity(superblock: Superblock, cluster: str, version: str) -> LocalI
     )
 
 
+def in_epoch(me: LocalIdentity, table: MemberTable) -> LocalIdentity:
+    """Return the identity under a new member table, which may change its slot or its address."""
+    own = next((row for row in table.members if row.incarnation == me.incarnation), None)
+    me = replace(me, epoch=table.epoch, members=table.members, format_level=table.format_level)
+    return me if own is None else replace(me, slot=own.slot, own=own)
+
+
 def number_of(me: LocalIdentity, slot: int, incarnation: bytes, purpose: Purpose) -> int:
     """Return the number under which this replica knows a peer.
 
     For a member, that is its slot. A peer that is only in a later member table gets a number
     outside all slots, so that its protocol messages are not credited to that slot's current member.
     """
-    for row in (*me.members, *me.guests):
-        if row.incarnation == incarnation:
-            return row.slot
+    if (row := _row_of(me, incarnation)) is not None:
+        return row.slot
     return slot if purpose is Purpose.CALLS else STRANGERS_FROM + slot
 
 
@@ -211,14 +219,16 @@ def answer(
         return HandshakeRefusal(
             RefusalReason.OTHER_REPLICA, "a replica's address leads to the replica itself"
         )
-    if hello.wants != me.slot:
+    # Replicas of different epochs may know each other under different slots (M-14).
+    if hello.wants != me.slot and hello.wants_incarnation != me.incarnation:
         return HandshakeRefusal(
             RefusalReason.OTHER_REPLICA,
             f"the caller wants {_label(me, hello.wants)}, but reached {_label(me, me.slot)}: check"
             " the addresses in the member table",
         )
-    guest = next((one for one in me.guests if one.incarnation == hello.incarnation), None)
-    number = guest.slot if guest is not None else hello.slot
+    known = _row_of(me, hello.incarnation)
+    is_renumbered = known is not None and (known in me.guests or hello.epoch != me.epoch)
+    number = known.slot if known is not None and is_renumbered else hello.slot
     refused = _refused_member(me, number, hello, hello.purpose, names)
     if refused is not None:
         return refused
@@ -256,7 +266,8 @@ def check_welcome(
         return HandshakeRefusal(
             RefusalReason.UNKNOWN_CLUSTER, "the address belongs to a replica of another cluster"
         )
-    if welcome.slot != wanted % GUESTS_FROM:
+    known = _row_of(me, welcome.incarnation)
+    if welcome.slot != wanted % GUESTS_FROM and (known is None or known.slot != wanted):
         return HandshakeRefusal(
             RefusalReason.OTHER_REPLICA,
             f"the address of {_label(me, wanted)} leads to {_label(me, welcome.slot)}",
@@ -322,6 +333,12 @@ def _refused_member(
             " or belongs to another group",
         )
     if member is not None and not is_later and member.incarnation != incarnation:
+        if said.epoch < me.epoch:
+            return HandshakeRefusal(
+                RefusalReason.OTHER_INCARNATION,
+                f"the directory that had slot {said.slot} in epoch {said.epoch} is no member in"
+                f" epoch {me.epoch}. If it was replaced or removed, stop its replica for good",
+            )
         return HandshakeRefusal(
             RefusalReason.OTHER_INCARNATION,
             f"{_label(me, slot)} has a different directory in epoch {me.epoch}. A replica that"
@@ -364,6 +381,10 @@ def _refused_certificate(
 
 def _member(me: LocalIdentity, slot: int) -> Member | None:
     return next((row for row in (*me.members, *me.guests) if row.slot == slot), None)
+
+
+def _row_of(me: LocalIdentity, incarnation: bytes) -> Member | None:
+    return next((row for row in (*me.members, *me.guests) if row.incarnation == incarnation), None)
 
 
 def _label(me: LocalIdentity, slot: int) -> str:

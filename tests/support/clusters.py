@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -31,9 +31,10 @@ from tests.support.waiting import until
 NAMES = ("a", "b", "c")
 
 
-def free_addresses() -> dict[str, str]:
+def free_addresses(names: Sequence[str] = NAMES) -> dict[str, str]:
     """An address for each replica."""
-    return {name: f"127.0.0.1:{port}" for name, port in zip(NAMES, free_ports(3), strict=True)}
+    ports = free_ports(len(names))
+    return {name: f"127.0.0.1:{port}" for name, port in zip(names, ports, strict=True)}
 
 
 def found(directories: Path, addresses: dict[str, str] | None = None) -> dict[str, str]:

@@ -1,11 +1,11 @@
-"""Three processes of `tests.support.order_replica`, each on the release or on this tree."""
+"""Processes of `tests.support.order_replica`, each on the release or on this tree."""
 
 from __future__ import annotations
 
 import json
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 
 from fusee.cli.main import cli
 from tests.support import children
-from tests.support.clusters import free_addresses
+from tests.support.clusters import NAMES, free_addresses
 from tests.support.release import ROOT
 from tests.support.waiting import wait_until
 
@@ -25,9 +25,9 @@ HANG_S = 180
 class OrderGroup:
     """The processes, what they have printed, and the `fusee cluster` commands of this tree."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, names: Sequence[str] = NAMES) -> None:
         self.directory = directory
-        self.addresses = free_addresses()
+        self.addresses = free_addresses(names)
         self.seeds = ",".join(self.addresses.values())
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -106,9 +106,9 @@ class OrderGroup:
 
 
 @contextmanager
-def order_group(directory: Path) -> Iterator[OrderGroup]:
+def order_group(directory: Path, names: Sequence[str] = NAMES) -> Iterator[OrderGroup]:
     """Yield a group without processes; kill those that are left in the end."""
-    group = OrderGroup(directory)
+    group = OrderGroup(directory, names)
     try:
         yield group
     finally:

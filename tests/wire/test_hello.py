@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
 import msgspec
 import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.log.superblock import Member
+from fusee.vr.reconfig.members import MemberTable, after_removing
 from fusee.wire.hello import (
     PEER_FORMAT,
     HandshakeRefusal,
+    LocalIdentity,
     Purpose,
     RefusalReason,
     Welcome,
     answer,
     check_welcome,
     hello_of,
+    in_epoch,
 )
 from fusee.wire.session import Session
-from tests.wire.groups import blank, certificate, replica
+from tests.wire.groups import GROUP, blank, certificate, incarnation, replica
 
 
 def call(caller, listener, *, names=None, wants=1):
@@ -70,6 +76,45 @@ def test_who_does_not_belong_is_refused_by_name(caller, listener, reason, advice
     assert isinstance(refused, HandshakeRefusal)
     assert refused.reason == reason
     assert advice in refused.text
+
+
+def before_and_after_shrinking(name):
+    """Return a replica's identity among five, and after a and b have left."""
+    five = tuple(
+        Member(slot, one, f"{one}:7001", incarnation(slot)) for slot, one in enumerate("abcde")
+    )
+    own = five["abcde".index(name)]
+    before = LocalIdentity("orders", own.slot, own.incarnation, "1.2.3", GROUP, 1, five, own=own)
+    three = after_removing(five, [incarnation(0), incarnation(1)])
+    return before, in_epoch(before, MemberTable(2, three))
+
+
+@pytest.mark.parametrize("purpose", Purpose)
+@pytest.mark.parametrize("is_caller_later", [False, True])
+@pytest.mark.parametrize(("calling", "called"), list(permutations("cde", 2)))
+def test_a_member_that_missed_the_new_slots_still_connects(
+    calling, called, is_caller_later, purpose
+):
+    caller = before_and_after_shrinking(calling)[is_caller_later]
+    listener = before_and_after_shrinking(called)[not is_caller_later]
+    wants = next(one.slot for one in caller.members if one.name == called)
+    dialing = Session(caller, certificate(called), wants=wants, purpose=purpose)
+    listening = Session(listener, certificate(calling))
+
+    listening.receive(dialing.take_output())
+    dialing.receive(listening.take_output())
+
+    assert dialing.peer.slot == wants
+    assert listener.members[listening.peer.slot].name == calling
+
+
+def test_a_new_slot_does_not_make_another_members_certificate_valid():
+    late, _ = before_and_after_shrinking("d")
+    _, listener = before_and_after_shrinking("c")
+
+    refused = call(late, listener, names=certificate("a"), wants=2)
+
+    assert refused.reason is RefusalReason.INDEX_MISMATCH
 
 
 def test_a_slot_that_is_not_in_the_table_is_no_member():

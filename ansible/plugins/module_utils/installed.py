@@ -59,7 +59,8 @@ def harmful_change(config: str, unit: str, wanted: Mapping[str, Any], *, is_runn
     if len(members) > len(wanted["members"]):
         return (
             f"This host's group has the replicas {', '.join(members)}, but the inventory has only"
-            f" {len(wanted['members'])}. Put the others back: a group cannot shrink."
+            f" {len(wanted['members'])}. Put the others back. To remove two of five, run"
+            " `fusee cluster shrink`, and then delete them from this host's fusee.toml."
         )
     user = re.search(r"^User=(.*)$", unit, re.MULTILINE)
     if user and user[1] != wanted["user"]:

@@ -102,7 +102,7 @@ def _by_name(wanted: Mapping[str, Any], instances: Sequence[Instance]) -> dict[s
             raise Refused(
                 f"The cluster has the instance {one['instance_id']} named {name!r}, but the hosts"
                 f" are {', '.join(wanted['hosts'])}. Nothing was changed. Restore its Name tag or"
-                " fusee_aws_replicas: a group cannot shrink."
+                " fusee_aws_replicas. If `fusee cluster shrink` has removed it, terminate it."
             )
         found[name] = one
     return found

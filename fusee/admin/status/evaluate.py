@@ -224,7 +224,10 @@ def _describe_foreign(report: StatusReply, answers: _Answers) -> str:
         return f"{report.name} is blank: it belongs to no group"
     if report.group_id != answers.newest.report.group_id:
         return f"{report.name} belongs to group {report.group_id.hex()[:8]}"
-    return f"this directory of {report.name} was replaced: stop it once the group has a primary"
+    return (
+        f"this directory of {report.name} was replaced or removed: stop it once the group has a"
+        " primary"
+    )
 
 
 # ---------------------------------------------------------------- each member

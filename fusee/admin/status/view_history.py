@@ -28,6 +28,8 @@ class ViewHistoryEntry(msgspec.Struct, frozen=True):
     took_ms: int
     by: str
     """The operator who requested the change; empty if none did, or if that is not recorded."""
+    name: str = ""
+    """The primary's name, or empty if no replica has recorded it."""
 
 
 def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[ViewHistoryEntry, ...]:
@@ -52,9 +54,17 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[ViewHistoryEntr
         if not movers:
             movers = [begun for begun in tellers.values() if _started_before(begun, first.at_us)]
         mover = min(movers, key=lambda begun: begun.at_us) if movers else began
+        began = msgspec.structs.replace(began, name=max(one.name for one in tellers.values()))
         found.append(
             ViewHistoryEntry(
-                began.at_us, view, began.primary, before, mover.cause, began.took_ms, mover.by
+                began.at_us,
+                view,
+                began.primary,
+                before,
+                mover.cause,
+                began.took_ms,
+                mover.by,
+                began.name,
             )
         )
         before = began

@@ -102,5 +102,7 @@ async def _grow(
             return Grow(now.group_id, now.epoch, members, within_ms)
 
         names = " and ".join(one.name for one in members)
-        epoch = await wait_until_members(target, f"{names} are", question, deadline, grace)
+        epoch = await wait_until_members(
+            target, f"{names} are not added", question, deadline, grace
+        )
     return members, await wait_for_primary(target, addresses, epoch, deadline + grace.extra_s)

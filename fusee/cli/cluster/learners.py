@@ -1,4 +1,4 @@
-"""Add learners to a group and wait until they are members. `replace` and `grow` use this."""
+"""Add learners to a group and wait until they are members. Other changes of members wait alike."""
 
 from __future__ import annotations
 
@@ -40,12 +40,12 @@ async def status_at(target: GroupTarget, address: str) -> StatusReply:
 
 
 async def wait_until_members(
-    target: GroupTarget, who: str, question: RequestBuilder, deadline: float, grace: StepGrace
+    target: GroupTarget, undone: str, question: RequestBuilder, deadline: float, grace: StepGrace
 ) -> int:
     """Send the request to the current primary until the change is committed. Return the epoch.
 
     The learners copy the log meanwhile. Fails with exit code 6 at `deadline`, a time on the loop's
-    clock.
+    clock, with a message that begins with `undone`.
     """
     loop = asyncio.get_running_loop()
     missing = "the group has no primary"
@@ -65,7 +65,7 @@ async def wait_until_members(
         await asyncio.sleep(POLL_S)
     raise CommandFailed(
         ExitCode.UNKNOWN,
-        f"{who} not added yet: {missing}\nRepeat the command to resume; see: fusee cluster status",
+        f"{undone} yet: {missing}\nRepeat the command to resume; see: fusee cluster status",
     )
 
 
@@ -80,7 +80,7 @@ async def wait_for_primary(
         if asyncio.get_running_loop().time() >= deadline:
             raise CommandFailed(
                 ExitCode.UNKNOWN,
-                f"the new members were added in epoch {epoch}, but the group has no primary yet."
+                f"the members were changed in epoch {epoch}, but the group has no primary yet."
                 " Check that the replicas can reach each other. See: fusee cluster status",
             )
         await asyncio.sleep(POLL_S)

@@ -140,4 +140,6 @@ async def _commit_replacement(
         check_again(now, old, new, member, is_sure=is_sure)
         return Replace(now.group_id, now.epoch, member, within_ms)
 
-    return member, await wait_until_members(target, f"{name} is", question, deadline, grace)
+    return member, await wait_until_members(
+        target, f"{name} is not added", question, deadline, grace
+    )

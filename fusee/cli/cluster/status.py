@@ -171,8 +171,8 @@ def history(target: GroupTarget, output: str) -> None:
             [
                 {
                     "at": time_of(one.at_us),
-                    "from": names.get(one.before.primary) if one.before else None,
-                    "to": names.get(one.primary),
+                    "from": one.before and (one.before.name or names.get(one.before.primary)),
+                    "to": one.name or names.get(one.primary),
                     "view_before": one.before.view if one.before else None,
                     "view": one.view,
                     "reason": one.cause,
@@ -187,8 +187,8 @@ def history(target: GroupTarget, output: str) -> None:
     rows = [
         (
             timestamp(time_of(one.at_us)),
-            names.get(one.before.primary, "?") if one.before else "-",
-            names.get(one.primary, "?"),
+            (one.before.name or names.get(one.before.primary, "?")) if one.before else "-",
+            one.name or names.get(one.primary, "?"),
             f"{one.before.view}->{one.view}" if one.before else str(one.view),
             one.cause,
             duration(one.took_ms * 1000),

@@ -38,7 +38,7 @@ from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.io.net.tls import reason_of
 from fusee.vr.messages import encode
 from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
-from fusee.wire.hello import Purpose, number_of
+from fusee.wire.hello import Purpose, in_epoch, number_of
 from fusee.wire.session import Session, message_frame
 
 if TYPE_CHECKING:
@@ -173,15 +173,10 @@ class Peers:
         """Switch to a new member table, and keep the connections to replicas that are still in it.
 
         A removed replica is disconnected and refused from now on (L-2). So is a replica that cannot
-        read the table's format level (K-4).
+        read the table's format level (K-4). A connection for calls belongs to a slot, so it is
+        replaced if its member gets another one (M-14).
         """
-        self.me = replace(
-            self.me,
-            epoch=table.epoch,
-            members=table.members,
-            guests=guests,
-            format_level=table.format_level,
-        )
+        self.me = replace(in_epoch(self.me, table), guests=guests)
         self._up = {}
         moved: list[tuple[int, int]] = []
         known = {row.incarnation for row in (*table.members, *guests)}
@@ -193,9 +188,11 @@ class Peers:
             slot = before.slot % GUESTS_FROM
             number = number_of(self.me, slot, before.incarnation, before.purpose)
             is_stranger = before.incarnation not in known and before.epoch <= table.epoch
-            certified_slot = number if before.purpose is Purpose.PROTOCOL else slot
-            is_certified = connection.session.may_be(certified_slot)
-            may_stay = is_certified and before.readable_level >= table.format_level
+            may_stay = (
+                (before.purpose is Purpose.PROTOCOL or number == before.slot)
+                and connection.session.may_be(number)
+                and before.readable_level >= table.format_level
+            )
             if is_stranger or not (may_stay and self._may_have(number, before.purpose)):
                 connection.abort()
                 if before.purpose is Purpose.PROTOCOL:

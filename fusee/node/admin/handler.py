@@ -35,10 +35,12 @@ from fusee.wire.admin_messages import (
     Reserve,
     Reserved,
     RunsRequest,
+    Shrink,
     StatusReply,
     ViewBegun,
     ViewHistoryReply,
 )
+from fusee.wire.hello import in_epoch
 
 if TYPE_CHECKING:
     from fusee.log.superblock import Member, Origin
@@ -61,6 +63,7 @@ class AdminHandler:
 
     async def answer(self, question: Question) -> Answer:
         """Answer one request."""
+        self._me = in_epoch(self._me, self._node.replica.state.table)
         match question:
             case GetStatus():
                 return self._status()
@@ -74,7 +77,7 @@ class AdminHandler:
                 return self._drain(question)
             case LeaveView():
                 return self._leave_view(question)
-            case Replace() | Grow():
+            case Replace() | Grow() | Shrink():
                 return await self._changes.carry_out(question)
             case RaiseLevel():
                 return await self._changes.raise_level(question)
@@ -161,6 +164,7 @@ class AdminHandler:
                 round(one.took_ms),
                 one.views_failed,
                 one.by,
+                one.name,
             )
             for one in self._node.tracker.history
         ]

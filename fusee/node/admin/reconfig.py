@@ -1,10 +1,10 @@
-"""Handle operators' requests to replace a member, grow the group or raise its format level.
+"""Handle operators' requests to change the group's members or to raise its format level.
 
     Replace, Grow ──> pending table ──the learners catch up──> steps finish ──> committed
                             └── they do not catch up in time ──> withdrawn (M-12)
 
-RaiseLevel takes the same path, with the same members and no learners (K-4). A repeated request gets
-the same answer (M-11).
+Shrink waits for the members that stay instead (M-13). RaiseLevel takes the same path, with the same
+members and no learners (K-4). A repeated request gets the same answer (M-11).
 """
 
 from __future__ import annotations
@@ -14,9 +14,18 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.limits import HANDOVER_SETTLE_S
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import HANDOVER_SETTLE_S, MEMBERS_MAX
 from fusee.vr.announcements import readable_level, slots_unready_for
-from fusee.wire.admin_messages import Grow, Replaced, RequestRefusal, RequestRefusalReason
+from fusee.vr.reconfig.members import after_removing
+from fusee.wire.admin_messages import (
+    Grow,
+    Replace,
+    Replaced,
+    RequestRefusal,
+    RequestRefusalReason,
+    Shrink,
+)
 from fusee.wire.member_table import is_table
 
 if TYPE_CHECKING:
@@ -26,12 +35,12 @@ if TYPE_CHECKING:
     from fusee.node.group_node import GroupNode
     from fusee.vr.reconfig.members import MemberTable
     from fusee.vr.replica import Replica
-    from fusee.wire.admin_messages import EpochChange, RaiseLevel, Replace
+    from fusee.wire.admin_messages import EpochChange, MemberChange, RaiseLevel
     from fusee.wire.hello import LocalIdentity
 
 
 GROWTH = 2
-"""The number of members that join at once: one grows to three, and three to five."""
+"""The number of members that join or leave at once: one grows to three, and three to five."""
 SILENT_MS = 1_000
 """A learner that is silent for this long is reported as not answering, however small its lag."""
 
@@ -76,15 +85,14 @@ class ReconfigRequests:
         self._me = me
         self._node = node
 
-    async def carry_out(self, asked: Replace | Grow) -> Replaced | RequestRefusal:
+    async def carry_out(self, asked: MemberChange) -> Replaced | RequestRefusal:
         """Change the members. Answer once the change is committed or has failed."""
         name, table = self._name, self._node.replica.state.table
-        new = asked.members if isinstance(asked, Grow) else (asked.member,)
         if asked.group_id != self._me.group_id:
             return RequestRefusal(
                 RequestRefusalReason.OTHER_GROUP, f"{name} does not belong to this group"
             )
-        if new and set(new) <= set(table.members):
+        if _is_done(table, asked):
             return Replaced(table.epoch)
         if asked.epoch != table.epoch:
             text = (
@@ -94,11 +102,14 @@ class ReconfigRequests:
             return RequestRefusal(RequestRefusalReason.OTHER_EPOCH, text)
         members = _members_after(table, asked)
         if not is_table(members):
-            names = " and ".join(one.name for one in new) or "nobody"
+            names = " and ".join(one.name for one in _rows_of(table, asked)) or "nobody"
             return RequestRefusal(
                 RequestRefusalReason.BAD_TABLE,
                 f"{names}: this change does not give a valid member table",
             )
+        if isinstance(asked, Shrink) and table.format_level < FormatLevel.SHRINKING:
+            text = level_needed("shrinking", FormatLevel.SHRINKING)
+            return RequestRefusal(RequestRefusalReason.LEVEL_NOT_READ, text)
         if not self._node.tracker.is_leading:
             return RequestRefusal(RequestRefusalReason.NOT_LEADING, f"{name} is not the primary")
         wish = self._node.replica.state.wish
@@ -174,13 +185,17 @@ class ReconfigRequests:
         )
 
     def _missing(self) -> str:
-        """Describe the learners that the group is still waiting for."""
+        """Describe the learners and members that the group is still waiting for."""
         names = {one.slot: f"{one.name} at {one.address}" for one in self._node.tracker.coming}
         reasons = [
             f"{names[one.slot]} does not answer"
             if one.heard_ms is None or one.heard_ms > SILENT_MS
             else f"{names[one.slot]} is {one.lag:,} batches behind"
             for one in self._node.tracker.learners
+        ]
+        reasons += [
+            f"{one.name} does not answer, or is far behind"
+            for one in self._node.tracker.late_members
         ]
         return "; ".join(reasons) or "the group is still committing the change"
 
@@ -189,8 +204,26 @@ class ReconfigRequests:
         return self._me.own.name if self._me.own is not None else f"slot {self._me.slot}"
 
 
-def _members_after(table: MemberTable, asked: Replace | Grow) -> tuple[Member, ...]:
+def _rows_of(table: MemberTable, asked: MemberChange) -> tuple[Member, ...]:
+    """Return the rows that a request adds to the table, or removes from it."""
+    if isinstance(asked, Shrink):
+        return tuple(one for one in table.members if one.incarnation in asked.removed)
+    return (asked.member,) if isinstance(asked, Replace) else asked.members
+
+
+def _is_done(table: MemberTable, asked: MemberChange) -> bool:
+    """Return whether the table already is what a request asks for."""
+    rows = _rows_of(table, asked)
+    if isinstance(asked, Shrink):
+        return not rows and len(table.members) == MEMBERS_MAX - GROWTH
+    return bool(rows) and set(rows) <= set(table.members)
+
+
+def _members_after(table: MemberTable, asked: MemberChange) -> tuple[Member, ...]:
     """Return the requested member table, or an empty one if the request is invalid."""
+    if isinstance(asked, Shrink):
+        is_valid = len(table.members) == MEMBERS_MAX and len(_rows_of(table, asked)) == GROWTH
+        return after_removing(table.members, asked.removed) if is_valid else ()
     if isinstance(asked, Grow):
         return (*table.members, *asked.members) if len(asked.members) == GROWTH else ()
     new = asked.member

@@ -447,12 +447,13 @@ def check_identity(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
         )
     if is_replaced(superblock):
         LOGGER.warning(
-            "replica %s was replaced in epoch %d. It no longer takes part, and only supplies data"
-            " that the group may lack: once the group has a primary, shut it down for good",
+            "replica %s was replaced or removed in epoch %d. It no longer takes part, and only"
+            " supplies data that the group may lack: once the group has a primary, shut it down"
+            " for good",
             own.name,
             superblock.epoch,
         )
-    for member in (own if one.slot == own.slot else one for one in superblock.members):
+    for member in (own if one.name == own.name else one for one in superblock.members):
         configured = cluster.replicas.get(member.name)
         if configured is not None and split_address(configured) != split_address(member.address):
             LOGGER.warning(

@@ -129,8 +129,8 @@ class RoleController:
         ended = self.roles.change(role)
         if self.roles.is_replaced and not was_replaced:
             LOGGER.warning(
-                "this replica was replaced: its calls fail, and the other replicas will refuse"
-                " it. Once the group has a primary, shut it down for good"
+                "this replica was replaced or removed: its calls fail, and the other replicas will"
+                " refuse it. Once the group has a primary, shut it down for good"
             )
         if has_led:
             self.local.fail_waiters(self._not_primary())

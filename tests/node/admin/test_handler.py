@@ -33,6 +33,7 @@ from fusee.wire.admin_messages import (
     RequestRefusal,
     Reserve,
     Reserved,
+    Shrink,
     StatusReply,
     ViewHistoryReply,
 )
@@ -202,6 +203,7 @@ async def test_a_quorum_of_backups_leaves_a_view_when_operators_ask_for_it():
         (Grow(GROUP, 1, ()), "bad_table"),
         (Grow(GROUP, 1, members(b=1)[:2]), "bad_table"),
         (Grow(GROUP, 2, members(b=1)[:2]), "other_epoch"),
+        (Shrink(GROUP, 1, (incarnation(1), incarnation(2))), "bad_table"),
     ],
 )
 @in_loop

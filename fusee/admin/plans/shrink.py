@@ -1,0 +1,66 @@
+"""Check whether a group of five may lose two of its members. Does no I/O.
+
+Both leave at once, because a group always has an odd number of members. They may be down. The three
+that stay must all work, so that the smaller group can still lose one of them (M-13).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.admin.plans.add_learners import CannotJoin
+from fusee.admin.status.group_view import NON_VOTING
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import MEMBERS_MAX
+from fusee.vr.reconfig.members import FIRST_EPOCH
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from fusee.admin.status.group_view import GroupView
+
+SIZE_AFTER = 3
+
+
+def has_shrunk(view: GroupView, names: Collection[str]) -> bool:
+    """Return whether an earlier command may have removed these members.
+
+    The member table does not record who has left it.
+    """
+    is_small = len(view.replicas) == SIZE_AFTER and view.epoch > FIRST_EPOCH
+    return is_small and all(view.named(name) is None for name in names)
+
+
+def check_size(view: GroupView) -> None:
+    """Check that the group has five members, and a level that can shrink. Raises `CannotJoin`."""
+    count = len(view.replicas)
+    if count != MEMBERS_MAX:
+        raise CannotJoin(
+            f"{view.cluster} has {count} {'replica' if count == 1 else 'replicas'}, and only a"
+            " group of five can shrink"
+        )
+    if view.format_level < FormatLevel.SHRINKING:
+        older = [
+            one.name
+            for one in view.replicas
+            if one.readable_level is not None and one.readable_level < FormatLevel.SHRINKING
+        ]
+        found = f". An older release runs on {', '.join(older)}" if older else ""
+        raise CannotJoin(level_needed("shrinking", FormatLevel.SHRINKING) + found)
+
+
+def check_staying(view: GroupView, names: Collection[str]) -> None:
+    """Check that each member that stays answers and can write. Raises `CannotJoin`.
+
+    A member that only lags is no obstacle: the primary waits for it.
+    """
+    for one in view.replicas:
+        if one.name in names:
+            continue
+        is_there = one.is_reachable and one.status not in NON_VOTING
+        obstacle = one.write_obstacle if is_there else "does not answer as a member"
+        if obstacle:
+            raise CannotJoin(
+                f"{one.name} would stay, but {obstacle}. Repair it first, or remove it instead of"
+                " another replica. See: fusee cluster status"
+            )
