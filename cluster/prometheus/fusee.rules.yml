@@ -270,6 +270,7 @@ groups:
           code!~"no_primary|no_quorum|undecided|not_initialised|engine_blocked|clock_apart",
           code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
           code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
+          code!~"certificate_expiring|certificate_expired",
           code!~"no_workers|worker_lost|shards_reserved|shards_unowned"}[1m])) == 1
         for: 15m
         labels: {severity: warning}

@@ -76,7 +76,11 @@ def _check_certificates(cluster: Cluster) -> None:
         return
     days_left = (tls.expires_at_s - time.time()) / 86_400
     if days_left < EXPIRY_WARNING_DAYS:
-        click.echo(f"fusee: warning: the certificate expires in {days_left:.1f} days", err=True)
+        issuer = tls.expiry(time.time()).issuer_name
+        which = issuer and f"'s issuer {issuer!r}"
+        click.echo(
+            f"fusee: warning: the certificate{which} expires in {days_left:.1f} days", err=True
+        )
 
 
 @config.command()

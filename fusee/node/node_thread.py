@@ -359,7 +359,7 @@ class NodeThread:
             if self._checkpoints is not None:
                 self._serve(self._checkpoints)
             self.handovers = HandoverBridge(self.node, self._wake_engine, self._wake)
-            handler = AdminHandler(self._me, self.node, self.handovers)
+            handler = AdminHandler(self._me, self.node, self.handovers, self._tls)
             self.requests = handler.requests
             self._peers = Peers(
                 self._me,

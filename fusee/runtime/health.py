@@ -52,7 +52,7 @@ class HealthMonitor:
             replica=None if cluster is None else cluster.me,
             cluster=None if cluster is None else cluster.name,
             group_id=opening.group_id.hex(),
-            certificate=None if tls is None else _certificate_of(tls),
+            certificate=None if tls is None else _certificate_of(tls, self._clock),
             stopped=opening.failure,
             server_trouble=None if opening.server_trouble is None else opening.server_trouble(),
             loop_silent_ms=self._probe.poll() if self._probe is not None else 0.0,
@@ -83,8 +83,9 @@ class HealthMonitor:
         return self._apply_lag.sample(taken_op, committed_op, self._clock.monotonic_ns())
 
 
-def _certificate_of(tls: Tls) -> Certificate:
-    return Certificate(tls.expires_at_s, dict(tls.reloads), tls.is_rejected)
+def _certificate_of(tls: Tls, clock: Clock) -> Certificate:
+    expiry = tls.expiry(clock.wall_us() / 1e6)
+    return Certificate(tls.expires_at_s, dict(tls.reloads), tls.is_rejected, expiry)
 
 
 def _why_stopped(runtime: Runtime, status: NodeStatus | None) -> str:

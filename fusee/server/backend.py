@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.client.local import LocalDispatcher
+    from fusee.io.net.tls import Tls
     from fusee.log.archive_hold import ArchiveHold
     from fusee.runtime.backends.interface import Controller
     from fusee.runtime.backends.replicated import ReplicatedBackend
@@ -46,8 +47,10 @@ class ServerBackend:
         inner: StandaloneBackend | ReplicatedBackend,
         timing: LeaseTiming,
         services: Sequence[Service] = (),
+        tls: Tls | None = None,
     ) -> None:
-        """`services` start after those of `inner`."""
+        """`services` start after those of `inner`. The status reports the expiry of `tls`."""
+        self._tls = tls
         self.inner = inner
         self._timing = timing
         self._services = services
@@ -147,6 +150,9 @@ class ServerBackend:
             key_refusal=coordinator.reign.outages.key_refusal,
             stored_calls=coordinator.reign.stored.count,
             refused_calls=coordinator.reign.stored.refused_count,
+            certificate=None
+            if self._tls is None
+            else self._tls.expiry(self._clock.wall_us() / 1e6),
         )
 
     def finalize_upgrade(self) -> None:

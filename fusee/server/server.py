@@ -62,6 +62,8 @@ class Server:
         self.address = None if settings.listen is None else _tcp_address(settings.listen)
         """The host and port for TCP, if there are any."""
         self._tls = load_tls(settings, cluster)
+        self._own_tls = self._tls if settings.cert_file is not None else None
+        """None if workers are shown the replica's certificate, whose expiry the replica reports."""
         self._timing = LeaseTiming(1000 * to_us(settings.lease), 1000 * to_us(settings.grace))
         self._backend: ServerBackend | None = None
         self._listener = WorkerListener(
@@ -150,7 +152,7 @@ class Server:
         opened = self._open_inner(clock, wake)
         inner = await opened if isinstance(opened, Awaitable) else opened
         known = cast("StandaloneBackend | ReplicatedBackend", inner)
-        self._backend = ServerBackend(known, self._timing, [self._service])
+        self._backend = ServerBackend(known, self._timing, [self._service], self._own_tls)
         return self._backend
 
     def _open_coordinator(self) -> Coordinator | None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.checksum import HASH_SIZE
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import (
@@ -339,6 +340,7 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     missing_code: tuple[str, ...] = ()
     """Versions of workflows that it lacks and that open runs need, as "name@version"."""
     settings: ReplicaSettings | None = None
+    certificate: CertificateExpiry | None = None
 
 
 class ViewBegun(AdminMessage, frozen=True):

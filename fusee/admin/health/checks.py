@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.limits import LAG_SAMPLES_MAX
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.vr.status import Condition, NodeStatus
@@ -47,6 +48,7 @@ class Certificate(msgspec.Struct, frozen=True):
     """The number of reloads, by result: "ok" or "rejected"."""
     is_rejected: bool = False
     """The certificate files that are now on disk were rejected."""
+    expiry: CertificateExpiry | None = None
 
 
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):

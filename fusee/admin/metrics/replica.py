@@ -355,7 +355,7 @@ _SECURITY = (
     ),
     Metric(
         "fusee_tls_certificate_expiry_timestamp_seconds",
-        "The Unix time at which the certificate in use expires.",
+        "The Unix time at which the first certificate of the chain in use expires.",
         _of_certificate(lambda it: {(): it.expires_at_s}),
     ),
     Metric(

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.admin.status.candidates import candidates_of
-from fusee.admin.status.group_view import ReplicaRole
+from fusee.admin.status.group_view import ReasonCode, ReplicaRole
+from fusee.admin.status.problems import remedy_of
 from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
@@ -81,6 +82,8 @@ def view_change_targets(view: GroupView) -> list[ReplicaView]:
         raise FailoverRefused(
             f"{view.primary.replica} is the primary and answers: leave out --unplanned"
         )
+    if (first := view.reasons[0]).code is ReasonCode.CERTIFICATE_EXPIRED:
+        raise FailoverRefused(f"{first.text}. {remedy_of(first)}")
     if view.answering < view.quorum:
         raise FailoverRefused(
             f"{view.reasons[0].text}. Only a quorum can elect a primary without losing"

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.group_view import BLOCKED, WRONG_KEYS, ReplicaRole
+from fusee.admin.status.group_view import BLOCKED, WRONG_KEYS, ReplicaRole, State
 from fusee.admin.status.members import largest_connected_set
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
@@ -76,7 +76,8 @@ def loss_of(view: GroupView, name: str) -> LossImpact | None:
     if lost is None:
         return None
     if view.primary is None:
-        return LossImpact(False, f"nothing commits now: {view.reasons[0].text}", False)
+        what = "nothing commits now" if view.state is State.UNAVAILABLE else "no primary is known"
+        return LossImpact(False, f"{what}: {view.reasons[0].text}", False)
     there = [one for one in view.replicas if one.keeps_up and one is not lost]
     # A drained replica may be stopped at any moment, so it does not count (AD-7).
     staying = [one for one in there if one.counts_after_loss and "drained" not in one.flags]

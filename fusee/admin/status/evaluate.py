@@ -108,12 +108,12 @@ def evaluate_group(
     reasons = [reason for one in replicas if (reason := reason_of(one, leader)) is not None]
     reasons += takeover_problems(replicas, answers.by_slot)
     if leader is None:
-        reasons.insert(0, _no_primary_reason(answers, claims))
+        reasons = _without_a_primary(answers, claims, replicas, reasons)
     newest = answers.newest.report
     return GroupView(
         cluster=newest.cluster,
         group_id=newest.group_id,
-        state=_state(leader, reasons),
+        state=_state(leader, reasons, answers),
         reasons=tuple(reasons),
         epoch=answers.epoch,
         quorum=answers.quorum,
@@ -134,9 +134,11 @@ def evaluate_group(
     )
 
 
-def _state(leader: Reply | None, reasons: Sequence[Reason]) -> State:
+def _state(leader: Reply | None, reasons: Sequence[Reason], answers: _Answers) -> State:
     if leader is None:
-        return State.UNAVAILABLE
+        is_hidden = reasons[0].code is ReasonCode.CERTIFICATE_EXPIRED
+        commits = is_hidden and any(_has_primary(one.report) for one in answers.by_slot.values())
+        return State.DEGRADED if commits else State.UNAVAILABLE
     return State.DEGRADED if reasons else State.HEALTHY
 
 
@@ -301,7 +303,9 @@ def _silent(
             found, trouble="other_replica", text=_describe_foreign(there.report, answers)
         )
     elif there is not None:
-        found = replace(found, trouble=there.trouble, text=there.text)
+        found = replace(
+            found, trouble=there.trouble, text=there.text, has_expired_certificate=there.is_expired
+        )
     else:
         found = replace(found, trouble="not_asked", text=f"{member.address} was not polled in time")
     return replace(found, last_known=_last_known(member, answers, leader, before))
@@ -327,6 +331,34 @@ def _last_known(
 
 
 # ---------------------------------------------------------------- the verdict
+
+
+def _without_a_primary(
+    answers: _Answers,
+    claims: Sequence[Reply],
+    replicas: Sequence[ReplicaView],
+    reasons: list[Reason],
+) -> list[Reason]:
+    """Return the reasons, led by the one that says why the poll has found no primary."""
+    first = _no_primary_reason(answers, claims)
+    hidden = [one.name for one in replicas if one.has_expired_certificate]
+    if claims or not hidden or first.code is ReasonCode.UNDECIDED:
+        return [first, *reasons]
+    # Those replicas are running, and may be the quorum or the primary (AD-23).
+    rest = [one for one in reasons if one.replica not in hidden]
+    text = (
+        f"{'certificates' if hidden[1:] else 'certificate'} of {' and '.join(hidden)} out of date"
+    )
+    return [Reason(ReasonCode.CERTIFICATE_EXPIRED, text), *rest]
+
+
+def _has_primary(report: StatusReply) -> bool:
+    """Whether a member is a primary with a quorum, or a backup that hears from its primary."""
+    if not _is_normal_in(report, report.view):
+        return False
+    primary = _peer(report, report.view % len(report.members))
+    heard_ms = None if primary is None else primary.heard_ms
+    return report.is_leading or (heard_ms is not None and heard_ms <= (report.silence_ms or 0))
 
 
 def _no_primary_reason(answers: _Answers, claims: Sequence[Reply]) -> Reason:

@@ -104,6 +104,9 @@ class ReasonCode(StrEnum):
     """The replicas disagree on a setting, so a failover would change what the group does."""
     CODE_MISSING = "code_missing"
     """A backup lacks a version of a workflow, so it would hold open runs if it took over."""
+    CERTIFICATE_EXPIRING = "certificate_expiring"
+    CERTIFICATE_EXPIRED = "certificate_expired"
+    """New connections are refused. Those that are open still work."""
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"
@@ -200,6 +203,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     backoff_ms: int = 0
     readable_level: int | None = None
     """The newest format level that it reads; None unless it has answered as this member."""
+    has_expired_certificate: bool = False
+    """It is running, but this command has refused its certificate for its dates."""
     unconnected: tuple[str, ...] = ()
     """For a backup, the active members to which it has no connection."""
 

@@ -194,6 +194,8 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
     if replica.trouble == SET_BACK:
         text = f"{name} was rolled back to an older copy of its directory"
         return Reason(ReasonCode.REPLICA_SET_BACK, text, name)
+    if replica.has_expired_certificate:
+        return Reason(ReasonCode.CERTIFICATE_EXPIRED, f"certificate of {name} out of date", name)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
     if replica.status != ReplicaCondition.NORMAL:

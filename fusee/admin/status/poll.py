@@ -57,8 +57,11 @@ _decode_welcome: Callable[[Body], AdminWelcome | HandshakeRefusal] = body_decode
 class NoAnswer(Exception):
     """A replica did not answer. If `was_sent` is true, it may have executed the request."""
 
-    def __init__(self, trouble: PollFailure, text: str, *, was_sent: bool) -> None:
+    def __init__(
+        self, trouble: PollFailure, text: str, *, was_sent: bool, is_expired: bool = False
+    ) -> None:
         super().__init__(text)
+        self.is_expired = is_expired
         self.trouble = trouble
         self.was_sent = was_sent
 
@@ -79,7 +82,8 @@ async def ask(
         raise NoAnswer(PollFailure.NOT_UNDERSTOOD, text, was_sent=call.was_sent) from None
     except OSError as error:
         trouble, text = _classify_error(error, address, tls)
-        raise NoAnswer(trouble, text, was_sent=call.was_sent) from None
+        is_expired = is_out_of_date(error)
+        raise NoAnswer(trouble, text, was_sent=call.was_sent, is_expired=is_expired) from None
     except ValueError as error:  # A malformed address from another replica's member table.
         raise NoAnswer(PollFailure.NO_ROUTE, str(error), was_sent=False) from None
     finally:
@@ -123,7 +127,7 @@ async def _poll_replica(address: str, tls: Tls | None, timeout_s: float) -> Poll
         answer = await ask(address, GetStatus(), tls, timeout_s)
     except NoAnswer as error:
         took_ms = (time.monotonic_ns() - start_ns) // 1_000_000
-        return NoReply(address, error.trouble, str(error), took_ms)
+        return NoReply(address, error.trouble, str(error), took_ms, error.is_expired)
     if isinstance(answer, StatusReply):
         took_us = (time.monotonic_ns() - start_ns) // 1000
         return Reply(address, answer, took_us, time.time_ns() // 1000)
@@ -235,6 +239,9 @@ def _classify_error(error: OSError, address: str, tls: Tls | None) -> tuple[Poll
         case ssl.SSLCertVerificationError():
             what = "that is out of date" if is_out_of_date(error) else "from another authority"
             text = f"{address} presents a certificate {what}: {error.verify_message}"
+            return PollFailure.NOT_AUTHORISED, text
+        case ssl.SSLError() | ConnectionResetError() if tls and tls.expires_at_s <= time.time():
+            text = f"{address} hung up, because the certificate of this process has expired"
             return PollFailure.NOT_AUTHORISED, text
         case ssl.SSLError() if "ALERT" in (error.reason or ""):
             text = f"{address} rejected our certificate: {error.reason}"

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.admin.status.certificates import certificate_problem
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.base.worker_report import WorkerReport
 
@@ -35,6 +36,7 @@ ENGINE_CODES = (
     ReasonCode.KEYS_DIFFER,
     ReasonCode.SETTINGS_DIFFER,
     ReasonCode.CODE_MISSING,
+    ReasonCode.CERTIFICATE_EXPIRING,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.RUNS_HELD,
     ReasonCode.NO_WORKERS,
@@ -97,6 +99,11 @@ _REMEDIES = {
     ReasonCode.CODE_MISSING: "{name} would hold those runs if it took over. Finish the deploy, or"
     ' deploy that version there too. To count the runs: fusee runs count --query "status ='
     " 'running' GROUP BY version\"",
+    ReasonCode.CERTIFICATE_EXPIRING: "Replace the certificate's files in place; they are used"
+    " without a restart. To check the new files on their host: fusee config check",
+    ReasonCode.CERTIFICATE_EXPIRED: "No data is lost, and open connections still work, so restart"
+    " nothing. Replace the certificate's files in place, or correct a wrong clock. To check the"
+    " new files on their host: fusee config check",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"
@@ -209,6 +216,8 @@ def _missing_code_remedy(code: MissingCode) -> str:
 
 
 def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
+    if (expiry := certificate_problem(report.certificate, None)) is not None:
+        yield expiry
     if not report.workers and report.key_refusal:
         yield Reason(
             ReasonCode.NO_WORKERS,

@@ -43,6 +43,8 @@ class NoReply(msgspec.Struct, frozen=True):
     trouble: PollFailure
     text: str
     took_ms: int
+    is_expired: bool = False
+    """Whether the replica's certificate was refused for its dates."""
 
 
 PollResult = Reply | NoReply

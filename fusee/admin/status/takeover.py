@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.admin.status.certificates import certificate_problem
 from fusee.admin.status.group_view import Reason, ReasonCode, ReplicaRole
 from fusee.admin.status.problems import remedy_of
 from fusee.base.replica_settings import differing_keys
@@ -32,6 +33,8 @@ def takeover_problems(
         if report.missing_code and not is_primary:
             text = f"{name} lacks {', '.join(report.missing_code)}, which open runs need"
             yield Reason(ReasonCode.CODE_MISSING, text, name)
+        if (expiry := certificate_problem(report.certificate, name)) is not None:
+            yield expiry
     settings = {one.name: said.settings for one, said in answered if said.settings is not None}
     if keys := differing_keys(settings.values()):
         text = f"the replicas differ in {' and '.join(keys)}"

@@ -288,7 +288,8 @@ def advice_on(view: GroupView) -> list[str]:
     lines += _learner_advice(view)
     codes = {reason.code for reason in view.reasons}
     lines += remedy_lines([one for one in view.reasons if one.code not in _ADVISED])
-    gone = [one.name for one in view.replicas if not one.is_reachable and one.trouble != SET_BACK]
+    silent = [one for one in view.replicas if not (one.is_reachable or one.has_expired_certificate)]
+    gone = [one.name for one in silent if one.trouble != SET_BACK]
     if any(RESERVED in one.flags for one in view.replicas):
         lines.append(_interrupted_init_advice(view))
     elif ReasonCode.NO_QUORUM in codes:

@@ -14,8 +14,9 @@ import click
 import msgspec
 
 from fusee.admin.status.evaluate import evaluate_group
-from fusee.admin.status.group_view import GroupView
+from fusee.admin.status.group_view import GroupView, Reason, ReasonCode
 from fusee.admin.status.poll import NoAnswer, poll_group
+from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -80,6 +81,9 @@ def unreachable_failure(asked: Sequence[PollResult]) -> CommandFailed:
     """Build the failure for a poll that no member answered, with one line per address."""
     silent = [one for one in asked if not isinstance(one, Reply)]
     lines = "".join(f"\n  {_text_of(one)}" for one in asked)
+    if any(one.is_expired for one in silent):
+        remedy = remedy_of(Reason(ReasonCode.CERTIFICATE_EXPIRED, ""))
+        return CommandFailed(ExitCode.NOT_AUTHORISED, f"no replica can be asked{lines}\n{remedy}")
     if any(one.trouble is PollFailure.NOT_AUTHORISED for one in silent):
         return CommandFailed(
             ExitCode.NOT_AUTHORISED,

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
 
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 
 
 LOGGER = logger("fusee.peers")
+Chain = list[dict[str, Any]]
+"""A certificate and its issuers up to the trusted one, each as `getpeercert` returns it."""
 
 
 class TlsRefused(EngineError):
@@ -63,7 +66,9 @@ class Tls:
         """Whether the files on disk were rejected, so that older ones are still in use."""
         self.names: frozenset[str]
         self.expires_at_s: float
-        """The Unix time at which the certificate expires."""
+        """The Unix time at which the first certificate of the chain expires."""
+        self._issuer_name: str
+        """The name of that certificate, or "" if it is this process's own."""
         self._files = files
         self._fingerprint = _fingerprint_of(files)
         self._calling: ssl.SSLContext
@@ -103,6 +108,11 @@ class Tls:
             return False  # The connection is broken, and its transport has yet to report that.
         return is_all_kept and _end_of(shown or {}) > self._checked_at_s
 
+    def expiry(self, now_s: float) -> CertificateExpiry:
+        """Any thread: return the end of the chain that is in use, as of a Unix time."""
+        end_s = self.expires_at_s
+        return CertificateExpiry(self._issuer_name, end_s, now_s >= self._soon_s, now_s >= end_s)
+
     def refresh(self) -> None:
         """Reload the files if they have changed. Unusable files are logged once."""
         if _fingerprint_of(self._files) == self._fingerprint:
@@ -129,8 +139,9 @@ class Tls:
         if now_s >= self._soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
             self._warned_at_s = now_s
             LOGGER.warning(
-                "%s expires at %s: renew it, or no replica will connect to this one. Renewed"
+                "%s%s expires at %s: renew it, or no replica will connect to this one. Renewed"
                 " files are used without a restart",
+                self._issuer_name and f"the issuer {self._issuer_name!r} of ",
                 self._files.certificate,
                 datetime.fromtimestamp(self.expires_at_s, UTC).isoformat(" ", "seconds"),
             )
@@ -150,13 +161,13 @@ class Tls:
         self.reloads["ok"] += 1
         self.is_rejected = False
 
-    def _take(
-        self, listening: ssl.SSLContext, calling: ssl.SSLContext, certificate: dict[str, Any]
-    ) -> None:
+    def _take(self, listening: ssl.SSLContext, calling: ssl.SSLContext, chain: Chain) -> None:
         self._current, self._calling = listening, calling
-        self.names = names_of(certificate)
-        self.expires_at_s = _end_of(certificate)
-        lifetime_s = self.expires_at_s - ssl.cert_time_to_seconds(certificate["notBefore"])
+        self.names = names_of(chain[0])
+        first = min(chain, key=_end_of)
+        self.expires_at_s = _end_of(first)
+        self._issuer_name = "" if first is chain[0] else _common_name_of(first)
+        lifetime_s = self.expires_at_s - ssl.cert_time_to_seconds(first["notBefore"])
         self._soon_s = self.expires_at_s - min(SOON_S, lifetime_s / _SOON_PART)
         self._warned_at_s = 0.0
 
@@ -185,6 +196,11 @@ def _end_of(certificate: dict[str, Any]) -> float:
     return float(ssl.cert_time_to_seconds(certificate["notAfter"]))
 
 
+def _common_name_of(certificate: dict[str, Any]) -> str:
+    parts = dict(pair for part in certificate.get("subject", ()) for pair in part)
+    return str(parts.get("commonName") or f"serial number {certificate['serialNumber']}")
+
+
 def _fingerprint_of(files: TlsFiles) -> list[tuple[int, ...] | None]:
     """Return a fingerprint that changes when a file, or the target of its symlink, changes."""
     found: list[tuple[int, ...] | None] = []
@@ -198,22 +214,22 @@ def _fingerprint_of(files: TlsFiles) -> list[tuple[int, ...] | None]:
     return found
 
 
-def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, dict[str, Any]]:
+def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, Chain]:
     listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
     calling = _context(ssl.PROTOCOL_TLS_CLIENT, files)
     try:
-        certificate = _shake_hands(listening, calling)
+        chain = _shake_hands(listening, calling)
     except ssl.SSLCertVerificationError as error:
         advice = _advice(files, error)
         raise TlsRefused(f"{files.certificate}: {error.verify_message}. {advice}") from None
     except ssl.SSLError as error:
         raise TlsRefused(f"{files.certificate}: {error.reason or error}") from None
-    if not names_of(certificate):
+    if not names_of(chain[0]):
         raise TlsRefused(
             f"{files.certificate} has no DNS name as subjectAltName: replicas are known by"
             " <replica>.<cluster>.fusee.internal"
         )
-    return listening, calling, certificate
+    return listening, calling, chain
 
 
 def _advice(files: TlsFiles, error: ssl.SSLCertVerificationError) -> str:
@@ -268,8 +284,8 @@ def _no_password() -> str:
     raise ValueError
 
 
-def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> dict[str, Any]:
-    """Run a handshake between both contexts in memory, and return the certificate it shows."""
+def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> Chain:
+    """Run a handshake between both contexts in memory, and return the chain that it verifies."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     server = listening.wrap_bio(to_server, to_client, server_side=True)
     client = calling.wrap_bio(to_client, to_server, server_side=False)
@@ -281,5 +297,5 @@ def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> dict[str
             except ssl.SSLWantReadError:
                 continue
             waiting.remove(side)
-    certificate: dict[str, Any] = server.getpeercert() or {}
-    return certificate
+    # The public `get_verified_chain` needs Python 3.13, and returns bytes that `ssl` cannot parse.
+    return [one.get_info() for one in vars(server)["_sslobj"].get_verified_chain()]

@@ -43,6 +43,7 @@ from fusee.wire.admin_messages import (
 from fusee.wire.hello import in_epoch
 
 if TYPE_CHECKING:
+    from fusee.io.net.tls import Tls
     from fusee.log.superblock import Member, Origin
     from fusee.node.admin.handover import HandoverBridge
     from fusee.node.group_node import GroupNode
@@ -54,7 +55,10 @@ if TYPE_CHECKING:
 class AdminHandler:
     """Implements `fusee.io.net.admin_connection.RequestHandler`."""
 
-    def __init__(self, me: LocalIdentity, node: GroupNode, handovers: HandoverBridge) -> None:
+    def __init__(
+        self, me: LocalIdentity, node: GroupNode, handovers: HandoverBridge, tls: Tls | None = None
+    ) -> None:
+        self._tls = tls
         self.requests = RequestBridge()
         self._me = me
         self._node = node
@@ -149,6 +153,7 @@ class AdminHandler:
             is_blocked=status.is_blocked,
             key_problem=status.key_problem,
             missing_code=status.missing_code,
+            certificate=None if self._tls is None else self._tls.expiry(status.at_us / 1e6),
             settings=self._node.replica.state.settings,
         )
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from fusee.admin.health.checks import EngineStage, Vitals
+from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.admin.status.group_view import ReasonCode
+from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.base.worker_report import LostWorker, WorkerInfo, WorkerReport
 from fusee.vr.status import Condition
@@ -53,6 +54,11 @@ def server(*, is_leaving=None, reserved=0, free=0, **more):
     return measured(workers=WorkerReport(workers, 0, shards, 5_000, {}, **more))
 
 
+def certificate(*, has_expired):
+    expiry = CertificateExpiry("", 2e9, True, has_expired)
+    return engine(certificate=Certificate(2e9, {}, expiry=expiry))
+
+
 def both(first, second):
     return lambda found: second(first(found))
 
@@ -80,6 +86,8 @@ EXAMPLES = {
     ReasonCode.KEYS_DIFFER: node(key_problem="has no encryption key"),
     ReasonCode.SETTINGS_DIFFER: node(differing_settings=("backup.url",)),
     ReasonCode.CODE_MISSING: node(missing_code=("order@2",), is_leading=False),
+    ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
+    ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
     ReasonCode.NO_WORKERS: server(),

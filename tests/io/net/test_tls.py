@@ -173,8 +173,8 @@ async def _talk_and_renew(path) -> None:
         b.peers._up[0].abort()  # What is connected anew shows the new one.
         await until(lambda: len(b.came) == 2 and bool(a.peers.connected))
         shown = b.peers._up[0]._transport.get_extra_info("ssl_object").getpeercert()
-        assert ssl.cert_time_to_seconds(shown["notAfter"]) == own["a"].expires_at_s
-        assert own["a"].expires_at_s > time.time() + 499 * DAY_S
+        assert ssl.cert_time_to_seconds(shown["notAfter"]) > time.time() + 499 * DAY_S
+        assert own["a"].expires_at_s < time.time() + 366 * DAY_S  # Its authority ends first.
         a.peers.send(1, view(2))
         await until(lambda: b.heard == [(0, view(1)), (0, view(2))])
 

@@ -1,0 +1,17 @@
+"""When the certificates that a process presents stop being valid (AD-23)."""
+
+from __future__ import annotations
+
+import msgspec
+
+
+class CertificateExpiry(msgspec.Struct, frozen=True):
+    """The certificate that expires first in a chain, judged by the clock of its process."""
+
+    issuer_name: str
+    """The common name of that certificate if it is an authority or an intermediate, else ""."""
+    expires_at_s: float
+    """Unix time."""
+    is_due: bool
+    """Whether it has expired, or will so soon that it should have been renewed."""
+    has_expired: bool

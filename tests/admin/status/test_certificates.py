@@ -1,0 +1,138 @@
+"""The status warns before any certificate of a chain expires, and names it afterwards."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+import time
+from datetime import UTC, datetime, timedelta
+
+import click
+import pytest
+
+pytest.importorskip("cryptography", reason="cryptography is not for this platform")
+
+from fusee.admin.plans.failover import FailoverRefused, view_change_targets
+from fusee.admin.status.candidates import loss_of
+from fusee.admin.status.certificates import certificate_problem
+from fusee.admin.status.evaluate import evaluate_group
+from fusee.admin.status.poll import poll_group
+from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
+from fusee.admin.status.replies import NoReply, PollFailure
+from fusee.base.worker_report import WorkerReport
+from fusee.cli.cluster.status_output import advice_on
+from fusee.cli.main import cli
+from fusee.cli.target.group import unreachable_failure
+from fusee.io.net.dev_certificates import Authority
+from fusee.io.net.tls import Tls
+from fusee.wire.admin_messages import PeerReport
+from tests.support.aio import in_loop
+from tests.support.replica_statuses import heard, standing, table
+
+DAY_S = 86_400
+
+
+def issued(path, name, *, own_days, authority_days=3_650) -> Tls:
+    Authority("orders", days=authority_days).write(path)
+    return Tls(Authority.at(path, "orders", days=own_days).issue(path, name))
+
+
+@pytest.mark.parametrize(
+    ("own_days", "authority_days", "named"),
+    [
+        (365, 3_650, "certificate of r1"),
+        (3_650, 365, "issuer 'orders development authority' of the certificate of r1"),
+    ],
+)
+def test_the_first_expiry_of_a_chain_is_reported_two_weeks_ahead(
+    tmp_path, own_days, authority_days, named
+):
+    tls = issued(tmp_path, "r1", own_days=own_days, authority_days=authority_days)
+
+    def reasons(after_days):
+        expiry = tls.expiry(time.time() + after_days * DAY_S)
+        replies = [standing(0), standing(1, certificate=expiry), standing(2)]
+        return evaluate_group([heard(one) for one in replies]).reasons
+
+    (expiring,), (expired,) = reasons(352), reasons(366)
+    assert reasons(350) == ()
+    assert (expiring.code, expired.code) == ("certificate_expiring", "certificate_expired")
+    assert expiring.text.startswith(f"{named} expires 20")
+
+
+def test_an_authority_that_is_trusted_but_not_in_the_chain_does_not_count(tmp_path):
+    issued(tmp_path / "old", "r0", own_days=1, authority_days=1)
+    files = issued(tmp_path, "r0", own_days=365)._files
+    files.authority.write_text((tmp_path / "old/ca.pem").read_text() + files.authority.read_text())
+
+    assert Tls(files).expires_at_s > time.time() + 364 * DAY_S
+
+
+def test_a_short_lived_certificate_is_no_problem_before_its_renewal_is_overdue(tmp_path):
+    tls = issued(tmp_path, "r0", own_days=6)
+
+    assert certificate_problem(tls.expiry(time.time() + 4 * DAY_S), "r0") is None
+    assert certificate_problem(tls.expiry(time.time() + 5.5 * DAY_S), "r0") is not None
+
+
+def test_the_certificate_that_a_server_shows_its_workers_is_reported(tmp_path):
+    expiry = issued(tmp_path, "server", own_days=365).expiry(time.time() + 360 * DAY_S)
+
+    first, *_ = problems_of(EngineFacts(workers=WorkerReport([], 0, {}, 1, {}, certificate=expiry)))
+
+    assert first.text.startswith("certificate of the server expires")
+
+
+@in_loop
+async def test_a_poll_tells_an_expired_certificate_from_other_refusals(tmp_path):
+    ours = issued(tmp_path, "bastion", own_days=365)
+    authority = Authority.at(tmp_path, "orders", days=1)
+    authority._now = datetime.now(UTC) - timedelta(days=2)
+    files = authority.issue(tmp_path, "r0")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(files.certificate, files.key)
+
+    async with await asyncio.start_server(print, "127.0.0.1", 0, ssl=context) as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        (result,) = await poll_group([address], ours, member_s=120)
+
+    assert (result.trouble, result.is_expired) == (PollFailure.NOT_AUTHORISED, True)
+    assert "restart nothing" in unreachable_failure([result]).message
+
+
+def expired(slot: int) -> NoReply:
+    return NoReply(table()[slot].address, PollFailure.NOT_AUTHORISED, "out of date", 1, True)
+
+
+UNHEARD = tuple(PeerReport(slot, heard_ms=60_000) for slot in (0, 2))
+
+
+@pytest.mark.parametrize(
+    ("asked", "state"),
+    [
+        ([heard(standing(0)), expired(1), expired(2)], "degraded"),
+        ([expired(0), heard(standing(1, silence_ms=1_000)), expired(2)], "degraded"),
+        ([expired(0), heard(standing(1, silence_ms=1_000)), heard(standing(2))], "degraded"),
+        ([heard(standing(0)), heard(standing(1)), expired(2)], "degraded"),
+        ([heard(standing(0, is_abdicated=True)), expired(1), expired(2)], "unavailable"),
+        ([expired(0), heard(standing(1, peers=UNHEARD)), expired(2)], "unavailable"),
+    ],
+)
+def test_after_the_expiry_the_status_names_it_and_advises_no_recovery(asked, state):
+    view = evaluate_group(asked)
+
+    with click.Context(cli):
+        said = "\n".join([*advice_on(view), *map(remedy_of, view.reasons)])
+    assert (view.state, [one.code for one in view.reasons]) == (state, ["certificate_expired"])
+    assert "Replace the certificate's files" in said
+    assert not any(advice in said.lower() for advice in ("recover", "bring back"))
+    assert not loss_of(view, "r1").keeps_quorum
+
+
+def test_an_unplanned_failover_advises_no_recovery_either():
+    view = evaluate_group([heard(standing(0)), expired(1), expired(2)])
+
+    with pytest.raises(FailoverRefused, match="certificates of r1 and r2 out of date") as refused:
+        view_change_targets(view)
+
+    assert "recover" not in str(refused.value)
