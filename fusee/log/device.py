@@ -56,6 +56,13 @@ class Device(Protocol):
         """
         ...
 
+    def reopen(self, file: str) -> None:
+        """Let later reads use the file that has this name now. Call it where the reads are made.
+
+        Raises OSError if that file cannot be opened, and reads then continue as before.
+        """
+        ...
+
     def size(self, file: str) -> int:
         """Return the file's size in bytes, or -1 if it does not exist.
 

@@ -11,9 +11,12 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped
+from fusee.base.logging import logger
 from fusee.io.disk.submitter import DeviceSubmitter, MakeSubmitter
 from fusee.io.wal.maintenance import LogMaintenance
 from fusee.io.wal.replica_open import open_replica_log
+from fusee.io.wal.trial_open import TrialOpen
+from fusee.vr.repair import is_missing
 from fusee.vr.state import Limits, ProtocolTiming
 
 if TYPE_CHECKING:
@@ -26,6 +29,8 @@ if TYPE_CHECKING:
     from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
+
+LOGGER = logger("fusee.node")
 
 
 def _idle_owner_submitter(device: Device, wake: Wake, clock: Clock) -> DeviceSubmitter:
@@ -70,6 +75,9 @@ class ReplicaLogOwner:
         self.reports = opened.reports
         self.storage = opened.log
         self.state = opened.replica_state(environment.timing or ProtocolTiming(), limits)
+        self._clock = environment.clock
+        self._trial = TrialOpen(opened.log, device, self._clock.monotonic_ns())
+        self.state.is_log_unconfirmed = self._was_damaged = is_missing(self.state)
         self._on_space = on_space
         self._maintenance = LogMaintenance(
             opened.log,
@@ -87,12 +95,30 @@ class ReplicaLogOwner:
         self._on_space(is_low)
 
     def tick(self) -> None:
-        """Create the next segment if it is due. Raises the error that stopped the log."""
+        """Create the next segment and check the log, if due. Raises the error that stopped it."""
         # An internal write, such as a superblock update, has no callback to report its failure.
         failure = self.storage.failed
         if failure is not None:
             raise failure
         self._maintenance.tick()
+        if self.storage.failed is None:
+            self._check_log()
+
+    def _check_log(self) -> None:
+        """Continue the trial open, and report its result (H-13)."""
+        state, trial = self.state, self._trial
+        copies = trial.copies_repaired
+        trial.tick(self._clock.monotonic_ns())
+        state.repaired += trial.copies_repaired - copies
+        if trial.fault and not state.log_fault:
+            outcome = "rebuild or refuse" if state.others else "refuse"
+            LOGGER.error("the next start would %s the log: %s", outcome, trial.fault)
+        state.log_fault = trial.fault
+        state.is_log_unconfirmed = trial.is_unconfirmed or is_missing(state)
+        is_damaged = state.is_log_unconfirmed or bool(trial.fault)
+        if self._was_damaged and not is_damaged:
+            LOGGER.warning("the damage was repaired, and the log is whole again")
+        self._was_damaged = is_damaged
 
     def lead(self, *, leads: bool) -> None:
         """Record whether this replica is the primary."""

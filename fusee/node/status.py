@@ -65,7 +65,6 @@ class StatusTracker:
         self._left_ns = clock.monotonic_ns()
         self._why: Cause | None = Cause.STARTED
         self._repaired, self._repaired_at_us = 0, 0
-        self._began_damaged = is_missing(state)
         self._disputed_op = 0
         self._faults = 0
         """The number of member faults known at the last update."""
@@ -75,9 +74,6 @@ class StatusTracker:
         state = self._state
         if state.repaired != self._repaired:
             self._repaired, self._repaired_at_us = state.repaired, self._clock.wall_us()
-        if self._began_damaged and not is_missing(state):
-            self._began_damaged = False
-            LOGGER.warning("the damaged batches were repaired, and the log is whole again")
         if len(state.faults) != self._faults:
             self._log_faults()
         if state.checkpoints.disputed_op != self._disputed_op:
@@ -201,7 +197,8 @@ class StatusTracker:
             condition=self._condition(),
             is_leading=self.is_leading,
             is_abdicated=state.is_abdicated,
-            is_repairing=is_missing(state),
+            is_repairing=is_missing(state) or state.is_log_unconfirmed,
+            log_fault=state.log_fault,
             primary=state.primary,
             head_op=state.head_op,
             durable_op=state.durable_op,

@@ -165,6 +165,10 @@ class ReplicaState(LocalState, msgspec.Struct):
     """Hashes, by op, of batches that became unreadable since the log was opened (H-5)."""
     repaired: int = 0
     """How many damaged batches and superblock copies this process has repaired."""
+    is_log_unconfirmed: bool = False
+    """Whether a trial open has yet to check the log after a repair. Only the status reads it."""
+    log_fault: str = ""
+    """Why the next open would rebuild or refuse the log (H-13). Only the status reads it."""
 
     checkpoints: CheckpointState = msgspec.field(default_factory=CheckpointState)
 

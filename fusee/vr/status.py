@@ -152,6 +152,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """Versions of workflows that it lacks and that open runs need, as "name@version" (AD-22)."""
     differing_settings: tuple[str, ...] = ()
     """The settings on which it and the members that are connected to it disagree (AD-21)."""
+    log_fault: str = ""
+    """Why its next open would rebuild or refuse its log, if it knows a reason (H-13)."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

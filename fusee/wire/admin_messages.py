@@ -341,6 +341,8 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """Versions of workflows that it lacks and that open runs need, as "name@version"."""
     settings: ReplicaSettings | None = None
     certificate: CertificateExpiry | None = None
+    log_fault: Text = ""
+    """Why its next open would rebuild or refuse its log, if it knows a reason (H-13)."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.base.errors import DirectoryRefused
+from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.engine.commit_log import BackupRole
+from fusee.io.wal.read_only import read_replica_log
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, damaged_name, segment_number
+from fusee.testing.world.device import SimDevice
 from fusee.testing.world.world import WorldWatcher
 from fusee.vr.reconfig.members import is_replaced
 from sim.checkers.follower_state import compare_with_rebuilt
@@ -286,6 +288,8 @@ class ClusterObserver(WorldWatcher):
             self._blame(process, self.compared(process), "at the end")
             log: Any = process.node._log.storage
             self.check_store(process, log.superblock.store_op)
+            if (fault := process.node.status().log_fault) and not _needs_rebuild(machine):
+                self._ledger.blame(f"replica {machine.slot} calls a sound log damaged: {fault}")
             if log.superblock.base.op:
                 process.world.marks.hit("log:let-go")
             if log.superblock.store_op:
@@ -299,3 +303,12 @@ class ClusterObserver(WorldWatcher):
                     f"the disk of replica {machine.slot} holds {len(found)} decided batches behind"
                     f" {base_op}, or others, and there are {len(hashes)}"
                 )
+
+
+def _needs_rebuild(machine: Machine) -> bool:
+    """Return whether an open would rebuild or refuse a machine's log (H-13)."""
+    try:
+        read_replica_log(SimDevice(machine.disk))
+    except (DirectoryRefused, AcknowledgedDataLost):
+        return True
+    return False

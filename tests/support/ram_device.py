@@ -117,6 +117,9 @@ class RamDevice:
                 raise OSError(5, "Input/output error")
         return bytes(memoryview(self.content[file])[offset : offset + size])
 
+    def reopen(self, file: str) -> None:
+        """Do nothing: each read finds its file by name."""
+
     def size(self, file: str) -> int:
         return len(self.content[file]) if file in self.content else -1
 

@@ -62,6 +62,7 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
     own = {
         ReasonCode.REPLICA_NOT_NORMAL: status.condition is not Condition.NORMAL,
         ReasonCode.REPLICA_REPAIRING: status.is_repairing,
+        ReasonCode.LOG_DAMAGED: bool(status.log_fault),
         ReasonCode.STORES_DIFFER: status.is_disputed,
         ReasonCode.DISK_FULL: status.is_full,
         ReasonCode.STORE_STUCK: status.is_store_stuck,

@@ -70,6 +70,8 @@ class ReasonCode(StrEnum):
     """The replica's directory was restored from an older copy, so it must be replaced."""
     REPLICA_NOT_NORMAL = "replica_not_normal"
     REPLICA_REPAIRING = "replica_repairing"
+    LOG_DAMAGED = "log_damaged"
+    """The replica works, but its next start would rebuild or refuse its log."""
     REPLICA_IN_OTHER_VIEW = "replica_in_other_view"
     """The replica is normal, but in an earlier or later view than the primary."""
     REPLICA_CUT_OFF = "replica_cut_off"
@@ -207,6 +209,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """It is running, but this command has refused its certificate for its dates."""
     unconnected: tuple[str, ...] = ()
     """For a backup, the active members to which it has no connection."""
+    log_fault: str = ""
+    """Why its next start would rebuild or refuse its log."""
 
     @property
     def is_reachable(self) -> bool:

@@ -207,6 +207,8 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
         return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)
     if "disputed" in replica.flags:
         return Reason(ReasonCode.STORES_DIFFER, f"{name} reports that the run stores differ", name)
+    if replica.log_fault:
+        return Reason(ReasonCode.LOG_DAMAGED, f"log of {name} damaged ({replica.log_fault})", name)
     if "repairing" in replica.flags:
         return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
     if "full" in replica.flags:

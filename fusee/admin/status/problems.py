@@ -37,6 +37,7 @@ ENGINE_CODES = (
     ReasonCode.SETTINGS_DIFFER,
     ReasonCode.CODE_MISSING,
     ReasonCode.CERTIFICATE_EXPIRING,
+    ReasonCode.LOG_DAMAGED,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.RUNS_HELD,
     ReasonCode.NO_WORKERS,
@@ -61,6 +62,9 @@ _REMEDIES = {
     " barred. Otherwise wait for it: " + _WATCH,
     ReasonCode.REPLICA_REPAIRING: "Keep the other replicas running until {name} has fetched its"
     " damaged batches: " + _WATCH,
+    ReasonCode.LOG_DAMAGED: "Check the disk of {name}. If it is the only replica, do not stop it"
+    " until its backup is current. Otherwise restart it, and it rebuilds its log. Before the"
+    " restart: fusee node drain --replica {name}",
     ReasonCode.REPLICA_IN_OTHER_VIEW: "Wait until {name} has joined the primary's view: " + _WATCH,
     ReasonCode.REPLICA_CUT_OFF: "Repair the network between {name} and the primary. To see the"
     " connections that it has refused: fusee node status --replica {name}",

@@ -131,6 +131,18 @@ class FileDevice:
         self._read_fds[file] = (self._open(file, os.O_RDONLY), False)
         return self.read(file, offset, size)
 
+    def reopen(self, file: str) -> None:
+        """Let later reads use the file that has this name now, which may have been replaced."""
+        before = self._read_fds.get(file)
+        if before is not None:
+            fd, is_direct = before
+            try:
+                opened = self._open(file, os.O_RDONLY | (_O_DIRECT if is_direct else 0))
+            except OSError as error:
+                raise self._named(error, "opening it to read", file) from error
+            self._read_fds[file] = opened, is_direct
+            os.close(fd)
+
     def release_buffers(self) -> None:
         """Free the memory that reads have left for reuse. A later read allocates what it needs."""
         self._staging.clear()

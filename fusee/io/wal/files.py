@@ -123,7 +123,7 @@ def load_superblock(device: Device) -> tuple[SuperblockVersion, list[int]] | Non
     stored = sb.choose(copies)
     repaired = sb.repair_order(copies, stored)
     if repaired:
-        _write_here(device, _copies(device, stored, repaired))
+        _write_here(device, copy_writes(device, stored, repaired))
     return stored, [copy for copy in repaired if not _left_behind(copies[copy], copy, stored)]
 
 
@@ -133,7 +133,7 @@ def _left_behind(block: bytes | None, copy: int, stored: SuperblockVersion) -> b
     return isinstance(found, SuperblockVersion) and abs(found.sequence - stored.sequence) == 1
 
 
-def _copies(device: Device, stored: SuperblockVersion, copies: Iterable[int]) -> Saving[int]:
+def copy_writes(device: Device, stored: SuperblockVersion, copies: Iterable[int]) -> Saving[int]:
     """Yield the writes of some copies, and return how many of all four read back correctly.
 
     A copy that reads back wrong is written once more. Otherwise a lost write could leave too few
@@ -159,7 +159,7 @@ def superblock_writes(
     Raises OSError if too few read back correctly. The caller must then rely on neither version.
     """
     stored = sb.store(superblock, before)
-    verified = yield from _copies(device, stored, range(sb.COPY_COUNT))
+    verified = yield from copy_writes(device, stored, range(sb.COPY_COUNT))
     if verified < sb.WRITE_QUORUM:
         raise OSError(f"superblock: only {verified} of {sb.COPY_COUNT} copies read back as written")
     return stored

@@ -56,6 +56,11 @@ class WriteAheadLog(Generic[W]):
         return self._writer.file
 
     @property
+    def segment(self) -> int:
+        """The number of that segment."""
+        return self._writer.header.number
+
+    @property
     def is_storage_low(self) -> bool:
         """Whether new starts should be refused for lack of space. Queries the file system."""
         return self._lacks_space or is_storage_low(self._device)

@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections import deque
 from enum import Enum, auto
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import msgspec
 
 from fusee.base.errors import StorageFull
-from fusee.io.wal.files import superblock_writes
+from fusee.io.wal.files import copy_writes, read_copies, superblock_writes
 from fusee.io.wal.log_base import WriteAheadLog
 from fusee.log import superblock as sb
 from fusee.log.bracket import BracketNote, bracket_gen
@@ -53,6 +53,18 @@ if TYPE_CHECKING:
     Done = Callable[[BaseException | None], None]
     Steps = Generator[tuple[str, int, memoryview] | None, None, None]
     """Yields writes, each of which must be durable before the next. None waits for a segment."""
+
+
+T = TypeVar("T")
+
+
+class DurableLog(NamedTuple):
+    """A log between two duties. Later writes change none of the frames that it has."""
+
+    superblock: Superblock
+    headers: list[SegmentHeader]
+    """The size of the last one is cut to the end of the last frame."""
+    head: BatchId
 
 
 class _Step(Enum):
@@ -141,6 +153,8 @@ class ReplicaLog(QueuedLog):
         super().__init__(device, submitter, writer, stored)
         self._content = content
         self._headers = {header.number: header for header in headers}
+        self.rewritten = 0
+        """How many damaged batches were written again."""
 
     # ------------------------------------------------------------ GroupStorage
 
@@ -203,6 +217,33 @@ class ReplicaLog(QueuedLog):
 
     def _lookup(self) -> BatchReader:
         return BatchReader(self._device.read, self._headers, self._content.log)
+
+    # ------------------------------------------------------------ for the trial open
+
+    def describe(self, then: Callable[[DurableLog], object]) -> None:
+        """Call `then` once the duties submitted so far are durable, unless one fails."""
+
+        def steps() -> Steps:
+            *full, last = (self._headers[n] for n in sorted(self._headers) if n <= self.segment)
+            last = msgspec.structs.replace(last, size_bytes=self._writer.offset)
+            then(DurableLog(self.superblock, [*full, last], self.head))
+            yield from ()
+
+        self._add(steps(), _ignore_result)
+
+    def repair_superblock(self, then: Callable[[int, int], object]) -> None:
+        """Rewrite the bad copies (H-14). `then` gets how many were bad, and how many are good now.
+
+        An update would begin with a good copy, and a crash could then leave no two that agree.
+        """
+
+        def steps() -> Steps:
+            device, stored, good = self._device, self._stored, sb.COPY_COUNT
+            if bad := sb.repair_order(read_copies(device), stored):
+                good = yield from _to_superblock(copy_writes(device, stored, bad))
+            then(len(bad), good)
+
+        self._add(steps(), _ignore_result)
 
     # ------------------------------------------------------------ the normal case
 
@@ -282,14 +323,8 @@ class ReplicaLog(QueuedLog):
         before = self.superblock
         assert superblock.view >= before.view, "the saved view must not decrease (J3)"
         assert superblock.log_view >= before.log_view, "the saved log view must not decrease (J3)"
-        steps = superblock_writes(self._device, superblock, self._stored)
-        while True:
-            try:
-                offset, data = next(steps)
-            except StopIteration as end:
-                self._stored = end.value
-                return
-            yield sb.FILE, offset, memoryview(data)
+        writes = superblock_writes(self._device, superblock, self._stored)
+        self._stored = yield from _to_superblock(writes)
 
     def _write(self, batches: Sequence[Batch]) -> Steps:
         content, first = self._content, batches[0]
@@ -321,6 +356,7 @@ class ReplicaLog(QueuedLog):
         yield from self._write_frames([frame, self._new_seal()], places)
         content.log.mend(identity_of(batch), places[0])
         content.log.name(BatchId(batch.op - 1, batch.prev))
+        self.rewritten += 1
 
     def _stage(self, duty: Stage) -> Steps:
         view = self.superblock.view
@@ -498,6 +534,19 @@ class ReplicaLog(QueuedLog):
         superblock, number = self.superblock, self._writer.header.number + 1
         if self._writer.is_prepared and superblock.segment_max < number:
             yield from self._save(msgspec.structs.replace(superblock, segment_max=number))
+
+
+def _to_superblock(
+    writes: Generator[tuple[int, bytes], None, T],
+) -> Generator[tuple[str, int, memoryview], None, T]:
+    """Yield the writes of superblock copies as the steps of a duty, and return their result."""
+    while True:
+        try:
+            offset, data = next(writes)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        yield sb.FILE, offset, memoryview(data)
 
 
 def _in_epoch(superblock: Superblock, table: MemberTable) -> Superblock:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.base.limits import BLOCK_SIZE
+from fusee.base.limits import BLOCK_SIZE, SEGMENT_SIZE
 from fusee.log.batch import BadBatch
 from fusee.log.bracket import begins_write
 from fusee.log.content import BatchRange, FramePosition
@@ -31,7 +31,7 @@ from fusee.log.superblock import BatchId, LogBase
 from fusee.log.tags import UNIT_CONTENT
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from fusee.log.batch import Batch
     from fusee.log.content import LogContent
@@ -60,17 +60,25 @@ class NeedsRebuild(MemberBarred):
 class ReplicaScan:
     """One recovery pass over a replica's log. Call `run`, then read the results."""
 
-    def __init__(self, read: ReadFunction, files: Iterable[str], superblock: Superblock) -> None:
+    def __init__(
+        self,
+        read: ReadFunction,
+        files: Iterable[str],
+        superblock: Superblock,
+        headers: Sequence[SegmentHeader] = (),
+        piece_bytes: int | None = None,
+    ) -> None:
+        """With `headers`, the scan reads those segments and ignores `files`."""
         self._read = read
         self.superblock = superblock
         """After `run`, the superblock with the log view and vouch of the current log (I-3)."""
         try:
-            self.headers = load_headers(read, files, superblock)
+            self.headers = list(headers) or load_headers(read, files, superblock)
         except AcknowledgedDataLost as lost:
             if len(superblock.members) == 1:
                 raise
             raise self._needs_rebuild(str(lost).split(". ")[0]) from None
-        self._windows = [ReadWindow(read, header) for header in self.headers]
+        self._windows = [ReadWindow(read, header, piece_bytes) for header in self.headers]
         self._index = 0
         self._offset = superblock.base.offset
         self._chain = Chain(superblock.base, superblock)
@@ -117,8 +125,15 @@ class ReplicaScan:
 
     def run(self) -> LogEnd:
         """Scan to the end. Raises `MemberBarred`, or `DirectoryRefused` for a newer format."""
+        while (end := self.advance(SEGMENT_SIZE)) is None:
+            pass
+        return end
+
+    def advance(self, size_bytes: int) -> LogEnd | None:
+        """Like `run`, but return None after about `size_bytes`, or on entering a segment."""
+        until = self._index, self._offset + size_bytes
         try:
-            while (end := self._step()) is None:
+            while (end := self._step()) is None and (self._index, self._offset) < until:
                 pass
             return end
         except BadBatch as bad:

@@ -252,6 +252,11 @@ def load_headers(
     read: ReadFunction, files: Iterable[str], superblock: Superblock
 ) -> list[SegmentHeader]:
     """Return the headers of all segments from the log's base on. Raises if one is missing."""
+    return [require_header(read, one, superblock) for one in segment_numbers(files, superblock)]
+
+
+def segment_numbers(files: Iterable[str], superblock: Superblock) -> list[int]:
+    """Return the numbers of all segments from the log's base on. Raises if one is missing."""
     base = superblock.base.segment
     numbers = sorted(
         number for name in files if (number := segment_number(name)) is not None and number >= base
@@ -271,7 +276,7 @@ def load_headers(
             " It may have held acknowledged data. Restore this directory from a backup.",
             [f"{name}, byte 0, op 0"],
         )
-    return [_load_header(read, number, superblock) for number in numbers]
+    return numbers
 
 
 def load_header(read: ReadFunction, number: int, superblock: Superblock) -> SegmentHeader | None:
@@ -285,7 +290,8 @@ def load_header(read: ReadFunction, number: int, superblock: Superblock) -> Segm
         return None
 
 
-def _load_header(read: ReadFunction, number: int, superblock: Superblock) -> SegmentHeader:
+def require_header(read: ReadFunction, number: int, superblock: Superblock) -> SegmentHeader:
+    """Return the header of a segment. Raises unless the file is this log's, and has its size."""
     header = _read_header(read, number, superblock)
     _check_whole(read, header)
     return header

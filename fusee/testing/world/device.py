@@ -337,6 +337,9 @@ class SimDevice:
             raise self._fail()
         names[new] = names.pop(old)
 
+    def reopen(self, file: str) -> None:
+        """Do nothing: each read finds its file by name."""
+
     def size(self, file: str) -> int:
         """Return the file's size in bytes, -1 when there is none."""
         self._check_alive()

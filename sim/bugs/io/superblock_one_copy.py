@@ -1,7 +1,7 @@
 DESCRIPTION = "An update of the superblock is done when one copy is written (R-4)."
 MODULE = "fusee.io.wal.files"
 FRAGMENT = """\
-    verified = yield from _copies(device, stored, range(sb.COPY_COUNT))
+    verified = yield from copy_writes(device, stored, range(sb.COPY_COUNT))
     if verified < sb.WRITE_QUORUM:
 """
 INSTEAD = """\

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
+from fusee.base.ids import OpNumber
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.batch import build_batch
 from fusee.log.segment import DATA_START, segment_name
@@ -15,7 +16,7 @@ from sim.protocol.disk import GROUP
 def play(play: ReplicaLogHarness) -> None:
     play.write(7)  # The last one begins the second segment.
     name, start = segment_name(2), DATA_START + BLOCK_SIZE
-    long = build_batch(GROUP, 1, 0, 8, play.head.hash, 0, 8, [(0, bytes(5 * BLOCK_SIZE))])
+    long = build_batch(GROUP, 1, 0, OpNumber(8), play.head.hash, 0, 8, [(0, bytes(5 * BLOCK_SIZE))])
     dropped = (long, *play.batches(play.named(long), 3))
     # Only the last two batches of that write reach the disk.
     other = play.disk.clone(Random(0))

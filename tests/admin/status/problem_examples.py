@@ -73,6 +73,7 @@ EXAMPLES = {
     ReasonCode.REPLICA_SET_BACK: peers(fault="an older copy"),
     ReasonCode.REPLICA_NOT_NORMAL: node(condition=Condition.SYNCING),
     ReasonCode.REPLICA_REPAIRING: node(is_repairing=True),
+    ReasonCode.LOG_DAMAGED: node(log_fault="the file is missing"),
     ReasonCode.REPLICA_IN_OTHER_VIEW: peers(echo_ms=9e3, acked_op=0),
     ReasonCode.REPLICA_CUT_OFF: peers(echo_ms=9e3),
     ReasonCode.REPLICA_UNCONNECTED: both(as_backup, peers(is_connected=False)),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 from pathlib import Path
 
@@ -12,8 +13,9 @@ from fusee import Context, workflow
 from fusee.log.frame import ENVELOPE_SIZE, BadFrame, FrameKind, decode_envelope
 from fusee.log.segment import DATA_START, segment_name
 from fusee.offline.inspect_log import inspect_log
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, replicas
+from tests.support.lost_groups import fusee
 
 pytestmark = pytest.mark.real
 
@@ -125,7 +127,31 @@ async def test_a_group_recovers_with_every_log_damaged_in_another_place(tmp_path
         await asyncio.gather(*(group.open(name) for name in NAMES))
         await work(group, "after", runs=2)
         await assert_results(group, "before")
+        await until(lambda: caplog.text.count("the log is whole again") >= 3, every_s=0.02)
 
     assert "fetched from the other replicas: 8 to 9" in caplog.text
     assert caplog.text.count("the log is whole again") == 3
     assert [inspect_log(tmp_path / name).damaged_ops for name in NAMES] == [[], [], []]
+
+
+@in_loop
+async def test_a_running_replica_reports_a_log_that_it_must_rebuild(tmp_path, caplog):
+    async with replicas(tmp_path, doubled) as group:
+        await work(group, "before")
+        leader = await group.primary()
+        name = NAMES[(NAMES.index(leader) + 1) % 3]
+
+        async def reasons() -> list[tuple[str, int]]:
+            shown = await fusee("status", "--seed", group.addresses[leader], "-o", "json")
+            return [(one["code"], one["replica"]) for one in json.loads(shown.stdout)["reasons"]]
+
+        overwrite(tmp_path / name / segment_name(1), 0, bytes(DATA_START + 4 * BLOCK))
+        damaged = [("log_damaged", NAMES.index(name))]
+        await until(reasons, lambda found: found == damaged, every_s=0.05)
+        assert "the log is whole again" not in caplog.text
+        await group.close(name)
+        await group.open(name)
+        await until(reasons, lambda found: not found, every_s=0.05)
+
+    assert "was rebuilt" in caplog.text
+    assert inspect_log(tmp_path / name).damaged_ops == []
