@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import re
 import sys
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import TRACE_CONTEXT_BYTES_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
+    from contextlib import AbstractContextManager
 
     RawHeaders = Iterable[tuple[bytes, bytes]]
 
@@ -43,22 +44,25 @@ def bounded(context: dict[str, str]) -> dict[str, str]:
     return context
 
 
-@contextmanager
-def continuing_trace(headers: RawHeaders) -> Generator[None, None, None]:
+def continuing_trace(headers: RawHeaders) -> AbstractContextManager[None]:
     """Make the trace of a request current, as the configured propagators read it.
 
     If a span is current already, the application's middleware has decided which trace the request
     belongs to, and that span stays current.
     """
-    with ExitStack() as stack:
-        # An engine that reports to a provider has imported this module when it opened.
-        if "opentelemetry.propagate" in sys.modules:
-            with suppress(Exception):  # Some propagators raise for a malformed header.
-                from opentelemetry import context, propagate, trace
+    # An engine that reports to a provider has imported this module when it opened.
+    return _continuing(headers) if "opentelemetry.propagate" in sys.modules else nullcontext()
 
-                if not trace.get_current_span().get_span_context().is_valid:
-                    caller = propagate.extract(_joined(headers), context.get_current())
-                    stack.callback(context.detach, context.attach(caller))
+
+@contextmanager
+def _continuing(headers: RawHeaders) -> Generator[None, None, None]:
+    from opentelemetry import context, propagate, trace
+
+    with ExitStack() as stack:
+        if not trace.get_current_span().get_span_context().is_valid:
+            with suppress(Exception):  # Some propagators raise for a malformed header.
+                caller = propagate.extract(_joined(headers), context.get_current())
+                stack.callback(context.detach, context.attach(caller))
         yield
 
 
