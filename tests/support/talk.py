@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import http.client
 import json
+import re
 import uuid
 from collections import defaultdict, deque
 from contextlib import contextmanager
 from typing import Any
 
 from fusee import Context, Retry, Signal, Stream, step, workflow
+from tests.support.children import ROOT
 from tests.support.waiting import until
 
 words = Stream[Any]("words")
@@ -59,6 +61,12 @@ async def recite(ctx: Context, *runs: dict[str, list[Any]]) -> None:
 
 
 WORKFLOWS = [talk, recite]
+
+
+def recipes(language):
+    """Return the manual's blocks for Flask, Django and their servers."""
+    section = (ROOT / "docs/streams.md").read_text().partition("### Flask and Django")[2]
+    return re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
 
 
 def parsed(lines):

@@ -430,15 +430,10 @@ async def test_a_route_chooses_the_form_of_its_values_and_its_restarts():
             await sent(fusee.Stream[int]("payments"), encode=encode)
 
 
-def recipes():
-    section = (ROOT / "docs/streams.md").read_text().partition("### Flask and Django")[2]
-    return re.findall(r"```python\n(.*?)```", section, re.DOTALL)
-
-
 def flask_client(engine, chat, tokens):
     app = pytest.importorskip("flask").Flask(__name__)
     names = {"app": app, "engine": SimpleNamespace(sync=engine), "chat": chat}
-    exec(recipes()[0], {**names, "fusee": fusee, "tokens": tokens})
+    exec(talk.recipes("python")[0], {**names, "fusee": fusee, "tokens": tokens})
     return app.test_client()
 
 
@@ -478,50 +473,6 @@ def test_the_manuals_view_for_flask_has_a_browser_try_again_in_an_outage():
 
     assert (reply.status_code, reply.mimetype) == (200, "text/event-stream")
     assert reply.text == "retry: 1000\n\n"
-
-
-DJANGO = """
-import contextlib, socket, sys, uvicorn, fusee
-from django.conf import settings
-from django.core.asgi import get_asgi_application
-from django.urls import path
-from msgspec.json import encode
-from starlette.applications import Starlette
-from starlette.routing import Mount
-from tests.support.talk import recite as chat, words as tokens
-
-settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="unused")
-engine = fusee.Engine.open(":memory:", workflows=[chat])
-listener = socket.create_server(("127.0.0.1", 0))
-exec(sys.argv[1])
-urlpatterns = [path("<chat_id>", chat_events)]
-
-@contextlib.asynccontextmanager
-async def lifespan(_):
-    async with engine:
-        await engine.start(chat, "open", {"words": ["a"]})
-        print(listener.getsockname()[1], flush=True)
-        yield
-
-app = Starlette(routes=[Mount("/", get_asgi_application())], lifespan=lifespan)
-uvicorn.Server(uvicorn.Config(app, log_level="warning")).run([listener])
-"""
-
-
-@pytest.mark.real
-@pytest.mark.slow
-def test_the_manuals_view_for_django_under_asgi_sends_items_while_the_run_is_open():
-    pytest.importorskip("django")
-    command = [sys.executable, "-c", DJANGO, recipes()[1]]
-    with subprocess.Popen(command, cwd=ROOT, env=environment(), stdout=subprocess.PIPE) as process:
-        try:
-            port = int(process.stdout.readline())
-
-            with listening(port, "/open") as events:
-                assert summary([next(events)]) == ["a"]
-            assert Client(port, "").get("/missing").status == 404
-        finally:
-            process.kill()
 
 
 APPLICATION = """
