@@ -76,6 +76,16 @@ def test_the_autoscaler_names_the_step_workers_their_pool_and_metrics_that_exist
         assert f"--pool={metric['selector']['matchLabels']['pool']}" in container["args"]
 
 
+def test_a_rollout_waits_until_the_api_has_accepted_each_new_step_worker():
+    spec = only("Deployment")["spec"]
+    (container,) = spec["template"]["spec"]["containers"]
+    path = container["readinessProbe"]["exec"]["command"][-1]
+
+    assert f"--ready-file={path}" in container["args"]
+    assert {"name": "tmp", "mountPath": str(Path(path).parent)} in container["volumeMounts"]
+    assert spec["strategy"]["rollingUpdate"]["maxUnavailable"] == 0
+
+
 def test_fusee_accepts_the_environment_of_a_compose_service():
     services = yaml.safe_load((COMPOSE_DIR / "compose.yml").read_text())["services"]
     replicas = {name: one for name, one in services.items() if "profiles" not in one}

@@ -8,6 +8,7 @@ import os
 import signal
 import ssl
 import sys
+from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
 from typing import TYPE_CHECKING
@@ -88,6 +89,12 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
     metavar="DURATION",
     help="How long running steps may go on after SIGTERM.",
 )
+@click.option(
+    "--ready-file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
+    help="Create this file once the API has accepted the step worker, for a readiness probe.",
+)
 @log_level_option
 def work(
     *,
@@ -100,6 +107,7 @@ def work(
     cert_file: Path | None,
     interceptors: str | None,
     drain: str,
+    ready_file: Path | None,
     log_level: str,
 ) -> None:
     """Run the functions of each MODULE that have @step(pool=NAME), until SIGTERM.
@@ -112,6 +120,9 @@ def work(
         drain_s = seconds(drain)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--drain") from None
+    if ready_file is not None:
+        ready_file = ready_file.absolute()  # The application may change the working directory.
+        _remove_ready_file(ready_file)
     api = StepApi(urls, _token_in(token_file), _tls_of(ca_file, cert_file))
     steps, chain = _steps_of(modules, pools), chain_of(load_interceptors(interceptors))
     logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
@@ -126,6 +137,11 @@ def work(
         names = " ".join(f"{spec.pool}/{spec.name}" for spec in steps)
         text = "fusee %s runs %s for %s with --slots %d, pid %d"
         LOGGER.info(text, fusee.__version__, names, " ".join(urls), slots, os.getpid())
+        if ready_file is not None:
+            try:
+                ready_file.touch()
+            except OSError as error:
+                ends.put(ConfigError(f"cannot create --ready-file {ready_file}: {error.strerror}"))
         if "NOTIFY_SOCKET" in os.environ:
             SystemdNotifier(asyncio.get_running_loop(), lambda: False).report_ready()
 
@@ -145,6 +161,9 @@ def work(
         worker.start()
         failure = ends.get()
         worker.close(drain_s)
+    if ready_file is not None:
+        with suppress(OSError):
+            ready_file.unlink()
     if failure is not None:
         raise failure
 
@@ -170,6 +189,15 @@ def _steps_of(modules: tuple[str, ...], pools: tuple[str, ...]) -> list[StepSpec
                 f" that defines or imports the steps (pools there: {', '.join(known) or 'none'})"
             )
     return [spec for spec in found.values() if spec.pool in pools]
+
+
+def _remove_ready_file(path: Path) -> None:
+    """Remove the empty file that a crashed process has left. Any other file is the user's."""
+    if not os.access(path.parent, os.W_OK | os.X_OK):
+        raise ConfigError(f"--ready-file {path} must be in a directory that you can write to")
+    if path.exists() and (path.stat().st_size or not path.is_file()):
+        raise ConfigError(f"--ready-file {path} exists and is not an empty file; name another")
+    path.unlink(missing_ok=True)
 
 
 def _token_in(path: Path | None) -> str:

@@ -496,6 +496,7 @@ async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_t
         ([__name__, "--pool", "shop", "--url", "fusee://a"], "http or https URL"),
         ([__name__, "--pool", "shop", "--drain", "soon"], "--drain"),
         ([__name__, "--pool", "shop", "--token-file", __file__], "only the token"),
+        ([__name__, "--pool", "shop", "--ready-file", "/no/such/ready"], "that you can write to"),
     ],
 )
 def test_the_command_says_what_is_wrong(arguments, text):
@@ -534,6 +535,36 @@ def test_the_command_connects_with_a_client_certificate_and_says_when_it_is_read
                 assert engine.start(doubling, "a", 2).result() == [0, 2]
             finally:
                 child.terminate()
+
+
+def test_the_command_removes_no_file_with_contents_for_a_ready_file(tmp_path):
+    (tmp_path / "notes").write_text("kept")
+    arguments = [__name__, "--pool", "shop", "--ready-file", str(tmp_path / "notes")]
+
+    result = CliRunner().invoke(cli, ["work", *arguments])
+
+    assert ("name another" in result.stderr, (tmp_path / "notes").read_text()) == (True, "kept")
+
+
+@pytest.mark.real
+def test_the_ready_file_exists_only_while_the_api_has_accepted_the_command(tmp_path):
+    ready = tmp_path / "ready"
+    (tmp_path / "tokens").write_text("w" * 20)
+    with served({"token_file": tmp_path / "tokens"}) as (_, client):
+        command = [sys.executable, "-m", "fusee.cli", "work", __name__, "--pool=shop"]
+        command += [f"--url=http://127.0.0.1:{client.port}", f"--ready-file={ready}"]
+        ready.touch()  # A crash has left it.
+        refused = subprocess.run(command, env=environment(), capture_output=True, check=False)
+        assert (refused.returncode != 0, ready.exists()) == (True, False)
+
+        command.append(f"--token-file={tmp_path / 'tokens'}")
+        with subprocess.Popen(command, env=environment()) as child:
+            try:
+                wait_until(ready.exists, every_s=0.05)
+            finally:
+                child.terminate()
+
+    assert (child.returncode, ready.exists()) == (0, False)
 
 
 @pytest.mark.real

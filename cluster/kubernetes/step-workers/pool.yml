@@ -14,6 +14,11 @@ metadata:
   name: shop-gpu
 spec:
   # The autoscaler sets the number of replicas.
+  # An old pod stops only when a new one has been ready for a while. This needs room for one more.
+  minReadySeconds: 10
+  strategy:
+    type: RollingUpdate
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:
     matchLabels: {app.kubernetes.io/name: shop-gpu}
   template:
@@ -40,6 +45,11 @@ spec:
             - --drain=30s
             - --url=http://shop-api:7118
             - --token-file=/etc/fusee/work/token
+            - --ready-file=/tmp/ready
+          readinessProbe: # The API has accepted the step worker, so its module and token are right.
+            exec: {command: [test, -e, /tmp/ready]}
+            periodSeconds: 2
+            failureThreshold: 1
           resources:
             requests: {cpu: "1", memory: 1Gi}
             limits: {memory: 1Gi}
