@@ -103,6 +103,7 @@ def cloud(monkeypatch, tmp_path_factory):
             "fusee_aws_key_name": "operator",
             "fusee_aws_ssh_cidrs": ["192.0.2.0/24"],
             "fusee_aws_app_cidrs": ["10.0.0.0/16"],
+            "fusee_aws_step_worker_cidrs": ["10.0.9.0/24"],
             "fusee_aws_inventory_file": str(tmp_path / "hosts.yml"),
         }
         yield stand_in, ec2, variables
@@ -139,6 +140,7 @@ def test_each_instance_gets_its_own_partition_and_a_second_run_changes_nothing(p
         (7001, "itself"),
         (7003, "itself"),
         (7003, "10.0.0.0/16"),
+        (7118, "10.0.9.0/24"),
         (8000, "10.0.0.0/16"),
     }
     written = Path(variables["fusee_aws_inventory_file"]).read_text()

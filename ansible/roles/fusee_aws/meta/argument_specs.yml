@@ -61,6 +61,15 @@ argument_specs:
         description: The port of the application.
         type: int
         default: 8000
+      fusee_aws_step_worker_cidrs:
+        description: The networks that may reach the HTTP API, such as those of the step workers.
+        type: list
+        elements: str
+        default: []
+      fusee_aws_api_port:
+        description: The port of the HTTP API.
+        type: int
+        default: 7118
       fusee_aws_new_hosts:
         description: The hosts to launch in place of terminated ones, or although the existing ones differ.
         type: list

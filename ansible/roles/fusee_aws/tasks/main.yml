@@ -60,6 +60,7 @@
     vpc_id: "{{ fusee_aws_vpc_id }}"
     rules: >-
       {{ fusee_aws_rules + ([fusee_aws_app_rule] if fusee_aws_app_cidrs else [])
+         + ([fusee_aws_api_rule] if fusee_aws_step_worker_cidrs else [])
          + fusee_aws_old_groups.security_groups | fusee.cluster.rules_between_replicas }}
   register: fusee_aws_security_group
 

@@ -19,3 +19,8 @@ fusee_aws_app_rule:
   ports: "{{ [fusee_aws_app_port, fusee_health_port | default(7003)] + fusee_aws_worker_ports }}"
   cidr_ip: "{{ fusee_aws_app_cidrs }}"
   rule_desc: The application, its probes and its metrics
+fusee_aws_api_rule:
+  proto: tcp
+  ports: ["{{ fusee_aws_api_port }}"]
+  cidr_ip: "{{ fusee_aws_step_worker_cidrs }}"
+  rule_desc: The HTTP API, for step workers
