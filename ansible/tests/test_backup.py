@@ -57,4 +57,5 @@ def test_a_release_with_a_backup_installs_what_the_extra_names():
     project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
     variables = yaml.safe_load((root / "ansible/roles/fusee/vars/main.yml").read_text())
 
-    assert variables["fusee_backup_requirements"] == project["optional-dependencies"]["backup"]
+    for extra in ("backup", "web"):
+        assert variables[f"fusee_{extra}_requirements"] == project["optional-dependencies"][extra]

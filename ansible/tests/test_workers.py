@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tomllib
 
+import pytest
 import yaml
 
 HOSTS = {f"h{n}": {"fusee_address": f"192.0.2.{n}"} for n in (1, 2, 3)}
@@ -29,7 +30,9 @@ def render(tmp_path, **chosen):
         for name, source in TEMPLATES.items()
     ]
     ports = "{{ [fusee_worker_ports, fusee_aws_worker_ports] | to_json }}"
+    requirements = {"content": "{{ fusee_all_requirements | to_json }}", "mode": "0644"}
     tasks += [
+        {"copy": requirements | {"dest": str(tmp_path / "requirements.json")}},
         {"include_vars": f"{roles}/fusee_aws/vars/main.yml"},
         {"copy": {"content": ports, "dest": str(tmp_path / "ports.json"), "mode": "0644"}},
     ]
@@ -93,3 +96,28 @@ def test_a_bad_number_of_workers_stops_a_deployment_before_it_connects(play):
     code, output = play("deploy", inventory=INVENTORY, fusee_cluster_name="x", fusee_workers=65)
 
     assert (code, "from 0 to 64" in output, "Inspect the host" in output) == (2, True, False)
+
+
+@pytest.mark.parametrize(
+    ("config", "environment", "has_web"),
+    [
+        ({"api": "0.0.0.0:7118"}, {}, True),
+        ({"api": None}, {"FUSEE_UI": "true"}, True),
+        ({"api": True, "ui": False}, {"FUSEE_API": "false"}, False),
+        ({}, {}, False),
+    ],
+)
+def test_a_release_has_the_extra_web_if_it_serves_the_api_or_the_ui(
+    tmp_path, config, environment, has_web
+):
+    render(tmp_path, fusee_config=config, fusee_environment=environment)
+
+    assert ("starlette" in (tmp_path / "requirements.json").read_text()) == has_web
+
+
+def test_the_table_web_reaches_the_configuration(tmp_path):
+    web = {"token_file": "/etc/tokens", "hosts": ["a", "b"], "roles": {"*": ["read"]}}
+
+    config, _, _ = render(tmp_path, fusee_config={"web": web | {"cert_file": None}})
+
+    assert config["web"] == web

@@ -56,7 +56,11 @@ def worker_addresses(
 
 
 def toml_value(value: object) -> str:
-    """Write a string, number or boolean as TOML, which spells these as JSON does."""
+    """Write a value as TOML, which spells all but tables as JSON does. A table omits its nulls."""
+    if isinstance(value, Mapping):
+        given = {str(key): one for key, one in value.items() if one is not None}
+        pairs = (f"{toml_value(key)} = {toml_value(one)}" for key, one in sorted(given.items()))
+        return f"{{{', '.join(pairs)}}}"
     return json.dumps(value, ensure_ascii=False)
 
 

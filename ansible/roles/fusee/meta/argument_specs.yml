@@ -69,7 +69,7 @@ argument_specs:
         type: dict
         default: {}
       fusee_config:
-        description: More settings for fusee.toml, with those of its tables below the keys cluster, backup and server. A null value restores Fusee's default.
+        description: More settings for fusee.toml, with those of its tables below keys such as cluster and web. A null value restores Fusee's default.
         type: dict
         default: {}
       fusee_encryption_keys:

@@ -5,7 +5,7 @@
     installed: "{{ fusee_host.releases }}"
     release: "{{ fusee_release }}"
     wheel_dir: "{{ fusee_wheel_dir }}"
-    requirements: "{{ fusee_requirements + (fusee_backup_requirements if fusee_backup_url else []) }}"
+    requirements: "{{ fusee_all_requirements }}"
     requirements_file: "{{ fusee_requirements_file }}"
     pip_arguments: "{{ fusee_pip_arguments }}"
     python: "{{ fusee_python }}"

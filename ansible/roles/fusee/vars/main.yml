@@ -22,5 +22,13 @@ fusee_backup_is_verified_here: >-
 fusee_config_path: /etc/fusee/fusee.toml
 fusee_keys_dir: /etc/fusee/payload-keys
 fusee_key_file: "{{ fusee_keys_dir }}/{{ (fusee_encryption_keys | map('trim') | join(' ') | hash('sha256'))[:16] }}.keys"
-# The content of Fusee's extra `backup`. Naming the extra could make pip look for Fusee in an index.
+# The contents of Fusee's extras. Naming an extra could make pip look for Fusee in an index.
 fusee_backup_requirements: ["obstore>=0.12.1,<0.13"]
+fusee_web_requirements: ["starlette>=1.0", "jinja2>=3.1.6", "uvicorn>=0.35", "httptools>=0.6.4"]
+fusee_serves_web: >-
+  {{ [fusee_environment.FUSEE_API | default(fusee_config.api) | default(false),
+      fusee_environment.FUSEE_UI | default(fusee_config.ui) | default(false)]
+     | select | map('string') | map('lower') | reject('in', ['false', 'no', 'off', '0']) | list | length > 0 }}
+fusee_all_requirements: >-
+  {{ fusee_requirements + (fusee_backup_requirements if fusee_backup_url else [])
+     + (fusee_web_requirements if fusee_serves_web else []) }}
