@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -61,3 +63,54 @@ def test_a_dry_run_on_this_machine_reaches_the_unit_and_prints_no_secret(play, t
     code, output = play("step_workers", "--check", "--diff", inventory=inventory, **VARIABLES)
 
     assert (code, "+Type=notify" in output, "a-secret-token" in output) == (0, True, False)
+
+
+SYSTEMCTL = """#!/bin/sh
+case "$1" in
+  show) printf 'LoadState=loaded\\nActiveState=active\\n';;
+  is-enabled) echo enabled;;
+  restart) echo "$2" >> {directory}/restarts; test ! -e "{directory}/broken-$2";;
+esac
+"""
+
+
+def test_a_play_stops_at_the_first_failure_and_the_next_one_finishes(tmp_path):
+    """The role's last tasks run on this machine, with a stand-in for systemctl."""
+    (tmp_path / "systemctl").write_text(SYSTEMCTL.format(directory=tmp_path))
+    (tmp_path / "systemctl").chmod(0o755)
+    (tmp_path / "started").mkdir()
+    (tmp_path / "hosts").write_text("[fusee_step_workers]\ng1 ansible_connection=local")
+
+    def play(release):
+        started = [{"path": str(path)} for path in (tmp_path / "started").iterdir()]
+        variables = VARIABLES | {
+            "ansible_become": False,
+            "ansible_python_interpreter": sys.executable,
+            "fusee_step_worker_processes": 3,
+            "fusee_step_worker_markers_dir": str(tmp_path / "started"),
+            # The results of the earlier tasks, once a previous play has installed every file.
+            "fusee_step_worker_built": {"release": release},
+            "fusee_step_worker_has_changed": False,
+            "fusee_step_worker_started": {"files": started},
+            "fusee_step_worker_enabled": {"files": []},
+        }
+        (tmp_path / "restarts").write_text("")
+        command = ["ansible-playbook", "-i", "hosts", "fusee.cluster.step_workers"]
+        command += ["-e", json.dumps(variables), "--start-at-task", "Start or restart the step*"]
+        done = subprocess.run(
+            command,
+            cwd=tmp_path,
+            env=os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}"},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            check=False,
+        )
+        return done.returncode, "".join(re.findall(r"\d", (tmp_path / "restarts").read_text()))
+
+    broken = tmp_path / "broken-fusee-work@2.service"
+    broken.touch()
+    failed = play("first")
+    broken.unlink()
+
+    assert failed == (2, "12")
+    assert [play("first"), play("first"), play("second")] == [(0, "23"), (0, ""), (0, "123")]

@@ -1,10 +1,19 @@
 ---
+- name: Look for the system packages
+  ansible.builtin.command:
+    argv: [dpkg-query, --show, "--showformat=${db:Status-Status}", python3-venv]
+  changed_when: false
+  failed_when: false
+  register: fusee_step_worker_package
+
 - name: Install the system packages
   ansible.builtin.apt:
     name: [python3-venv]
-    cache_valid_time: 86400
+    update_cache: true
     install_recommends: false
-  when: not ansible_check_mode
+  when:
+    - not ansible_check_mode
+    - fusee_step_worker_package.stdout != 'installed'
 
 - name: Create the service's user
   ansible.builtin.user:
@@ -16,10 +25,13 @@
 
 - name: Create the directories
   ansible.builtin.file:
-    path: "{{ item }}"
+    path: "{{ item.path }}"
     state: directory
-    mode: "0755"
-  loop: [/etc/fusee-work, "{{ fusee_step_worker_root }}/releases"]
+    mode: "{{ item.mode }}"
+  loop:
+    - {path: /etc/fusee-work, mode: "0755"}
+    - {path: "{{ fusee_step_worker_markers_dir }}", mode: "0700"}
+    - {path: "{{ fusee_step_worker_root }}/releases", mode: "0755"}
 
 - name: Find the installed releases
   ansible.builtin.find:
@@ -28,12 +40,12 @@
     hidden: true
     recurse: true
     depth: 2
-  register: fusee_step_worker_markers
+  register: fusee_step_worker_releases
 
 - name: Build the release beside the running one
   fusee.cluster.release:
     root: "{{ fusee_step_worker_root }}"
-    installed: "{{ fusee_step_worker_markers.files | map(attribute='path') | map('dirname') | map('basename') | list }}"
+    installed: "{{ fusee_step_worker_releases.files | map(attribute='path') | map('dirname') | map('basename') | list }}"
     wheel_dir: "{{ fusee_step_worker_wheel_dir }}"
     requirements: "{{ fusee_step_worker_requirements }}"
     pip_arguments: "{{ fusee_step_worker_pip_arguments }}"
@@ -41,19 +53,27 @@
     keep: 3
   register: fusee_step_worker_built
 
+- name: Find the revisions that the step workers have started with
+  ansible.builtin.find:
+    paths: "{{ fusee_step_worker_markers_dir }}"
+  register: fusee_step_worker_started
+
+# This comes before any file changes, because systemd may restart a step worker at any time.
+- name: Forget the other revisions
+  ansible.builtin.file:
+    path: "{{ item }}"
+    state: absent
+  loop: >-
+    {{ fusee_step_worker_started.files | map(attribute='path')
+       | reject('contains', '/' ~ fusee_step_worker_revision ~ '-') | list }}
+
 - name: Install the credentials
   ansible.builtin.copy:
     content: "{{ item.content }}\n"
     dest: /etc/fusee-work/{{ item.name }}
     owner: "{{ fusee_step_worker_user }}"
     mode: "0400"
-  loop:
-    - name: token
-      content: "{{ fusee_step_worker_token }}"
-    - name: payload.keys
-      content: "{{ fusee_step_worker_encryption_keys | map('trim') | join('\n') }}"
-    - name: ca.pem
-      content: "{{ lookup('ansible.builtin.file', fusee_step_worker_ca_file) if fusee_step_worker_ca_file else '' }}"
+  loop: "{{ fusee_step_worker_credential_files }}"
   when: item.content | length > 0
   no_log: true
   register: fusee_step_worker_credentials
@@ -81,22 +101,14 @@
   register: fusee_step_worker_enabled
 
 - name: Bring the services up to date
-  vars:
-    fusee_step_worker_services: >-
-      {{ ['fusee-work@'] | product(range(1, fusee_step_worker_processes | int + 1), ['.service'])
-         | map('join') | list }}
-    fusee_step_worker_has_changed: >-
-      {{ fusee_step_worker_link is changed or fusee_step_worker_unit is changed
-         or fusee_step_worker_credentials is changed }}
   when: not ansible_check_mode
   block:
+    # A loop over a single task would go on after a failure, and take every step worker down.
     - name: Start or restart the step workers, one at a time
-      ansible.builtin.systemd_service:
-        name: "{{ item }}"
-        state: "{{ 'restarted' if fusee_step_worker_has_changed else 'started' }}"
-        enabled: true
-        daemon_reload: true
+      ansible.builtin.include_tasks: service.yml
       loop: "{{ fusee_step_worker_services }}"
+      loop_control:
+        loop_var: fusee_step_worker_service
 
     - name: Stop the step workers beyond that number
       ansible.builtin.systemd_service:
