@@ -107,13 +107,32 @@ def test_an_operator_goes_from_the_overview_to_the_runs_of_a_problem(visit):
     bars.last.click()
     expect(page.locator("tbody .id").first).to_have_text("order-1044")
     page.go_back()
-    problem.get_by_role("link").click()
+    problem.get_by_role("link", name="2 runs").click()
     expect(page.locator("tbody .id")).to_have_text(["order-1044", "order-1041"])
     expect(page.locator(".last-error").first).to_contain_text("answered with 503")
 
     page.get_by_role("link", name="Clear").click()
     page.locator("[name=state]").select_option("waiting")
     expect(page.locator("tbody .id")).to_have_text(["order-1043"])
+
+
+def test_an_operator_dismisses_a_problem_and_still_finds_it_by_its_error(visit):
+    _, page, url = visit
+    page.goto(f"{url}overview")
+    problem = page.locator("#problems tr", has_text="ConnectionError")
+
+    problem.get_by_role("link", name="Dismiss").click()
+    page.get_by_role("button", name="Dismiss 1 run").click()
+    expect(page.locator("#state")).to_have_text("Dismiss: finished")
+
+    page.goto(f"{url}overview")
+    expect(page.locator("#dismissed")).to_contain_text("1 dismissed failure")
+    expect(problem).to_have_count(0)
+    page.goto(url)
+    page.locator("#search").fill("Payment gateway")
+    page.locator("#search").press("Enter")
+    expect(page.locator("tbody .id")).to_have_text(["order-1041"])
+    expect(page.locator("tbody .tag")).to_have_text("dismissed")
 
 
 def test_pages_fit_a_narrow_window_and_remember_the_theme(visit):
