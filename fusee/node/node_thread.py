@@ -28,6 +28,7 @@ from fusee.io.host.wakeup import Wakeup, direct_wakeup, wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
 from fusee.loop.host_support import new_thread_loop, threads_are_greenlets
+from fusee.node.addresses import ReplicaAddresses
 from fusee.node.admin.handler import AdminHandler
 from fusee.node.admin.handover import HandoverBridge
 from fusee.node.alarm import Alarm
@@ -158,6 +159,8 @@ class NodeThread:
         self.calls = RpcTransport(me.group_id, wake_engine, self._wake)
         """Carries forwarded calls between the engines of the group."""
         self.lag_probe = LagProbe(self._loop, self._wake, wake_engine, environment.clock)
+        self.addresses = ReplicaAddresses()
+        """Where the replica listens and connects. Replace it before `open`, if at all."""
         self._appends: deque[AppendRequest] = deque()
         self._confirm_token = 0
         self._wanted_op: OpNumber | None = None
@@ -360,7 +363,7 @@ class NodeThread:
                 self._serve(self._checkpoints)
             self.handovers = HandoverBridge(self.node, self._wake_engine, self._wake)
             handler = AdminHandler(self._me, self.node, self.handovers, self._tls)
-            self.requests = handler.requests
+            self.requests, handler.addresses = handler.requests, self.addresses
             self._peers = Peers(
                 self._me,
                 self.node,
@@ -371,7 +374,8 @@ class NodeThread:
             )
             self.node.tracker.refused = self._peers.refused
             try:
-                bound = await self._peers.listen(host, port)
+                bound = await self.addresses.listen(self._peers, host, port)
+                self.node.tracker.unbound_address = self._peers.unbound_address
                 self._opened.set_result(bound)
                 self._start(self._peers)
                 await self._is_over.wait()

@@ -48,6 +48,8 @@ class StatusTracker:
         self.connected: set[int] = set()
         self.refused: dict[str, int] = {}
         """Refused connections by reason, as counted by `Peers`."""
+        self.unbound_address = ""
+        """The recorded address at which this process could not listen, if any (L-9)."""
         self.asked_by = ""
         """The last operator who requested a view change."""
         self.heard_ns: dict[int, int] = {}
@@ -223,6 +225,10 @@ class StatusTracker:
             member_count=state.member_count,
             views_begun=dict(self._views_begun),
             learners=self.learners,
+            is_displaced=any(
+                (one.incarnation, one.address) == (state.incarnation, self.unbound_address)
+                for one in state.table.members
+            ),
             is_undecided=state.undecided is not None,
             is_blocked=self.is_blocked,
             key_problem=self.key_problem,

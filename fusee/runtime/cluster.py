@@ -24,7 +24,8 @@ class Cluster:
                 name="orders", certificates="/etc/fusee/tls")
 
     A group of one is as durable as its disk, and `fusee cluster grow` makes it three while it runs.
-    Once the group is initialized, its own member table is used instead of these addresses.
+    Once the group is initialized, its own member table is used instead of these addresses;
+    `fusee cluster set-address` records a changed one.
 
     Timeouts are durations: "500ms", a timedelta, or seconds. Give every replica the same values.
 

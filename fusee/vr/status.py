@@ -138,6 +138,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """Views that began here since the replica started, counted by why the previous view ended."""
     learners: tuple[PeerStatus, ...] = ()
     """On the primary, the learners, each under the slot that it will get."""
+    is_displaced: bool = False
+    """Whether it could not listen at the address that the member table has for it (L-9)."""
     is_undecided: bool = False
     """Whether the view that it should lead is blocked by a batch that no replica can read."""
     backoff_ms: float = 0.0

@@ -146,7 +146,28 @@ class Shrink(AdminMessage, frozen=True, tag="shrink"):
     grace_ms: GraceMs = GRACE_MS
 
 
-MemberChange = Replace | Grow | Shrink
+class SetAddresses(AdminMessage, frozen=True, tag="set_addresses"):
+    """Ask the primary to record new addresses of members (M-15). Otherwise like `Replace`."""
+
+    group_id: Identity
+    epoch: Number
+    members: tuple[Member, ...]
+    """The rows that change. They differ from the current ones only in their addresses."""
+    within_ms: TimeoutMs = 60_000
+    grace_ms: GraceMs = GRACE_MS
+
+
+class Redirect(AdminMessage, frozen=True, tag="redirect"):
+    """Ask a member to connect to the others at addresses that the group has yet to record."""
+
+    group_id: Identity
+    members: tuple[Member, ...]
+    """The whole member table, with those addresses."""
+    within_ms: TimeoutMs = 60_000
+    """After this time the member uses its own table again for new connections."""
+
+
+MemberChange = Replace | Grow | Shrink | SetAddresses
 """The requests that change the member table."""
 EpochChange = MemberChange | RaiseLevel
 """The requests that end the epoch."""
@@ -215,6 +236,8 @@ Question = (
     | Replace
     | Grow
     | Shrink
+    | SetAddresses
+    | Redirect
     | RaiseLevel
     | Release
     | HandOver
@@ -305,6 +328,10 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """On the primary, the learners that will become members once they have caught up."""
     learners: tuple[PeerReport, ...] = ()
     """The progress of those learners, each under the slot that it will get."""
+    configured_address: Text = ""
+    """On a member, its own address in its configuration. Earlier releases do not report it."""
+    start_id: bytes = b""
+    """The random ID of this start of its directory. Two IDs at one time reveal a copy (L-9)."""
     named: Annotated[tuple[Text, ...], msgspec.Meta(max_length=MEMBERS_MAX)] = ()
     """On a blank replica, the addresses of the group as configured in the application."""
     undecided: BlockingBatch | None = None

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import MEMBERS_MAX
-from fusee.vr.reconfig.members import GUESTS_FROM, guests_of
+from fusee.vr.reconfig.members import GUESTS_FROM, guests_of, is_replaced
 
 if TYPE_CHECKING:
     from collections.abc import Set as AbstractSet
@@ -146,6 +146,8 @@ class LocalIdentity(msgspec.Struct, frozen=True):
     origin: Origin | None = None
     format_level: int = INITIAL_LEVEL
     """The level that the group has committed. A replica that cannot read it is refused."""
+    is_removed: bool = False
+    """Whether the replica was a member, and knows that it has been replaced or removed."""
 
 
 def local_identity(superblock: Superblock, cluster: str, version: str) -> LocalIdentity:
@@ -162,14 +164,18 @@ def local_identity(superblock: Superblock, cluster: str, version: str) -> LocalI
         own=superblock.own,
         origin=superblock.origin,
         format_level=superblock.format_level,
+        is_removed=is_replaced(superblock),
     )
 
 
 def in_epoch(me: LocalIdentity, table: MemberTable) -> LocalIdentity:
     """Return the identity under a new member table, which may change its slot or its address."""
     own = next((row for row in table.members if row.incarnation == me.incarnation), None)
+    was_member = me.is_removed or me.own in me.members
     me = replace(me, epoch=table.epoch, members=table.members, format_level=table.format_level)
-    return me if own is None else replace(me, slot=own.slot, own=own)
+    if own is None:
+        return replace(me, is_removed=was_member)
+    return replace(me, slot=own.slot, own=own)
 
 
 def number_of(me: LocalIdentity, slot: int, incarnation: bytes, purpose: Purpose) -> int:
@@ -333,17 +339,12 @@ def _refused_member(
             " or belongs to another group",
         )
     if member is not None and not is_later and member.incarnation != incarnation:
-        if said.epoch < me.epoch:
-            return HandshakeRefusal(
-                RefusalReason.OTHER_INCARNATION,
-                f"the directory that had slot {said.slot} in epoch {said.epoch} is no member in"
-                f" epoch {me.epoch}. If it was replaced or removed, stop its replica for good",
-            )
         return HandshakeRefusal(
             RefusalReason.OTHER_INCARNATION,
-            f"{_label(me, slot)} has a different directory in epoch {me.epoch}. A replica that"
-            " lost its directory cannot rejoin under its old identity: run"
-            " `fusee cluster replace`, unless it is already running",
+            f"the replica that claims slot {said.slot} is no member in epoch {me.epoch}, where that"
+            f" slot belongs to a directory of {member.name}. If it was replaced or removed, stop"
+            " its replica for good. One that has lost its directory cannot rejoin under its old"
+            " identity: run `fusee cluster replace`, unless it is already running",
         )
     number = number_of(me, said.slot, incarnation, purpose)
     return check_certificate(me, number, names) or _refused_level(me, slot, said)

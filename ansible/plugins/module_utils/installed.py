@@ -53,8 +53,9 @@ def harmful_change(config: str, unit: str, wanted: Mapping[str, Any], *, is_runn
     if members[me["name"]] != me["peer"]:
         return (
             f"The group knows this replica at {members[me['name']]}, and would not find it at"
-            f" {me['peer']}. Restore fusee_address and fusee_peer_port. Only"
-            " fusee.cluster.replace_replica gives a member another address."
+            f" {me['peer']}. Restore fusee_address and fusee_peer_port. To move a"
+            " replica, change this host's fusee.toml and run `fusee cluster set-address`, or use"
+            " fusee.cluster.replace_replica."
         )
     if len(members) > len(wanted["members"]):
         return (

@@ -60,6 +60,7 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
     if vitals.certificate is not None and (code := code_of(vitals.certificate.expiry)):
         yield code
     own = {
+        ReasonCode.REPLICA_MOVED: status.is_displaced,
         ReasonCode.REPLICA_NOT_NORMAL: status.condition is not Condition.NORMAL,
         ReasonCode.REPLICA_REPAIRING: status.is_repairing,
         ReasonCode.LOG_DAMAGED: bool(status.log_fault),

@@ -36,6 +36,7 @@ from fusee.admin.status.members import (
     spare_of,
     with_connectivity,
 )
+from fusee.admin.status.moved import with_moved
 from fusee.admin.status.replies import NoReply, PollResult, Reply, group_of
 from fusee.admin.status.takeover import takeover_problems
 from fusee.base.ids import OpNumber
@@ -109,6 +110,7 @@ def evaluate_group(
     reasons += takeover_problems(replicas, answers.by_slot)
     if leader is None:
         reasons = _without_a_primary(answers, claims, replicas, reasons)
+    reasons = with_moved(reasons, answers.members, answers.by_slot)
     newest = answers.newest.report
     return GroupView(
         cluster=newest.cluster,
@@ -158,7 +160,9 @@ def _sorted(asked: Sequence[PollResult], group_id: bytes) -> _Answers | None:
     members = [one for one in ours if one.report.incarnation in slots]
     if not members:
         return None
-    # A member that was asked at two addresses counts once.
+    # A member that was asked at two addresses counts once, with its reply at the recorded one.
+    recorded = {(member.incarnation, member.address) for member in latest.members}
+    members.sort(key=lambda one: (one.report.incarnation, one.address) in recorded)
     by_slot = {slots[one.report.incarnation]: one for one in members}
     newest = max(by_slot.values(), key=lambda one: (one.report.epoch, one.report.view))
     others = tuple(one for one in asked if one not in members)

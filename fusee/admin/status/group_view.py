@@ -68,6 +68,8 @@ class ReasonCode(StrEnum):
     """The replica's directory is empty: its data was lost, or an init was interrupted."""
     REPLICA_SET_BACK = "replica_set_back"
     """The replica's directory was restored from an older copy, so it must be replaced."""
+    REPLICA_MOVED = "replica_moved"
+    """The replica answers at its configured address, and not at the one in the member table."""
     REPLICA_NOT_NORMAL = "replica_not_normal"
     REPLICA_REPAIRING = "replica_repairing"
     LOG_DAMAGED = "log_damaged"

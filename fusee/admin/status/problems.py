@@ -58,6 +58,8 @@ _REMEDIES = {
     ReasonCode.REPLICA_BLANK: "Restart {name} on its original directory. If that is lost: "
     + _REPLACE,
     ReasonCode.REPLICA_SET_BACK: "Restart {name} on an empty directory, then: " + _REPLACE,
+    ReasonCode.REPLICA_MOVED: "If its old process is stopped for good: fusee cluster set-address"
+    " {name}=ADDRESS",
     ReasonCode.REPLICA_NOT_NORMAL: "Restart {name} if it has stopped, and replace it if it is"
     " barred. Otherwise wait for it: " + _WATCH,
     ReasonCode.REPLICA_REPAIRING: "Keep the other replicas running until {name} has fetched its"

@@ -15,6 +15,7 @@ from fusee.cli.cluster.grow import grow
 from fusee.cli.cluster.init import init
 from fusee.cli.cluster.recover import recover
 from fusee.cli.cluster.replace import replace
+from fusee.cli.cluster.set_address import set_address
 from fusee.cli.cluster.shrink import shrink
 from fusee.cli.cluster.status import check, history, members, status
 from fusee.cli.cluster.upgrade import upgrade
@@ -37,7 +38,7 @@ def cluster() -> None:
 
 
 _READ_COMMANDS = (status, history, members, check)
-_WRITE_COMMANDS = (init, failover, grow, shrink, replace, upgrade, decide, recover)
+_WRITE_COMMANDS = (init, failover, grow, shrink, replace, set_address, upgrade, decide, recover)
 for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
     cluster.add_command(_command)
 

@@ -18,6 +18,7 @@ from fusee.admin.status.group_view import GroupView, Reason, ReasonCode
 from fusee.admin.status.poll import NoAnswer, poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
+from fusee.base.addresses import split_address
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.host_config import config_defaults
@@ -229,5 +230,14 @@ def _target_in(directory: Path, tls: Tls | None) -> GroupTarget:
     if not members:
         raise StandaloneDirectory(directory)
     addresses = tuple(member.address for member in members)
+    if not is_on_command_line("directory") and (cluster := config_defaults().cluster) is not None:
+        # After a move, the replicas answer only where the configuration has them.
+        configured = dict(zip(cluster.replicas, addresses_of(cluster), strict=True))
+        addresses += tuple(
+            new
+            for one in members
+            if (new := configured.get(one.name))
+            and split_address(new) != split_address(one.address)
+        )
     own = superblock.own
     return GroupTarget(addresses, tls, own.name if own is not None else "", superblock.group_id)

@@ -57,6 +57,8 @@ if TYPE_CHECKING:
     from fusee.wire.session import ReceivedMessage
 
 RECONNECT_S_MIN, RECONNECT_S_MAX = 0.005, 0.2
+REMOVED_RECONNECT_S = 5.0
+"""The delay after a refusal on a former member, which may be left running for days."""
 AWAIT_INCOMING_S = 0.5
 """How long to wait for a member with a lower slot to connect, before connecting to it."""
 CONNECT_S = 2.0
@@ -116,8 +118,12 @@ class Peers:
         self._up: dict[int, PeerConnection] = {}
         self._all: dict[PeerConnection, None] = {}  # The oldest first.
         self._calls: dict[tuple[int, Purpose, str, int], asyncio.Task[None]] = {}
-        listening = tls.listening if tls is not None else None
-        self._listener = Listener(self._connection, self.refused.note, listening, hello_s)
+        self.unbound_address = ""
+        """While the member table has this as its own address, the replica calls nobody (L-9)."""
+        self._addresses: Mapping[int, tuple[str, int]] = {}
+        self._redirects: Mapping[bytes, tuple[str, int]] = {}
+        self._redirects_end: asyncio.TimerHandle | None = None
+        self._listeners: list[Listener] = []
         self._cert_rotation = CertRotation(tls, self) if tls is not None else None
         self._has_failed = False
         self._last_message: AnyMessage | None = None
@@ -134,10 +140,13 @@ class Peers:
     async def listen(self, host: str, port: int) -> int:
         """Start listening and return the port, which the system chooses if `port` is 0.
 
-        Raises OSError if the address cannot be bound.
+        A second call adds an address. Raises OSError if the address cannot be bound.
         """
+        listening = self._tls.listening if self._tls is not None else None
+        listener = Listener(self._connection, self.refused.note, listening, self._hello_s)
+        self._listeners.append(listener)
         try:
-            return await self._listener.open(host, port)
+            return await listener.open(host, port)
         except OSError as error:
             raise OSError(
                 error.errno,
@@ -151,10 +160,11 @@ class Peers:
         A member with a lower slot normally connects to this one. After a membership change it may
         not know this address, so this replica connects to it if it stays away.
         """
+        self._addresses = addresses
         is_member = any(row.incarnation == self.me.incarnation for row in self.me.members)
         wanted = {
             (slot, purpose, *address)
-            for slot, address in addresses.items()
+            for slot, address in self._redirected(addresses).items()
             for purpose in (Purpose if is_member else (Purpose.PROTOCOL,))
             if (slot > self.me.slot or self.me.epoch > FIRST_EPOCH)
             and self._may_have(slot, purpose)
@@ -164,6 +174,23 @@ class Peers:
         for call in sorted(wanted - self._calls.keys()):
             task = asyncio.get_running_loop().create_task(self._keep_connected(*call))
             self._calls[call] = task
+
+    def redirect(self, addresses: Mapping[bytes, tuple[str, int]], for_s: float) -> None:
+        """Call members at these addresses, given by incarnation, for a limited time (M-15)."""
+        if self._redirects_end is not None:
+            self._redirects_end.cancel()
+        if addresses:
+            self._redirects_end = asyncio.get_running_loop().call_later(for_s, self.redirect, {}, 0)
+        self._redirects = addresses
+        self.call(self._addresses)
+
+    def _redirected(self, addresses: Mapping[int, tuple[str, int]]) -> dict[int, tuple[str, int]]:
+        """Return the addresses to call now."""
+        me, redirects = self.me, self._redirects
+        if me.own is not None and me.own.address == self.unbound_address and not redirects:
+            return {}
+        new = {row.slot: redirects.get(row.incarnation) for row in me.members}
+        return {slot: new.get(slot) or address for slot, address in addresses.items()}
 
     def _may_have(self, slot: int, purpose: Purpose) -> bool:
         """Return whether such a connection is allowed. Only members exchange forwarded calls."""
@@ -218,9 +245,12 @@ class Peers:
 
     async def close(self) -> None:
         """Close all connections and stop listening. Idempotent."""
-        await self._listener.close()
+        for listener in self._listeners:
+            await listener.close()
         if self._cert_rotation is not None:
             await self._cert_rotation.close()
+        if self._redirects_end is not None:
+            self._redirects_end.cancel()
         calls, self._calls = list(self._calls.values()), {}
         for task in calls:
             task.cancel()
@@ -268,6 +298,8 @@ class Peers:
                 await asyncio.shield(connection.gone)
                 if connection.session.peer is not None:
                     delay_s = RECONNECT_S_MIN
+                elif connection.session.ended is not None and self.me.is_removed:
+                    delay_s = REMOVED_RECONNECT_S
             # Add jitter, so that replicas that were cut off together do not reconnect together.
             await asyncio.sleep(delay_s * (0.5 + self._random.random() / 2))
             delay_s = min(2 * delay_s, RECONNECT_S_MAX)

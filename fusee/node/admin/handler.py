@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.node.addresses import ReplicaAddresses
 from fusee.node.admin.reconfig import ReconfigRequests
 from fusee.node.admin.request_bridge import RequestBridge
 from fusee.vr import log_selection
@@ -29,12 +30,14 @@ from fusee.wire.admin_messages import (
     PeerReport,
     Question,
     RaiseLevel,
+    Redirect,
     Replace,
     RequestRefusal,
     RequestRefusalReason,
     Reserve,
     Reserved,
     RunsRequest,
+    SetAddresses,
     Shrink,
     StatusReply,
     ViewBegun,
@@ -60,6 +63,7 @@ class AdminHandler:
     ) -> None:
         self._tls = tls
         self.requests = RequestBridge()
+        self.addresses = ReplicaAddresses()
         self._me = me
         self._node = node
         self._handovers = handovers
@@ -81,8 +85,10 @@ class AdminHandler:
                 return self._drain(question)
             case LeaveView():
                 return self._leave_view(question)
-            case Replace() | Grow() | Shrink():
+            case Replace() | Grow() | Shrink() | SetAddresses():
                 return await self._changes.carry_out(question)
+            case Redirect():
+                return self.addresses.redirect(question)
             case RaiseLevel():
                 return await self._changes.raise_level(question)
             case GiveUp():
@@ -136,6 +142,8 @@ class AdminHandler:
             undecided=_undecided(self._node.replica.state),
             peers=tuple(_peer(peer, status.head_op) for peer in status.peers),
             stopped=status.stopped[:400],
+            configured_address=self.addresses.configured,
+            start_id=b"".join(self._node.replica.state.lives[-1:]),
             coming=self._node.tracker.coming,
             learners=tuple(_peer(one, status.head_op) for one in status.learners),
             clock_ms=_whole(status.clock_ms),

@@ -3,8 +3,8 @@
     Replace, Grow ──> pending table ──the learners catch up──> steps finish ──> committed
                             └── they do not catch up in time ──> withdrawn (M-12)
 
-Shrink waits for the members that stay instead (M-13). RaiseLevel takes the same path, with the same
-members and no learners (K-4). A repeated request gets the same answer (M-11).
+Shrink and SetAddresses wait for members instead of learners (M-13). RaiseLevel takes the same path,
+with the same members and no learners (K-4). A repeated request gets the same answer (M-11).
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from fusee.wire.admin_messages import (
     Replaced,
     RequestRefusal,
     RequestRefusalReason,
+    SetAddresses,
     Shrink,
 )
 from fusee.wire.member_table import is_table
@@ -224,6 +225,12 @@ def _members_after(table: MemberTable, asked: MemberChange) -> tuple[Member, ...
     if isinstance(asked, Shrink):
         is_valid = len(table.members) == MEMBERS_MAX and len(_rows_of(table, asked)) == GROWTH
         return after_removing(table.members, asked.removed) if is_valid else ()
+    if isinstance(asked, SetAddresses):
+        moved = {one.incarnation: one.address for one in asked.members}
+        rows = tuple(
+            replace(one, address=moved.get(one.incarnation, one.address)) for one in table.members
+        )
+        return rows if moved and set(asked.members) <= set(rows) else ()
     if isinstance(asked, Grow):
         return (*table.members, *asked.members) if len(asked.members) == GROWTH else ()
     new = asked.member

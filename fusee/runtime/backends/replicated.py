@@ -30,6 +30,7 @@ from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.wal.files import read_superblock
 from fusee.io.wal.replica_open import NoPeerHasBatch
 from fusee.log.archive_hold import ArchiveHold
+from fusee.node.addresses import ReplicaAddresses
 from fusee.node.admin.bootstrap import ReplicaIdentity, make_initial_checkpoint, wait_for_init
 from fusee.node.history_file import HistoryFile
 from fusee.node.log_owner import ReplicaLogOwner
@@ -156,6 +157,11 @@ async def open_node(
     others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
     addresses = {one.slot: split_address(one.address) for one in others}
     store.on_ruined = thread.report_store_lost
+    thread.addresses = ReplicaAddresses(
+        cluster.replicas[cluster.me],
+        listens_at_both=cluster.listen is None,
+        check_secured=cluster.check_secured,
+    )
     await thread.open(*(cluster.listen or own))
     thread.call(addresses)
 
@@ -458,9 +464,12 @@ def check_identity(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
         if configured is not None and split_address(configured) != split_address(member.address):
             LOGGER.warning(
                 "replica %s is at %s in the group's member table, but at %s in the configuration;"
-                " using the member table",
+                " using the member table. If the replica has moved, run: fusee cluster set-address"
+                " %s=%s",
                 member.name,
                 member.address,
+                configured,
+                member.name,
                 configured,
             )
     cluster.check_secured({one.name: one.address for one in (*superblock.members, own)})

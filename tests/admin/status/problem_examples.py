@@ -71,6 +71,7 @@ EXAMPLES = {
     ReasonCode.REPLICA_UNREACHABLE: peers(is_connected=False),
     ReasonCode.REPLICA_BLANK: lambda _: Vitals(stage=EngineStage.BLANK),
     ReasonCode.REPLICA_SET_BACK: peers(fault="an older copy"),
+    ReasonCode.REPLICA_MOVED: node(is_displaced=True),
     ReasonCode.REPLICA_NOT_NORMAL: node(condition=Condition.SYNCING),
     ReasonCode.REPLICA_REPAIRING: node(is_repairing=True),
     ReasonCode.LOG_DAMAGED: node(log_fault="the file is missing"),
