@@ -275,11 +275,12 @@ sim-all: $(DEV) ## simulate every level with new seeds, for MINUTES=60 in all
 	@$(SWARM) --level all --seeds fresh --minutes $(MINUTES)
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
-sim-groups: $(DEV) ## simulate groups and servers with new seeds for thirty minutes
+sim-groups: $(DEV) ## simulate groups and servers with new seeds for 35 minutes
 	@$(BIN)/python -m sim.swarm --level protocol --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level node --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level group --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
+	@$(BIN)/python -m sim.swarm --level members --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level server --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level model_server --seeds fresh --minutes 5
 

@@ -74,6 +74,8 @@ class Machine(StoreWorld):
         """Whether another machine is to have its place, or has."""
         self.is_retired = False
         """Whether the group has decided so."""
+        self.has_moved = False
+        """Whether its directory is at an address that an operator has yet to have recorded."""
         self.is_set_back = False
         """Whether its disk is an earlier copy of itself."""
         self.is_barred = False
@@ -133,12 +135,19 @@ class Machine(StoreWorld):
         self.crash()
         self.mount_own()
         self.disk.wipe()
-        self.is_set_back = self.is_barred = False
+        self.is_set_back = self.is_barred = self.has_moved = False
         self.platters = DurableState(self.disk)
         self.written.clear()
         self.stores, self.was_store_hurt = self.blank_stores(), False
         self.disks_lost += 1
         self._moves += moves
+
+    def change_address(self) -> None:
+        """Crash, and come back with the same directory at another address."""
+        self.crash()
+        self.network.former_hosts.add(host_of(self.slot, self._moves))
+        self._moves += 1
+        self.has_moved = True
 
     def mount(self, other: Machine) -> None:
         """Let it die, and come back on what the directory of another member holds."""

@@ -23,6 +23,7 @@ from sim.cluster.retention import overstayed
 from sim.cluster.store_checker import ReferenceStores
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from random import Random
 
     from fusee.engine.commit_log import Role
@@ -145,6 +146,19 @@ class ClusterObserver(WorldWatcher):
             machine.marks.hit("replace:elsewhere")
         if member not in self.promises.tables.get(epoch, ()):
             self._ledger.blame(f"{member.name} is called a member before that is decided (M-11)")
+
+    def on_shrunk(self, *removed: Machine) -> None:
+        """Check that the group has committed a removal that an operator was told of (M-11)."""
+        removed[0].marks.hit("shrink:done")
+        if not all(machine.is_retired for machine in removed):
+            self._ledger.blame("replicas are called removed before that is committed (M-11)")
+
+    def on_recorded(self, addresses: Mapping[str, str], epoch: int) -> None:
+        """Check that the group has committed the addresses that an operator was told of (M-11)."""
+        self.machines[0].marks.hit("address:done")
+        rows = {(one.name, one.address) for one in self.promises.tables.get(epoch, ())}
+        if not rows.issuperset(addresses.items()):
+            self._ledger.blame(f"{addresses} are called recorded before that is committed (M-11)")
 
     # ------------------------------------------------------------ run stores
 

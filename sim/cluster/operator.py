@@ -6,8 +6,8 @@ A healthy machine that was replaced is left running or switched off, perhaps for
 on, it is restarted again and again, as by a supervisor that was not updated.
 
 The operator runs the real command, on a separate machine that is never partitioned. The command may
-get too short a timeout, and is run again whatever it reports. The same holds for the command
-that finalizes an upgrade.
+get too short a timeout, and is run again whatever it reports. The same holds for the commands
+that finalize an upgrade, shrink the group and record new addresses.
 """
 
 from __future__ import annotations
@@ -24,6 +24,8 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.learners import wait_for_primary
 from fusee.cli.cluster.replace import replace_member
+from fusee.cli.cluster.set_address import record_addresses
+from fusee.cli.cluster.shrink import remove_members
 from fusee.cli.cluster.upgrade import _finalize
 from fusee.cli.exit_codes import CommandFailed
 from fusee.cli.target.group import GroupTarget
@@ -60,6 +62,7 @@ class Operator:
         self._machines = witness.machines
         self._loop = ThreadLoop(network, OWN_SLOT, self._on_error, lambda: None, delay_us=lambda: 0)
         self._cases: set[Machine] = set()
+        self._is_shrinking = self._is_recording = False
         self.is_founding = False
 
     def found(self) -> None:
@@ -78,6 +81,19 @@ class Operator:
         """Have a replica replaced that is well; then switch it off for so long, if at all."""
         self._cases.add(new)
         self._begin(self._move(old, new, off_s))
+
+    def shrink(self, first: Machine, second: Machine, off_s: float | None) -> None:
+        """Remove two of five replicas; then switch them off for `off_s`, unless that is None."""
+        first.has_successor = second.has_successor = self._is_shrinking = True
+        self._begin(self._shrink(first, second, off_s))
+
+    def change_addresses(self, *machines: Machine, after_s: float = 0.0) -> None:
+        """Restart machines at new addresses, and begin to record those after a while."""
+        for machine in machines:
+            machine.change_address()
+        if not self._is_recording:
+            self._is_recording = True
+            self._begin(self._record_addresses(after_s))
 
     def await_barring(self, machine: Machine) -> None:
         """Have a replica that was set back replaced, once its directory is refused."""
@@ -107,8 +123,9 @@ class Operator:
 
     @property
     def is_done(self) -> bool:
-        """Whether nobody who is there waits to be a member."""
-        return all(machine.is_away for machine in self._cases)
+        """Whether the group is not shrinking, and no running machine waits for a command."""
+        waiting = (*self._cases, *(machine for machine in self._machines if machine.has_moved))
+        return not self._is_shrinking and all(machine.is_away for machine in waiting)
 
     def end(self) -> None:
         """Give up whatever is under way."""
@@ -148,6 +165,42 @@ class Operator:
                     return
             await asyncio.sleep(AGAIN_S)
 
+    async def _shrink(self, first: Machine, second: Machine, off_s: float | None) -> None:
+        """Run `fusee cluster shrink` until it succeeds."""
+        while self._is_shrinking:
+            await asyncio.sleep(AGAIN_S)
+            target, timeout_s = self._target(), self._random.choice(TIMEOUTS_S)
+            if (view := target.evaluate(await poll_group(target.seeds))) is None:
+                continue
+            try:
+                names = first.name, second.name
+                await remove_members(target.pinned_to(view), view, names, timeout_s, self._grace())
+                self._is_shrinking = False
+            except (CannotJoin, CommandFailed):
+                first.marks.hit("shrink:again")
+        self._witness.on_shrunk(first, second)
+        for machine in (first, second):
+            self._begin(self._retire(machine, off_s))
+
+    async def _record_addresses(self, after_s: float) -> None:
+        """Run `fusee cluster set-address` whenever running machines have moved."""
+        await asyncio.sleep(after_s)
+        while any(one.has_moved for one in self._machines):
+            await asyncio.sleep(AGAIN_S)
+            moved = [one for one in self._machines if one.has_moved and not one.is_away]
+            if not moved:
+                continue
+            wanted, timeout_s = {m.name: m.address for m in moved}, self._random.choice(TIMEOUTS_S)
+            try:
+                _, now = await record_addresses(self._target(), wanted, timeout_s, self._grace())
+            except (CannotJoin, CommandFailed):
+                moved[0].marks.hit("address:again")
+                continue
+            self._witness.on_recorded(wanted, now.epoch)
+            for machine in moved:
+                machine.has_moved &= machine.address != wanted[machine.name]
+        self._is_recording = False
+
     def _grace(self) -> StepGrace:
         return StepGrace(self._random.choice(GRACES_S), say=lambda line: None)
 
@@ -164,6 +217,9 @@ class Operator:
 
     async def _move(self, old: Machine, new: Machine, off_s: float | None) -> None:
         await self._replace(new, 0.0, is_sure=True)
+        await self._retire(old, off_s)
+
+    async def _retire(self, old: Machine, off_s: float | None) -> None:
         if off_s is None:
             old.marks.hit("retired:stays")
         elif not old.is_away:

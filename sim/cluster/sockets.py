@@ -11,6 +11,7 @@ that Fusee sets on its sockets.
 
 from __future__ import annotations
 
+import errno
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
@@ -72,6 +73,8 @@ class Network:
 
     def __init__(self, scheduler: Scheduler, random: Random, mean_us: int, stall: float) -> None:
         self.listeners: dict[int, Listener] = {}
+        self.former_hosts: set[str] = set()
+        """The addresses that machines have given up. Nothing can listen at them."""
         self.scheduler = scheduler
         self.cut: set[tuple[int, int]] = set()
         """From whom to whom nothing passes."""
@@ -105,7 +108,9 @@ class Network:
         )
 
     def listen(self, host: str, loop: ThreadLoop, make: Any) -> Listener:
-        """Open the port of a node."""
+        """Open the port of a node. Raises OSError if its machine no longer has the address."""
+        if host in self.former_hosts:
+            raise OSError(errno.EADDRNOTAVAIL, "Cannot assign requested address")
         listener = self.listeners[_slot_at(host)] = Listener(self, host, loop, make)
         return listener
 

@@ -156,10 +156,14 @@ class Callers:
 class Seed:
     """One seed of this level, from drawing its faults to its verdict."""
 
+    members = MEMBERS
+
     def __init__(self, seed: int, options: Options) -> None:
         self.seed = seed
         self.options = options
-        weather = self.weather = draw_weather(stream(seed, "weather"), options.without, MEMBERS)
+        weather = self.weather = draw_weather(
+            stream(seed, "weather"), options.without, self.members
+        )
         is_on_files = options.workload == "files"
         weather.chances.update(file_chances(seed, options.without, is_on_files=is_on_files))
         level = options.format_level

@@ -17,7 +17,7 @@ from sim.cluster.loops import ThreadLoop
 from sim.cluster.primary_checker import PrimaryChecker
 from sim.cluster.sockets import PORT, SILENT_US, Network, host_of
 from sim.cluster.uptime import Uptime
-from sim.levels import cluster
+from sim.levels import cluster, members
 
 ROOT = Path(__file__).parents[2]
 TRACES = """
@@ -35,6 +35,14 @@ def test_seeds_of_whole_groups_are_clean_and_do_some_work():
     assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     assert sum(outcome.counters["steps"] for outcome in outcomes) > 40 * len(outcomes)
     assert sum(outcome.counters["reigns"] for outcome in outcomes) > 2 * len(outcomes)
+
+
+@pytest.mark.slow
+def test_groups_shrink_and_change_their_addresses_under_faults():
+    outcomes = [members.run_seed(seed) for seed in range(4)]
+
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
+    assert {"shrink:done", "address:done"} <= {mark for one in outcomes for mark in one.marks}
 
 
 def test_a_group_that_began_alone_ends_what_was_begun_then():
