@@ -116,6 +116,12 @@ OVERVIEW = Dashboard(
                 red_from=1,
             ),
             Panel(
+                "Problems",
+                "What fusee cluster status reports, as far as each replica sees it. Should be 0.",
+                "short",
+                {"{{code}}": f"max by (code) (fusee_problem{{{GROUP}}}) == 1 or on () vector(0)"},
+            ),
+            Panel(
                 "Who leads",
                 "Green is the primary. It should change only with restarts and failovers.",
                 "bool_yes_no",

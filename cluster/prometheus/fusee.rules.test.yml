@@ -479,3 +479,60 @@ tests:
             exp_annotations:
               summary: 'c has the problem replica_unconnected: see fusee cluster status'
               runbook: docs/monitoring.md#fuseeproblem
+
+  - name: a queue that admits nothing is an alert across a failover, unless it is paused, slow by design, moving or empty
+    interval: 30s
+    input_series:
+      - {series: 'fusee_queue_waiting_runs{cluster="c",instance="a",queue="stuck"}', values: 7x59 stale}
+      - {series: 'fusee_queue_admitted_total{cluster="c",instance="a",queue="stuck"}', values: 40x59 stale}
+      - {series: 'fusee_queue_waiting_runs{cluster="c",instance="b",queue="stuck"}', values: _x60 7x90}
+      - {series: 'fusee_queue_admitted_total{cluster="c",instance="b",queue="stuck"}', values: _x60 0x90}
+      - {series: 'fusee_queue_waiting_runs{cluster="c",instance="a",queue="paused"}', values: 7x150}
+      - {series: 'fusee_queue_paused{cluster="c",instance="a",queue="paused"}', values: 1x150}
+      - {series: 'fusee_queue_waiting_runs{cluster="c",instance="a",queue="daily"}', values: 7x150}
+      - {series: 'fusee_queue_rate_per_second{cluster="c",instance="a",queue="daily"}', values: 0.0000116x150}
+      - {series: 'fusee_queue_waiting_runs{cluster="c",instance="a",queue="moving"}', values: 7x150}
+      - {series: 'fusee_queue_admitted_total{cluster="c",instance="a",queue="moving"}', values: 0x49 1x49 2x50}
+      - {series: 'fusee_queue_waiting_runs{cluster="c",instance="a",queue="empty"}', values: 0x150}
+    alert_rule_test:
+      - {alertname: FuseeQueueStalled, eval_time: 59m, exp_alerts: []}
+      - alertname: FuseeQueueStalled
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, queue: stuck}
+            exp_annotations:
+              summary: '7 runs wait in the queue stuck of c, which admits none'
+              runbook: docs/monitoring.md#fuseequeuestalled
+
+  - name: a pool without a step worker is an alert soon, one behind endless steps later, and a busy one never
+    interval: 30s
+    input_series:
+      - {series: 'fusee_pool_waiting_steps{cluster="c",instance="a",pool="deserted"}', values: 3x150}
+      - {series: 'fusee_pool_running_steps{cluster="c",instance="a",pool="deserted"}', values: 0x150}
+      - {series: 'fusee_pool_started_steps_total{cluster="c",instance="a",pool="deserted"}', values: 5x150}
+      - {series: 'fusee_pool_waiting_steps{cluster="c",instance="a",pool="hung"}', values: 4x150}
+      - {series: 'fusee_pool_running_steps{cluster="c",instance="a",pool="hung"}', values: 2x150}
+      - {series: 'fusee_pool_started_steps_total{cluster="c",instance="a",pool="hung"}', values: 2x150}
+      - {series: 'fusee_pool_waiting_steps{cluster="c",instance="a",pool="busy"}', values: 900x150}
+      - {series: 'fusee_pool_running_steps{cluster="c",instance="a",pool="busy"}', values: 2x150}
+      - {series: 'fusee_pool_started_steps_total{cluster="c",instance="a",pool="busy"}', values: 0+3x150}
+      - {series: 'fusee_pool_waiting_steps{cluster="c",instance="a",pool="quick"}', values: 1x150}
+      - {series: 'fusee_pool_running_steps{cluster="c",instance="a",pool="quick"}', values: 0x150}
+      - {series: 'fusee_pool_started_steps_total{cluster="c",instance="a",pool="quick"}', values: 0+9x150}
+    alert_rule_test:
+      - {alertname: FuseePoolWithoutWorker, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseePoolWithoutWorker
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, pool: deserted}
+            exp_annotations:
+              summary: '3 steps wait in the pool deserted of c, and no step worker takes them'
+              runbook: docs/monitoring.md#fuseepoolwithoutworker
+      - {alertname: FuseePoolStalled, eval_time: 59m, exp_alerts: []}
+      - alertname: FuseePoolStalled
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, pool: hung}
+            exp_annotations:
+              summary: '4 steps wait in the pool hung of c behind steps that do not end'
+              runbook: docs/monitoring.md#fuseepoolstalled

@@ -162,6 +162,38 @@ groups:
         annotations:
           summary: 'Schedule {{ $labels.schedule }} in {{ $labels.cluster }} cannot start its run'
           runbook: docs/monitoring.md#fuseeschedulecannotstart
+      # The ranges bridge a failover. A queue with a rate may be meant to admit rarely.
+      - alert: FuseeQueueStalled
+        expr: >-
+          max by (cluster, queue) (max_over_time(fusee_queue_waiting_runs[1m])) > 0
+          unless sum by (cluster, queue) (increase(fusee_queue_admitted_total[5m])) > 0
+          unless max by (cluster, queue) (max_over_time(fusee_queue_paused[1m])) == 1
+          unless max by (cluster, queue) (max_over_time(fusee_queue_rate_per_second[1m])) < 1 / 3600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} runs wait in the queue {{ $labels.queue }} of {{ $labels.cluster }}, which admits none'
+          runbook: docs/monitoring.md#fuseequeuestalled
+      - alert: FuseePoolWithoutWorker
+        expr: >-
+          max by (cluster, pool) (max_over_time(fusee_pool_waiting_steps[1m])) > 0
+          unless sum by (cluster, pool) (increase(fusee_pool_started_steps_total[5m])) > 0
+          unless max by (cluster, pool) (max_over_time(fusee_pool_running_steps[1m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} steps wait in the pool {{ $labels.pool }} of {{ $labels.cluster }}, and no step worker takes them'
+          runbook: docs/monitoring.md#fuseepoolwithoutworker
+      - alert: FuseePoolStalled
+        expr: >-
+          max by (cluster, pool) (max_over_time(fusee_pool_waiting_steps[1m])) > 0
+          and max by (cluster, pool) (max_over_time(fusee_pool_running_steps[1m])) > 0
+          unless sum by (cluster, pool) (increase(fusee_pool_started_steps_total[5m])) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} steps wait in the pool {{ $labels.pool }} of {{ $labels.cluster }} behind steps that do not end'
+          runbook: docs/monitoring.md#fuseepoolstalled
       - alert: FuseeLogDeviceSlow
         expr: >-
           histogram_quantile(0.99, rate(fusee_log_write_duration_seconds_bucket[5m]))
@@ -270,7 +302,7 @@ groups:
           code!~"no_primary|no_quorum|undecided|not_initialised|engine_blocked|clock_apart",
           code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
           code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
-          code!~"certificate_expiring|certificate_expired",
+          code!~"certificate_expiring|certificate_expired|schedule_cannot_start",
           code!~"no_workers|worker_lost|shards_reserved|shards_unowned"}[1m])) == 1
         for: 15m
         labels: {severity: warning}

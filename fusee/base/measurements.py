@@ -139,6 +139,16 @@ class QueueUsage:
 
 
 @dataclass(frozen=True, slots=True)
+class PoolUsage:
+    """The attempts of one pool's remote steps."""
+
+    waiting: int
+    running: int
+    started: int
+    """How many step workers have taken from this primary."""
+
+
+@dataclass(frozen=True, slots=True)
 class OutboxUsage:
     """The rows of one outbox table, as a relay has last counted them."""
 
@@ -161,15 +171,16 @@ class Measurements:
         """By workflow label and range of attempts. It is replaced as a whole, never changed."""
         self.pending_timers: int | None = None
         self.limits: dict[str, LimitUsage] = {}
-        self.pools: dict[str, tuple[int, int]] = {}
-        """By pool, how many attempts wait for a step worker, and how many run."""
         """By name. It is replaced as a whole, never changed."""
+        self.pools: dict[str, PoolUsage] = {}
+        """The same for the pools."""
         self.queues: dict[str, QueueUsage] = {}
         """The same for the queues."""
         self.outboxes: dict[str, OutboxUsage] = {}
         """The same for the outboxes that relays of this engine deliver."""
         self.schedules: dict[str, Counter[str]] = {OTHER_WORKFLOW: Counter()}
         """The events of each schedule. A new name replaces the dict, and never changes it."""
+        self.failing_schedules: tuple[str, ...] = ()
         self.workers: WorkerReport | None = None
         self.is_encrypted: bool | None = None
         self.key_ids: tuple[str, ...] = ()

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Request
+    from fusee.base.measurements import PoolUsage
     from fusee.engine.permits import PermitTable
     from fusee.wire.calls import OfferEvent
 
@@ -47,7 +48,7 @@ class BrokerService:
         assert isinstance(request, PollStepsRequest), request
         return await self._poll(request)
 
-    def usage(self) -> dict[str, tuple[int, int]]:
+    def usage(self) -> dict[str, PoolUsage]:
         """See `Broker.usage`."""
         return self._broker.usage()
 

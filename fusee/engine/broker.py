@@ -29,6 +29,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX
+from fusee.base.measurements import PoolUsage
 from fusee.engine.permits import LimitUse
 from fusee.wire.calls import OfferEvent
 
@@ -160,7 +161,8 @@ class Broker:
         self._woken: dict[Poll, None] = {}
         self._ended: OrderedDict[str, FinishStatus] = OrderedDict()
         """The tokens that have finished recently, and the IDs of the attempts that have closed."""
-        self._pools: dict[str, None] = {}
+        self._pools: dict[str, int] = {}
+        """How many attempts step workers have taken from each pool."""
         self._ranks = count()
         self._outcome_bytes = 0
         self._quiet_ticks = TICKS_PER_LEASE
@@ -171,12 +173,14 @@ class Broker:
         """Whether a tick would change nothing."""
         return not (self._sessions or self._polls or self._active or self._quiet_ticks)
 
-    def usage(self) -> dict[str, tuple[int, int]]:
-        """Return for each pool how many attempts wait for a step worker, and how many run."""
+    def usage(self) -> dict[str, PoolUsage]:
+        """Return the figures of each pool."""
         running = Counter(attempt.pool for attempt in self._active if attempt.leases)
         return {
-            pool: (sum(map(len, self._ready.get(pool, {}).values())), running[pool])
-            for pool in self._pools
+            pool: PoolUsage(
+                sum(map(len, self._ready.get(pool, {}).values())), running[pool], started
+            )
+            for pool, started in self._pools.items()
         }
 
     def close(self) -> None:
@@ -265,6 +269,8 @@ class Broker:
                 poll.calls.append((offer.token, offer.call))
                 attempt.leases[offer.token] = _Lease(poll.asked.worker)
                 offered.told = "running"
+                if attempt.pool in self._pools:
+                    self._pools[attempt.pool] += 1
         elif offer.token:
             self._decide(attempt, offer.token, "recorded" if offer.state == "closed" else "refused")
         if offer.state == "closed":
@@ -557,7 +563,7 @@ class Broker:
 
     def _note_pool(self, pool: str) -> None:
         if len(self._pools) < POOLS_MAX:
-            self._pools[pool] = None
+            self._pools.setdefault(pool, 0)
 
 
 def _id_of(token: str) -> str:

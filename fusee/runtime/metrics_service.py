@@ -2,7 +2,7 @@
 
 It runs only in an engine that has a health endpoint. It counts committed work with each tick, and
 has one timer for what must also be measured while the engine idles: the lag of the event loop, the
-held and retrying runs, the free space and a server's workers.
+held and retrying runs, the failing schedules, the free space and a server's workers.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from fusee.admin.status.schedules import failing_schedules
 from fusee.base.errors import FuseeError
 from fusee.base.measurements import (
     ATTEMPT_RANGES,
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
     from pathlib import Path
 
+    from fusee.base.measurements import PoolUsage
     from fusee.engine.core import Core
     from fusee.engine.permits import LimitInfo
     from fusee.io.host.environment import Environment
@@ -105,7 +107,7 @@ class MetricsService(Service):
         environment: Environment,
         workflows: Iterable[str],
         check_space: Callable[[], None],
-        pool_usage: Callable[[], dict[str, tuple[int, int]]],
+        pool_usage: Callable[[], dict[str, PoolUsage]],
     ) -> None:
         self._core = core
         self._backend = backend
@@ -122,6 +124,8 @@ class MetricsService(Service):
         self._held = _PacedCount(loop, self._update_held, HELD_PAUSE_S_MIN)
         self._retrying = _PacedCount(loop, self._update_retrying, RETRYING_PAUSE_S_MIN)
         self._retrying_counted_at: object = None
+        self._schedules = _PacedCount(loop, self._update_schedules, RETRYING_PAUSE_S_MIN)
+        self._schedules_read_at: tuple[int, int] | None = None
         self._held_counted_at: tuple[int, int, int] | None = None
         """The reign, the number of holds and the commit when held runs were last counted."""
         self._server = backend if isinstance(backend, WorkerHost) else None
@@ -147,7 +151,7 @@ class MetricsService(Service):
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             measurements.limits, measurements.retrying_runs = {}, None
-            measurements.queues = {}
+            measurements.queues, measurements.failing_schedules = {}, ()
             return
         # A worker knows only the runs in its memory. Its server counts them all.
         measurements.open_runs = core.table.open_count if core.shards is None else None
@@ -169,7 +173,8 @@ class MetricsService(Service):
             await asyncio.wait(tasks)
 
     def _tasks(self) -> list[asyncio.Task[None]]:
-        return [count.task for count in (self._held, self._retrying) if count.task is not None]
+        counts = self._held, self._retrying, self._schedules
+        return [count.task for count in counts if count.task is not None]
 
     def _sample_batch(self) -> None:
         """Measure the newest committed batch, which the node still has in memory."""
@@ -201,6 +206,7 @@ class MetricsService(Service):
         self._check_space()
         self._held.start_if(self._may_held_differ)
         self._retrying.start_if(self._may_retrying_differ)
+        self._schedules.start_if(self._may_schedules_differ)
         directory = self._backend.directory
         if directory is not None and now_s >= self._disk_due_s and not self._is_reading_disk:
             self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
@@ -292,3 +298,19 @@ class MetricsService(Service):
                 retrying[self.measurements.label_of(workflow or ""), label] += count
         if core.log.reign == reign and not core.gate.shut:
             self.measurements.retrying_runs, self._retrying_counted_at = retrying, counted_at
+
+    # ------------------------------------------------------------ schedules
+
+    def _may_schedules_differ(self) -> bool:
+        log = self._core.log
+        if self._store is None or self._core.gate.shut:
+            return False
+        return self._schedules_read_at != (log.reign, log.committed_op)
+
+    async def _update_schedules(self) -> None:
+        assert self._store is not None
+        log = self._core.log
+        read_at = log.reign, log.committed_op
+        failing = await failing_schedules(self._store.feeder.search.find)
+        if log.reign == read_at[0] and not self._core.gate.shut:
+            self.measurements.failing_schedules, self._schedules_read_at = failing, read_at

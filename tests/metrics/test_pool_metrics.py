@@ -8,7 +8,8 @@ from tests.support.step_workers import ScriptedWorker
 
 def usage(engine):
     found = scraped(engine)
-    return [found.get(f"fusee_pool_{name}_steps", pool="gpu") for name in ("waiting", "running")]
+    names = "waiting_steps", "running_steps", "started_steps_total"
+    return [found.get(f"fusee_pool_{name}", pool="gpu") for name in names]
 
 
 @in_loop
@@ -19,11 +20,11 @@ async def test_the_waiting_and_running_steps_of_a_pool_are_reported_down_to_zero
             await started(engine, workflow_id)
         token, _ = await worker.take()
         await spin(30)
-        assert usage(engine) == [2, 1]
+        assert usage(engine) == [2, 1, 1]
 
         for _ in range(2):
             await worker.finish(token, value=[])
             token, _ = await worker.take()
         await worker.finish(token, value=[])
 
-        assert usage(engine) == [0, 0]
+        assert usage(engine) == [0, 0, 3]

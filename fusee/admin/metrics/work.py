@@ -296,13 +296,19 @@ WORK_METRICS = (
     Metric(
         "fusee_pool_waiting_steps",
         "Attempts of remote steps that wait for a step worker. Primary only.",
-        _measured(lambda it: {(pool,): waiting for pool, (waiting, _) in it.pools.items()}),
+        _measured(lambda it: {(pool,): usage.waiting for pool, usage in it.pools.items()}),
         ("pool",),
     ),
     Metric(
         "fusee_pool_running_steps",
         "Attempts of remote steps that step workers run. Primary only.",
-        _measured(lambda it: {(pool,): running for pool, (_, running) in it.pools.items()}),
+        _measured(lambda it: {(pool,): usage.running for pool, usage in it.pools.items()}),
+        ("pool",),
+    ),
+    Metric(
+        "fusee_pool_started_steps_total",
+        "Attempts of remote steps that step workers have taken. Primary only.",
+        _measured(lambda it: {(pool,): usage.started for pool, usage in it.pools.items()}),
         ("pool",),
     ),
     Metric(

@@ -7,6 +7,7 @@ because those are how an operator deploys a fix (AD-10).
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
@@ -15,8 +16,10 @@ from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
 from fusee.admin.messages import (
     AskCount,
     AskInfo,
+    AskRuns,
     CountReply,
     OwnerInfo,
+    RunListReply,
     decode_answer,
     encode_message,
 )
@@ -24,7 +27,9 @@ from fusee.admin.status.group_view import BLOCKED, ReplicaRole, RunCounts, State
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
 from fusee.admin.status.problems import BACKUP_FAILING_S, EngineFacts, problems_of
 from fusee.admin.status.replies import PollFailure
-from fusee.engine.reports.list_types import NO_CODE
+from fusee.admin.status.schedules import failing_schedules
+from fusee.engine.reports.list_types import NO_CODE, RunPage
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
 from fusee.wire.frame import BadFrame
 
@@ -33,7 +38,8 @@ if TYPE_CHECKING:
 
     from fusee.admin.messages import Answer, Request
     from fusee.admin.status.group_view import GroupView, Reason, ReplicaView
-    from fusee.engine.reports.list_types import RunCount
+    from fusee.admin.status.schedules import Find
+    from fusee.engine.reports.list_types import ListRequest, RunCount
     from fusee.io.net.tls import Tls
 
     Count = Callable[[str], Awaitable[RunCount | None]]
@@ -43,6 +49,7 @@ COUNT_S = 3.0
 """How long the primary may take for a count, which reads each open run."""
 BLOCKED_S = LOOP_SILENT_MS_MAX / 1000
 """A primary whose engine does not answer within this time is blocked, as for `/livez`."""
+_HELD_SCHEDULES = f"workflow = '{SCHEDULE_WORKFLOW}' AND held IS NOT NULL GROUP BY held"
 
 
 class EngineStatus(NamedTuple):
@@ -58,10 +65,14 @@ class EngineStatus(NamedTuple):
         return State.DEGRADED if self.reasons else State.HEALTHY
 
 
-async def standalone_status(info: OwnerInfo, count: Count) -> EngineStatus:
+async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> EngineStatus:
     """Count the runs of an engine that belongs to no group, and return its status."""
     runs = await _count_runs(count)
-    facts = replace(_facts_of(info, runs), is_storage_full=info.is_storage_full)
+    facts = replace(
+        _facts_of(info, runs),
+        is_storage_full=info.is_storage_full,
+        failing_schedules=await failing_schedules(find),
+    )
     return EngineStatus(info, runs, problems_of(facts))
 
 
@@ -73,9 +84,14 @@ async def with_engine_status(view: GroupView, tls: Tls | None) -> GroupView:
     async def count(query: str) -> RunCount | None:
         return count_of(await ask_primary(view, AskCount(query), tls))
 
+    async def find(request: ListRequest) -> RunPage | None:
+        return page_of(await ask_primary(view, AskRuns(request), tls))
+
     info, is_blocked = await _ask_info(view.replicas[view.primary.slot], tls, BLOCKED_S)
     runs = None if info is None else await _count_runs(count)
     facts = EngineFacts(is_blocked=is_blocked) if info is None else _facts_of(info, runs)
+    if runs is not None:
+        facts = replace(facts, failing_schedules=await failing_schedules(find))
     reasons = problems_of(facts)
     if info is not None and info.backup_failing_s < BACKUP_FAILING_S:
         backups = [one for one in view.replicas if one.role is ReplicaRole.BACKUP]
@@ -103,6 +119,11 @@ async def ask_primary(view: GroupView, request: Request, tls: Tls | None) -> Ans
 def count_of(answer: Answer | None) -> RunCount | None:
     """Read the answer to `AskCount`. An older release, or an engine that is closing, has none."""
     return answer.count if isinstance(answer, CountReply) else None
+
+
+def page_of(answer: Answer | None) -> RunPage | None:
+    """Read the answer to `AskRuns` in the same way."""
+    return RunPage(answer.rows, answer.cursor) if isinstance(answer, RunListReply) else None
 
 
 async def _ask_engine(
@@ -146,7 +167,10 @@ async def _count_runs(count: Count) -> RunCounts | None:
     found = await count("status = 'running' GROUP BY held")
     if found is None:
         return None
-    held = {reason: number for reason, number in found.groups.items() if reason is not None}
+    held = Counter({reason: number for reason, number in found.groups.items() if reason})
+    # That count leaves out schedules, but one that is held starts nothing.
+    if (schedules := await count(_HELD_SCHEDULES)) is not None:
+        held.update({reason: number for reason, number in schedules.groups.items() if reason})
     lacking = await count(f"held = '{NO_CODE}' GROUP BY workflow") if NO_CODE in held else None
     workflows = sorted(name for name in lacking.groups if name) if lacking is not None else ()
     return RunCounts(found.total, dict(sorted(held.items())), tuple(workflows))

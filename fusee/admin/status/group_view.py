@@ -111,6 +111,7 @@ class ReasonCode(StrEnum):
     CERTIFICATE_EXPIRING = "certificate_expiring"
     CERTIFICATE_EXPIRED = "certificate_expired"
     """New connections are refused. Those that are open still work."""
+    SCHEDULE_CANNOT_START = "schedule_cannot_start"
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"

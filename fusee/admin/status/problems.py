@@ -40,6 +40,7 @@ ENGINE_CODES = (
     ReasonCode.LOG_DAMAGED,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.RUNS_HELD,
+    ReasonCode.SCHEDULE_CANNOT_START,
     ReasonCode.NO_WORKERS,
     ReasonCode.WORKER_LOST,
     ReasonCode.SHARDS_RESERVED,
@@ -110,6 +111,9 @@ _REMEDIES = {
     ReasonCode.CERTIFICATE_EXPIRED: "No data is lost, and open connections still work, so restart"
     " nothing. Replace the certificate's files in place, or correct a wrong clock. To check the"
     " new files on their host: fusee config check",
+    ReasonCode.SCHEDULE_CANNOT_START: "Deploy the workflow that the schedule starts, make room in"
+    " its queue, or replace its definition. It tries again at least every 5 minutes. To see the"
+    " error: fusee schedule show NAME",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"
@@ -144,6 +148,7 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The reasons of the holds, if they were counted."""
     without_code: Sequence[str] = ()
     """The workflows that have open runs of a version that is not loaded."""
+    failing_schedules: Sequence[str] = ()
     workers: WorkerReport | None = None
     backup_failing_s: float = 0.0
     backup_error: str = ""
@@ -170,6 +175,10 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if count := facts.held_runs:
         text = f"{count:,} {'run' if count == 1 else 'runs'} held"
         yield Reason(ReasonCode.RUNS_HELD, text, remedy=_held_remedy(facts))
+    if names := facts.failing_schedules:
+        subject = "schedule" if len(names) == 1 else "schedules"
+        text = f"{subject} {_listed(names)} cannot start a run"
+        yield Reason(ReasonCode.SCHEDULE_CANNOT_START, text)
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
     if facts.backup_failing_s >= BACKUP_FAILING_S:

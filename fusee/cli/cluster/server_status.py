@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from fusee.admin.messages import AskCount, AskInfo, OwnerInfo, Refusal
+from fusee.admin.messages import AskCount, AskInfo, AskRuns, OwnerInfo, Refusal
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
-from fusee.admin.status.engine_status import BLOCKED_S, count_of, standalone_status
+from fusee.admin.status.engine_status import BLOCKED_S, count_of, page_of, standalone_status
 from fusee.cli.cluster.status_output import (
     CLEAR,
     EXITS,
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.admin.status.engine_status import EngineStatus
-    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
 
 
 def or_standalone(command: Callable[..., None]) -> Callable[..., None]:
@@ -86,7 +86,13 @@ def ask_standalone(standalone: StandaloneDirectory) -> EngineStatus:
             except OwnerLost:
                 return None
 
-        return asyncio.run(standalone_status(info, count))
+        async def find(request: ListRequest) -> RunPage | None:
+            try:
+                return page_of(client.ask(AskRuns(request)))
+            except OwnerLost:
+                return None
+
+        return asyncio.run(standalone_status(info, count, find))
 
 
 @contextmanager

@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, NamedTuple
 
+from msgspec.structs import astuple
+
 from fusee.admin.status.engine_status import standalone_status, with_engine_status
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import State
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import NoReply, group_of
-from fusee.api.requests import CountRunsRequest
+from fusee.api.requests import CountRunsRequest, ListRunsRequest
 from fusee.base.errors import EngineError, FuseeError
 
 if TYPE_CHECKING:
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
     from fusee.admin.status.engine_status import EngineStatus
     from fusee.admin.status.group_view import GroupView
-    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
     from fusee.web.target import GroupAddress, WebTarget
     from fusee.web.ui.page import Page, PageCall
 
@@ -83,5 +85,11 @@ async def engine_status(target: WebTarget) -> EngineStatus | None:
         except FuseeError:
             return None  # The other problems, such as a full disk, must still be shown.
 
+    async def find(request: ListRequest) -> RunPage | None:
+        try:
+            return await target.call(ListRunsRequest(*astuple(request)))
+        except FuseeError:
+            return None
+
     info = await target.info() if target.server_url() is None else None
-    return None if info is None else await standalone_status(info, count)
+    return None if info is None else await standalone_status(info, count, find)

@@ -92,6 +92,7 @@ EXAMPLES = {
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
+    ReasonCode.SCHEDULE_CANNOT_START: measured(failing_schedules=("nightly",)),
     ReasonCode.NO_WORKERS: server(),
     ReasonCode.WORKER_LOST: server(is_leaving=False, lost=[LostWorker("w", "", "silent", "", 0)]),
     ReasonCode.SHARDS_RESERVED: server(is_leaving=False, reserved=1),

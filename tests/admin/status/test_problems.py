@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.local.ports import free_ports
-from fusee import Context, Engine, workflow
+from fusee import Context, Cron, Engine, workflow
 from fusee.admin.messages import AskInfo, OwnerInfo, Refusal, decode_request, encode_message
 from fusee.admin.metrics.problems import NOT_EXPORTED
 from fusee.admin.status.engine_status import BLOCKED_S, with_engine_status
@@ -86,6 +86,39 @@ async def test_a_standalone_engine_reports_runs_without_code_until_they_are_ende
         command = [*shlex.split(re.search(r"fusee (runs terminate .*)", text)[1]), "--yes"]
         assert (await asyncio.to_thread(CliRunner().invoke, cli, command)).exit_code == 0
         await surfaces.agree_on()
+
+
+@workflow
+async def report(ctx: Context) -> None:
+    pass
+
+
+@in_loop
+async def test_a_schedule_that_cannot_start_is_a_problem_while_it_is_active(tmp_path):
+    async with Engine.open(tmp_path, workflows=[report]) as engine:
+        for name in ("nightly", "idle"):
+            await engine.schedules.put(name, Cron("0 0 29 2 *"), report)
+
+    (port,) = free_ports(1)
+    async with Engine.open(tmp_path, workflows=[order_1], health=f"127.0.0.1:{port}") as engine:
+        surfaces = Surfaces(engine, port, "--dir", tmp_path)
+        await surfaces.agree_on()
+
+        await engine.schedules.trigger("nightly")
+        assert "schedule nightly cannot start" in await surfaces.agree_on("schedule_cannot_start")
+
+        await engine.schedules.pause("nightly")
+        await surfaces.agree_on()
+
+
+@in_loop
+async def test_a_schedule_that_is_held_counts_among_the_held_runs(tmp_path):
+    async with Engine.open(tmp_path, workflows=[report]) as engine:
+        await engine.schedules.put("nightly", Cron("0 0 29 2 *"), report)
+
+    (port,) = free_ports(1)
+    async with Engine.open(tmp_path, workflows=[], health=f"127.0.0.1:{port}") as engine:
+        assert "1 run held" in await Surfaces(engine, port, "--dir", tmp_path).agree_on("runs_held")
 
 
 def answering(group, **by_name):

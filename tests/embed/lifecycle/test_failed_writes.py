@@ -281,7 +281,7 @@ def test_an_idle_engine_tells_an_operator_that_its_disk_has_become_full():
             device.free = 0
             upkeep_of(engine)._space_due_ns = 0  # A second has passed.
 
-            status = await standalone_status(target.info(), lambda _: asyncio.sleep(0))
+            status = await standalone_status(target.info(), *[lambda _: asyncio.sleep(0)] * 2)
             assert [one.code for one in status.reasons] == ["disk_full"]
 
     asyncio.run(main())
