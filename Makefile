@@ -256,6 +256,7 @@ sim-fixed-groups: $(DEV)
 	@$(SWARM) --level model_server --seeds 4:16
 
 sim-fixed-features: $(DEV)
+	@$(SWARM) --level health --seeds 0:20
 	@$(SWARM) --level schedules --seeds 0:30
 	@$(SWARM) --level schedules_cluster --seeds 0:8
 	@$(SWARM) --level queues --seeds 0:12

@@ -61,13 +61,15 @@ if TYPE_CHECKING:
     from fusee.record.group import Group
     from fusee.record.kinds import AnyRecord
 
+OTHER_KEYS = tuple(bytes([number]) * 32 for number in range(1, 7))
+"""Further keys, for replicas whose key files differ."""
 TEST_KEY = bytes(range(32))
 """The key of a simulated engine whose log the checkers read."""
 
 
 @cache
 def _test_codec() -> TurnCodec:
-    return TurnCodec(cipher_of([TEST_KEY]))
+    return TurnCodec(cipher_of([TEST_KEY, *OTHER_KEYS]))
 
 
 class Entry(NamedTuple):

@@ -9,6 +9,7 @@ store            a run store; store_files has it in real files
 protocol         a group of replicas; checkpoint, reconfig, repair, pause and upgrade extend it
 node             the same with the real node
 cluster          three complete replicas; unreadable_batch and epoch_change extend it
+health           the same with differences of configuration, and a test of their status
 streams          the workload of streams on one machine, or in a group
 server           a server, alone or as a group, with two workers and a client
 """

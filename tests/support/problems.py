@@ -58,7 +58,8 @@ class Surfaces:
             last_line = reason["remedy"].splitlines()[-1]
             assert all(last_line in text for text in (status.stdout, check.stdout))
             # The page has no command line whose options it could repeat.
-            shown = re.sub(r"fusee\+unix://\S+", "SERVER_URL", last_line).split(" --dir ")[0]
+            shown = re.sub(r"fusee\+unix://\S+", "SERVER_URL", last_line)
+            shown = re.split(" --dir | --seed ", shown)[0]
             assert shown in page
             assert shown in overview
         return status.stdout
