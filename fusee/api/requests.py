@@ -32,6 +32,7 @@ from msgspec import Meta
 from msgspec.structs import asdict, replace
 
 from fusee.api.archive_report import ArchiveReport
+from fusee.api.clock_report import ClockReport
 from fusee.api.code_types import CodeTypes
 from fusee.api.run_options import RunOptions
 from fusee.base.errors import EngineError, RunNotFound, UpgradeRequired
@@ -676,6 +677,28 @@ class BackupRequest(Request[ArchiveReport], frozen=True, tag="backup"):
     @property
     def identity(self) -> str:
         return ""  # A second attempt begins no second base.
+
+
+class CorrectClockRequest(Request[ClockReport], frozen=True, tag="correct-clock"):
+    """Compare group time with the clocks. With `records`, also return to their time (TM-4)."""
+
+    records: bool = False
+
+    traits = Traits(
+        changes=True,
+        level=FormatLevel.CLOCK_CORRECTIONS,
+        user_data="none",
+        executor="server",
+        feature="correcting the time",
+    )
+
+    @property
+    def changes(self) -> bool:
+        return self.records
+
+    @property
+    def identity(self) -> str:
+        return ""  # A second attempt finds nothing to correct.
 
 
 class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"):

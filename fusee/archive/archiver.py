@@ -22,6 +22,8 @@ from fusee.archive.errors import ArchiveError, ArchiveForked, ArchiveUnavailable
 from fusee.archive.head import Base, Head, Position
 from fusee.archive.layout import Archive
 from fusee.archive.objects import open_objects
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
+from fusee.base.durations import LATEST_US
 from fusee.base.limits import ARCHIVE_SEGMENT_BYTES, KIB, MIB, SHARD_COUNT
 from fusee.base.logging import logger
 
@@ -67,6 +69,14 @@ class EngineView(NamedTuple):
     committed_op: int
     format_level: int
     now_us: int
+    corrections: ClockCorrections = NO_CORRECTIONS
+    trusted_us: int = LATEST_US
+    """The group time that has really passed, as far as retention is concerned (TM-3)."""
+
+    @property
+    def real_s(self) -> float:
+        """The real time, for a metric."""
+        return self.corrections.real_us(self.now_us) / 1e6
 
 
 class ArchiveSource(Protocol):
@@ -351,9 +361,16 @@ class Archiver:
             if not _continues(known, head, numbers):
                 raise ArchiveError(f"{archive.url} no longer has all that was uploaded to it")
             level = max(head.format_level, self._source.view.format_level)
-            return replace(change(head.with_log(known.segment, known.end)), format_level=level)
+            corrections = self._corrections_for(head)
+            head = change(head.with_log(known.segment, known.end))
+            return replace(head, format_level=level, corrections=corrections)
 
         return self._note_stored(archive.update_head(changed))
+
+    def _corrections_for(self, head: Head) -> ClockCorrections:
+        """Return the newer corrections. A replica that has never led knows none."""
+        own = self._source.view.corrections
+        return own if own.offset_us > head.corrections.offset_us else head.corrections
 
     def _note_stored(self, head: Head) -> Head:
         self._stored_segment, self._lag_bytes = head.segment, 0
@@ -373,6 +390,9 @@ class Archiver:
             if head.may_lag and head.format_level < self._source.view.format_level:
                 head = self._update(archive)  # A reader must learn the level before the batches.
                 continue
+            if self._corrections_for(head) != head.corrections:
+                head = self._update(archive)  # Or `--to-time` would misread their times (TM-9).
+                continue
             number = head.segment + 1
             if archive.write_segment(number, batches):
                 self._measurements.uploaded_bytes += sum(len(batch.data) for batch in batches)
@@ -387,7 +407,7 @@ class Archiver:
                 self._note(head)
             else:
                 head = self._update(archive, reached=head)
-            self._measurements.last_success_s = self._source.view.now_us / 1e6
+            self._measurements.last_success_s = self._source.view.real_s
             if self.upload is not None and self.upload.outcome is not None:
                 break
             if self._buffer.size_bytes < ARCHIVE_SEGMENT_BYTES:
@@ -472,6 +492,7 @@ class Archiver:
                 base.at,
                 base.segment - 1,
                 base.begun_us,
+                corrections=self._source.view.corrections,
             )
             head = self._note_stored(archive.update_head(lambda found: found or first))
         else:
@@ -487,7 +508,7 @@ class Archiver:
                 )
         self.upload, self._base_retry_s = None, 0.0
         self._measurements.uploaded_bytes += base.size_bytes
-        self._measurements.last_success_s = self._source.view.now_us / 1e6
+        self._measurements.last_success_s = self._source.view.real_s
         self._record("base", None)
         return head
 
@@ -502,7 +523,9 @@ class Archiver:
 
     def _expire(self, archive: Archive, head: Head) -> None:
         """Remove old bases from the head first, and only then delete their objects (AR-6)."""
-        oldest_us = self._source.view.now_us - int(self._policy.retention_s * 1e6)
+        view = self._source.view
+        real_us = view.corrections.real_us(min(view.now_us, view.trusted_us))
+        oldest_us = view.corrections.last_group_us(real_us - int(self._policy.retention_s * 1e6))
         if head.without_expired(oldest_us) != head:
             head = self._update(archive, lambda found: found.without_expired(oldest_us))
         if head.bases != self._swept and not self._is_sweeping:

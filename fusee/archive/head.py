@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from fusee.archive.errors import ArchiveError
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.format_levels import FormatLevel
 
@@ -71,6 +72,26 @@ class Head(msgspec.Struct, frozen=True):
     """When the first base of this archive was begun."""
     verified_us: int = 0
     """When `fusee backup verify` last succeeded."""
+    corrections: ClockCorrections = NO_CORRECTIONS
+    """The corrections of group time. The head has each before the archive has later batches."""
+
+    def real(self, position: Position) -> Position:
+        """Return a position with its real time, for display (TM-4)."""
+        return msgspec.structs.replace(position, ts_us=self.corrections.real_us(position.ts_us))
+
+    def in_real_time(self) -> Head:
+        """Return this head with real times, for display."""
+        replace, real_us = msgspec.structs.replace, self.corrections.real_us
+        bases = tuple(
+            replace(
+                base,
+                at=self.real(base.at),
+                begun_us=real_us(base.begun_us),
+                gap_after=base.gap_after and self.real(base.gap_after),
+            )
+            for base in self.bases
+        )
+        return replace(self, bases=bases, end=self.real(self.end), corrections=NO_CORRECTIONS)
 
     @property
     def may_lag(self) -> bool:
@@ -145,5 +166,7 @@ def choose_span(head: Head, point: RestorePoint, base_op: int | None = None) -> 
         end = spans[-1].end
         if not point.is_after(end) or (end == head.end and point.op is None):
             return spans[-1]
-    ranges = "; ".join(f"from {span.base.at} to {span.end}" for span in head.ranges())
+    ranges = "; ".join(
+        f"from {span.base.at} to {span.end}" for span in head.in_real_time().ranges()
+    )
     raise ArchiveError(f"the backup does not cover that point. It can be restored {ranges}")

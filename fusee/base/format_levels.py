@@ -149,6 +149,8 @@ class FormatLevel(IntEnum):
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
     SHRINKING = 6
     """A member table may be smaller than the one before it, and give a member another slot."""
+    CLOCK_CORRECTIONS = 6
+    """An operator can correct group time, and a mark says which expiries it acts on."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

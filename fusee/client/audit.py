@@ -124,7 +124,7 @@ async def _events(
         return [[] for _ in names]
     found = await read(local, ReadAuditRequest(kind, [subject_of(kind, name) for name in names]))
     cipher = None if hides_data else local.core.table.codec.cipher
-    return [audit_trail.events_of(entries, cipher) for entries in found]
+    return [audit_trail.events_of(entries, cipher, local.core.corrections) for entries in found]
 
 
 async def with_changes(

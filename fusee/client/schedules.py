@@ -154,6 +154,10 @@ class ScheduleClient:
         """Resume a schedule, and return whether it was paused."""
         return await self._update(name, messages.RESUME, None)
 
+    async def replan(self, name: str) -> None:
+        """Have a schedule work out its next time again (TM-8)."""
+        await self._update(name, messages.REPLAN, None)
+
     async def trigger(self, name: str, overlap: Overlap | None) -> str | None:
         """Start a run now, and return its ID unless the overlap policy skips it."""
         policy = None if overlap is None else check_overlap(overlap)

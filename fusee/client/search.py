@@ -117,6 +117,10 @@ class SearchService:
         """Return each combination of shard, workflow and version among the open runs."""
         return await self._answer(lambda executor, held, now_us: executor.open_code())
 
+    async def last_expiry_us(self, closed_until_us: int) -> int:
+        """Return the last expiry of the runs that had closed by a group time, or 0."""
+        return await self._answer(lambda executor, *_: executor.last_expiry_us(closed_until_us))
+
     async def _answer(self, query: Callable[[SearchExecutor, HoldReasons, int], T]) -> T:
         if self._query_count >= SEARCHES_MAX:
             raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
@@ -128,7 +132,7 @@ class SearchService:
                 core = self._core
                 held, now_us = core.table.hold_reasons(), core.log.now_us()
                 executor = self._executor = self._executor or self._connect()
-                executor.code = self.code
+                executor.code, executor.corrections = self.code, core.corrections
 
                 def work() -> T:
                     with self._in_use:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.checksum import hash128
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.errors import KeyMissing, RunNotFound
 from fusee.base.limits import KIB
@@ -120,10 +121,21 @@ def _shown(entries: Sequence[AuditEntry]) -> list[AuditEntry]:
     return [one for one in entries if one.request not in dropped][-EVENTS_MAX:]
 
 
-def events_of(entries: Sequence[AuditEntry], cipher: Cipher | None) -> list[ControlEvent]:
+def events_of(
+    entries: Sequence[AuditEntry],
+    cipher: Cipher | None,
+    corrections: ClockCorrections = NO_CORRECTIONS,
+) -> list[ControlEvent]:
     """Describe entries. A reason that `cipher` cannot decrypt becomes a placeholder."""
     return [
-        ControlEvent(one.action, instant(one.at_us), _reason(one, cipher), one.by, "", one.detail)
+        ControlEvent(
+            one.action,
+            instant(corrections.real_us(one.at_us)),
+            _reason(one, cipher),
+            one.by,
+            "",
+            one.detail,
+        )
         for one in entries
     ]
 

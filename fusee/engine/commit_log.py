@@ -128,6 +128,17 @@ class CommitLog(Protocol):
         """Return the group time. It never decreases, and is never before that of the last batch."""
         ...
 
+    def ahead_us(self) -> int:
+        """Return how far group time is ahead of the clocks, beyond the recorded offset.
+
+        It changes nothing, so any thread may call it.
+        """
+        ...
+
+    def set_offset(self, offset_us: int) -> None:
+        """Keep group time this far ahead of the clocks from now on (TM-4)."""
+        ...
+
 
 class GroupCommitLog(CommitLog, Protocol):
     """A replicated log: what the engine also needs to be a backup and to hand over.

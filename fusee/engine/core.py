@@ -13,6 +13,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.checksum import shard_of
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.background import BackgroundJobs, Job
 from fusee.engine.encryption_state import EncryptionState
@@ -190,6 +191,8 @@ class Core:
         "checks_inputs",
         "child_limits",
         "closing",
+        "corrections",
+        "corrections_reign",
         "crash_guard",
         "detached",
         "draining",
@@ -298,6 +301,10 @@ class Core:
         """None unless the engine leads or is a worker, and a queue exists."""
         self.reign_began_us = 0
         """When this engine began to run workflows: at its opening, or as the primary."""
+        self.corrections = NO_CORRECTIONS
+        """Converts between group time and real time (TM-4)."""
+        self.corrections_reign: int | None = None
+        """The last reign that has loaded the corrections."""
         self.encryption = EncryptionState(table, is_deferred=defers_encryption)
         self.holds_logged = self.held_until_us = 0
         """How many runs were held in the hour that ends at `held_until_us`."""
@@ -370,6 +377,12 @@ class Core:
     def note_pause(self, is_paused: bool) -> None:
         """Record whether the directory is paused after a restore (AR-8)."""
         self.is_paused = is_paused
+
+    def adopt_corrections(self, corrections: ClockCorrections) -> None:
+        """Follow the committed corrections of group time."""
+        if corrections != self.corrections:
+            self.corrections = corrections
+            self.log.set_offset(corrections.offset_us)
 
     def note_space(self, is_low: bool) -> None:
         """Refuse new runs while the disk is nearly full."""

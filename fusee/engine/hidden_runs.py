@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import (
         AuditPage,
         CallStored,
+        ClockCorrected,
         LeasesChanged,
         LimitsChanged,
         NamespaceChosen,
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     HiddenRecord = (
         AuditPage
         | CallStored
+        | ClockCorrected
         | LeasesChanged
         | LimitsChanged
         | NamespaceChosen

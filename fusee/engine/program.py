@@ -202,6 +202,10 @@ class Program(Protocol):
     called: list[Any]
     """Operations called since the engine last took this list: `PendingOp` each."""
 
+    def update_due(self, op: PendingOp) -> None:
+        """If a sleep ends at a date, set its `due_us` to the group time of that date (TM-6)."""
+        ...
+
     @property
     def cancelled(self) -> Sequence[PendingOp]:
         """Operations whose cancellation the code requested since the last `take_cancelled`."""

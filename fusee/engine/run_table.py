@@ -49,8 +49,11 @@ QUEUES_ID = " " * 9
 AUDIT_IDS = " " * 10, " " * 11, " " * 12, " " * 16
 DELETIONS_ID, SCHEDULE_CHANGES_ID, SETTING_CHANGES_ID, DISMISSALS_ID = AUDIT_IDS
 """The IDs of the runs that hold the audit trail."""
+CLOCK_ID = " " * 20
+"""The ID of the run that stores the corrections of group time."""
 HIDDEN_IDS = (
     *AUDIT_IDS,
+    CLOCK_ID,
     QUEUES_ID,
     LIMITS_ID,
     LEASES_ID,

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import BLOCKED_TURNS_MAX
+from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.core import WARNING
@@ -208,6 +209,7 @@ class RunScheduler:
 
     def begin_reign(self, dues: TimerIndex | None) -> None:
         """Start to replay the open runs. `dues` is None for a standalone engine."""
+        load_corrections(self.core)
         load_pause(self.core)
         begin_encryption(self.core)
         load_limits(self.core)

@@ -31,7 +31,7 @@ def recorded_draws(history: History | None) -> dict[str, list[Any]]:
         if isinstance(record, Drawn):
             number = int.from_bytes(record.value, "big")
             if record.op == OpKind.NOW:
-                draws.setdefault("now", []).append(number)
+                draws.setdefault("now", []).append(int.from_bytes(record.value[:8], "big"))
             elif record.op == OpKind.RANDOM:
                 draws.setdefault("random", []).append((number >> _UNUSED_BITS) / 2**_RANDOM_BITS)
             else:
@@ -42,8 +42,11 @@ def recorded_draws(history: History | None) -> dict[str, list[Any]]:
 def record_draw(activation: Activation, command: Now | Random | Uuid) -> None:
     """Record a value that the code has drawn, or compare the call with the journal."""
     if isinstance(command, Now):
-        kind, data = OpKind.NOW, command.value.to_bytes(8, "big")
-    elif isinstance(command, Random):
+        # The turn may have been sent before a correction, and then has the previous offset.
+        behind_us = max(0, activation.services.now_us() - command.value)
+        activation.draws.record_time(command.value, min(activation.draws.offset_us(), behind_us))
+        return
+    if isinstance(command, Random):
         number = int(command.value * 2**_RANDOM_BITS)
         if number != command.value * 2**_RANDOM_BITS:
             raise ValueError(f"a random number must be a multiple of 2 ** -{_RANDOM_BITS}")
@@ -53,9 +56,7 @@ def record_draw(activation: Activation, command: Now | Random | Uuid) -> None:
         if str(UUID(bytes=data, version=4)) != command.value:
             raise ValueError("a UUID must have version 4, and be in lower case")
     machine = activation.machine
-    drawn = activation.immediate(Drawn(machine.next_position, kind, machine.now_us, data))
-    if drawn is not None and kind is OpKind.NOW:
-        machine.now_us = max(machine.now_us, int.from_bytes(drawn.value, "big"))
+    activation.immediate(Drawn(machine.next_position, kind, machine.now_us, data))
 
 
 class TurnPatches:

@@ -303,10 +303,16 @@ class HostedRun:
         watch.run = watched
         return answer
 
+    def _now_us(self) -> int:
+        """Return the time on the run's clock (TM-5)."""
+        core, activation = self._core, self.activation
+        now_us = max(core.log.now_us(), activation.machine.now_us)
+        return now_us - activation.draws.offset_us() if core.corrections.entries else now_us
+
     def _ask(self, event: Event) -> list[messages.Commands]:
         activation = self.activation
         machine = activation.machine
-        now_us = max(self._core.log.now_us(), machine.now_us)
+        now_us = self._now_us()
         turn: Event = {"type": "turn", "run": self._number, "now": now_us, "event": event}
         if machine.history is not None:
             turn["replaying"] = True
@@ -325,7 +331,7 @@ class HostedRun:
             return None
         if self._patches.applied(activation) is not None:
             return None
-        self._offer = Offer(operation, max(self._core.log.now_us(), activation.machine.now_us))
+        self._offer = Offer(operation, self._now_us())
         self._pipe.offered[self._number] = self._offer.place
         return self._offer
 

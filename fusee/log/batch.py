@@ -177,6 +177,11 @@ def build_batch(
     return Batch(op, view, epoch, prev, hashed, commit_op, ts_us, kind, group_count, group_id, data)
 
 
+def mark_sections(content: bytes) -> list[tuple[int, bytes]]:
+    """Return the sections of a mark. Below format level 6 it has no content (K-4)."""
+    return [(0, content)] if content else []
+
+
 def _join_sections(sections: Sequence[tuple[int, bytes]]) -> bytes:
     """Return the section table followed by the sections."""
     assert len(sections) <= SECTIONS_MAX

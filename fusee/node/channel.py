@@ -126,7 +126,7 @@ class NodeHandle(Protocol):
         """Hand over to a member, if this node is the primary. None picks the best successor."""
         ...
 
-    def mark(self, now_us: int) -> None:
+    def mark(self, now_us: int, expired: bytes = b"") -> None:
         """Append a checkpoint mark with this time, once this node is the primary (C-1, RS-9)."""
         ...
 

@@ -1,7 +1,7 @@
 """Ignore a forward jump of the wall clock by more than a day until it has lasted ten minutes.
 
-Meanwhile, time advances by the monotonic clock. Recorded time never goes back, so one second of a
-wrong clock would otherwise expire the retention of closed runs, and their IDs could run again.
+Meanwhile, time advances by the monotonic clock. One second of a wrong clock would otherwise end
+every sleep and timeout, which no correction can undo.
 """
 
 from __future__ import annotations
@@ -28,6 +28,11 @@ class ClockJumps:
         self.is_ahead = False
         """Whether the wall clock was ahead at the last check. Read only."""
         self._since_ns = 0
+
+    def forget_lead(self) -> None:
+        """Measure later jumps from the present clock, if that has been set back."""
+        zero_us = self._clock.wall_us() - self._clock.monotonic_ns() // 1000
+        self._zero_us = min(self._zero_us, zero_us)
 
     def judge(self, wall_us: int) -> int:
         """Return the time to use, given a reading of the wall clock."""

@@ -35,6 +35,9 @@ class CommitLogBase:
         self._use(Tickets())
         self._bytes_arrived = 0
         self._clock = clock
+        self._offset_us = 0
+        self.inherited = ts_us, clock.monotonic_ns()
+        """See `EngineNode.inherited`."""
         self._jumps = ClockJumps(clock)
         self._slowed_us: int = 0
         self._slowed_from_us: int = 0
@@ -99,13 +102,26 @@ class CommitLogBase:
 
     def now_us(self) -> int:
         """Return the group's time: the wall clock, or slowed time while that clock is behind."""
-        now_us = self._clock.wall_us()
+        now_us = self._clock.wall_us() + self._offset_us
         if self._jumps.is_ahead or now_us - self.recent_us > JUMP_US:
-            now_us = self._jumps.judge(now_us)
+            now_us = self._jumps.judge(now_us - self._offset_us) + self._offset_us
         if now_us > self.recent_us:
             self.recent_us = now_us
             return now_us
         return self._slowed_time_us()
+
+    def ahead_us(self) -> int:
+        """See `CommitLog.ahead_us`."""
+        now_us = self.recent_us
+        if now_us and now_us == self._slowed_us:
+            passed_ns = self._clock.monotonic_ns() - self._slowed_from_ns
+            now_us = self._slowed_from_us + passed_ns * 15 // 16_000
+        return max(0, now_us - self._clock.wall_us() - self._offset_us)
+
+    def set_offset(self, offset_us: int) -> None:
+        """See `CommitLog.set_offset`."""
+        self._offset_us = offset_us
+        self._jumps.forget_lead()
 
     def _slowed_time_us(self) -> int:
         """Advance from the last recorded time at 15/16 speed, so that the wall clock catches up.

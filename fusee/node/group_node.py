@@ -118,6 +118,8 @@ class GroupNode:
         """The member table and guests that the transport knows."""
         self._reconfigs = PendingReconfigs(self.replica)
         self._wants_mark = False
+        self._expired = b""
+        """The content of the wanted mark."""
         self.store: CheckpointWorker | None = None
         """The link to the run store. Without one, this member has no checkpoints."""
         self._wanted: OpNumber | None = None
@@ -205,9 +207,9 @@ class GroupNode:
         """
         self._handle(Cause.HANDOVER, self._plan_handover, slot)
 
-    def mark(self, now_us: int) -> None:
+    def mark(self, now_us: int, expired: bytes = b"") -> None:
         """Append a checkpoint mark, once this node is the primary (C-1)."""
-        self._handle(Cause.OTHERS, self._want_mark, now_us)
+        self._handle(Cause.OTHERS, self._want_mark, (now_us, expired))
 
     def on_store(self, outcome: StoreOutcome) -> None:
         """Handle a mark that the run store has reached, or the outcome of a store duty."""
@@ -295,7 +297,7 @@ class GroupNode:
             self._carry_out(replica.lead_anew(now_ns), Cause.OPERATOR)
         elif self._wants_mark and self._next.leading and replica.can_propose:
             self._wants_mark = False
-            self._carry_out(replica.mark(self._now_us)[1], Cause.OTHERS)
+            self._carry_out(replica.mark(self._now_us, self._expired)[1], Cause.OTHERS)
         else:
             return False
         return True
@@ -373,7 +375,8 @@ class GroupNode:
             self._tickets.adopt_waiting(request.groups, request.size_bytes)
         return Ready(is_routine=True)
 
-    def _want_mark(self, now_us: int, now_ns: int) -> Ready:
+    def _want_mark(self, mark: tuple[int, bytes], now_ns: int) -> Ready:
+        now_us, self._expired = mark
         self._wants_mark, self._now_us = True, max(self._now_us, now_us)
         return Ready()
 

@@ -15,7 +15,7 @@ from fusee.base.clock import FOREVER_NS
 from fusee.base.ids import OpNumber, Reign
 from fusee.base.limits import WINDOW_BATCHES_MAX, WINDOW_BYTES_MAX
 from fusee.engine.commit_log import Pressure, Stopped
-from fusee.log.batch import BatchKind
+from fusee.log.batch import BatchKind, mark_sections
 from fusee.node.batch_cache import CommittedBatchCache
 from fusee.node.commit_log_base import CommitLogBase
 from fusee.vr.local import on_groups, on_written
@@ -84,7 +84,7 @@ class LocalNode(CommitLogBase):
         self._write(on_groups(self.state, op, tickets.take(op), self.recent_us), self._written)
         return True
 
-    def mark(self) -> bool:
+    def mark(self, expired: bytes = b"") -> bool:
         """Write a mark, at which the run store deletes expired runs (RS-9).
 
         Return False, and write nothing, while another write is in flight.
@@ -92,7 +92,8 @@ class LocalNode(CommitLogBase):
         if self.busy:
             return False
         op = OpNumber(self.state.head_op + 1)
-        batch = on_groups(self.state, op, (), self.now_us(), BatchKind.CHECKPOINT_MARK)
+        sections = mark_sections(expired)
+        batch = on_groups(self.state, op, sections, self.now_us(), BatchKind.CHECKPOINT_MARK)
         self._write(batch, self._marked)
         return True
 

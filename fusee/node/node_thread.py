@@ -296,9 +296,9 @@ class NodeThread:
         """Hand over to a member, if this node is the primary. `history` shows the outcome."""
         self._wake(lambda: self.node.hand_over(slot))
 
-    def mark(self, now_us: int) -> None:
+    def mark(self, now_us: int, expired: bytes = b"") -> None:
         """Append a checkpoint mark with this time, once this node is the primary."""
-        self._wake(lambda: self.node.mark(now_us))
+        self._wake(lambda: self.node.mark(now_us, expired))
 
     def report_checkpoint(self, store_op: int, checkpoint: Checkpoint) -> None:
         """Any thread: report that the run store reached a mark. See `CheckpointWorker`."""

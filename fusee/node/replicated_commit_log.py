@@ -175,11 +175,11 @@ class ReplicatedCommitLog(CommitLogBase):
         self._node.order(AppendRequest(self.reign, groups, size_bytes, self.recent_us))
         return True
 
-    def mark(self) -> bool:
+    def mark(self, expired: bytes = b"") -> bool:
         """Request a checkpoint mark (RS-9). Return False if this node is not the primary."""
         if not isinstance(self.role, PrimaryRole):
             return False
-        self._node.mark(self.now_us())
+        self._node.mark(self.now_us(), expired)
         return True
 
     def seal_if_idle(self) -> bool:
@@ -268,6 +268,7 @@ class ReplicatedCommitLog(CommitLogBase):
         self._undecided = []
         # Discard any time that this replica took from its own clock as a backup.
         self.recent_us = self._snapshot.ts_us
+        self.inherited = self.recent_us, self._clock.monotonic_ns()
         self._use(Tickets())
         self.weigh()
         self._on_role(role)

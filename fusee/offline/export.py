@@ -18,7 +18,7 @@ import msgspec
 from fusee.engine.encryption import unreadable_error
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.run_state import RunState, records_of
-from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.engine.run_table import CLOCK_ID, ENCRYPTION_MARKER
 from fusee.engine.stored_keys import item_groups, key_ids_of
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
@@ -78,6 +78,7 @@ def export_sample(
                     decrypter.items(*key, group)
         if cipher is None:
             keys.add((ENCRYPTION_MARKER, 1))  # An engine without the key must not write there.
+        keys.add((CLOCK_ID, table.last_ordinal(CLOCK_ID)))  # The runs' times depend on it.
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
         copy_store(

@@ -17,6 +17,7 @@ from typing import Annotated, Any, ClassVar, Literal, NamedTuple, get_args
 
 import msgspec
 
+from fusee.base.clock_corrections import ClockCorrections
 from fusee.base.durations import LATEST_US, instant
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import LIMIT_SIZE_MAX, NAME_BYTES_MAX, PRIORITY_MAX, QUEUE_KEY_SPACE
@@ -279,7 +280,7 @@ class Drawn(Record, frozen=True, tag=7):
         data = self.value
         match OpKind(self.op):
             case OpKind.NOW:
-                return f'"{instant(int.from_bytes(data, "big")).isoformat()}"'
+                return f'"{instant(int.from_bytes(data[:8], "big")).isoformat()}"'
             case OpKind.SCHEDULE_PLAN | OpKind.SCHEDULE_EVENT if data.isascii():
                 return data.decode()
             case OpKind.RANDOM if len(data) == 8:
@@ -799,6 +800,16 @@ class NamespaceChosen(Record, frozen=True, tag=50):
     namespace: str
 
 
+class ClockCorrected(Record, frozen=True, tag=84):
+    """All corrections of group time. From format level 6 on (K-4).
+
+    It belongs to no user's run; see `engine.commands.clock`.
+    """
+
+    at_us: int
+    corrections: ClockCorrections
+
+
 class QueueRule(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The bounds of a queue. 0 means none, and in a change that the value stays."""
 
@@ -993,6 +1004,7 @@ AnyRecord = (
     | LimitsChanged
     | RatesUsed
     | NamespaceChosen
+    | ClockCorrected
     | LeasesChanged
     | CallStored
     | AuditPage
@@ -1033,3 +1045,5 @@ SCHEDULED_BUFFERED = 8
 SCHEDULED_SKIPPABLE = 16
 """Flag of a step with a delta: no arguments were refused since the previous operation, so a replay
 need not encode these to find out which call has this position (J-16). From format level 6 on."""
+SCHEDULED_DATE = 32
+"""Flag of a sleep: `due_us` is a real time that the code gave (TM-6). From format level 6 on."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,7 +15,7 @@ from fusee.archive.buffer import BatchBuffer
 from fusee.archive.client_settings import StoreAddress
 from fusee.archive.objects import check_installed
 from fusee.base.durations import seconds
-from fusee.base.errors import AcknowledgedDataLost
+from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
 from fusee.base.ids import OpNumber
 from fusee.base.limits import ARCHIVE_SEGMENT_BYTES, CACHED_BATCHES_MAX, KIB, MIB
 from fusee.base.logging import logger
@@ -185,8 +186,14 @@ class ArchiveService(Service):
         node = self._node
         leads = self._controller.leads
         # Not `node.now_us()`: on a backup it would move the group's time by the local clock.
-        now_us = max(node.recent_us, self._environment.clock.wall_us())
-        self.view = EngineView(leads, node.committed_op, node.format_level, now_us)
+        corrections, trusted_us = self._store.feeder.retention.corrections, 0
+        if leads:
+            with suppress(RunStoreDamaged):
+                trusted_us = self._store.feeder.retention.trusted_us()
+        now_us = max(node.recent_us, self._environment.clock.wall_us() + corrections.offset_us)
+        self.view = EngineView(
+            leads, node.committed_op, node.format_level, now_us, corrections, trusted_us
+        )
 
     def _fill(self) -> bool:
         """Add the next batches to the buffer. Return whether more could be added at once."""
@@ -248,8 +255,8 @@ class ArchiveService(Service):
         self.error = self._archiver.error[0]
         if head is not None:
             measurements.archived_op = head.end.op
-            measurements.base_s = head.bases[-1].begun_us / 1e6
-            measurements.created_s = head.created_us / 1e6
+            measurements.base_s = head.corrections.real_us(head.bases[-1].begun_us) / 1e6
+            measurements.created_s = head.corrections.real_us(head.created_us) / 1e6
             measurements.verified_s = head.verified_us / 1e6
             measurements.gaps = len(head.ranges()) - 1
 

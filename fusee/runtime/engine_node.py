@@ -57,6 +57,11 @@ class EngineNode(CommitLog, Protocol):
         """Whether no later frame yet proves that the last batch was written (S-7)."""
         ...
 
+    @property
+    def inherited(self) -> tuple[int, int]:
+        """The time of the last batch before this reign, and the monotonic time of its start."""
+        ...
+
     def listen(
         self,
         on_commit: Callable[[Ticket], None],
@@ -78,8 +83,10 @@ class EngineNode(CommitLog, Protocol):
         """Write or propose what was appended; return whether anything was sent."""
         ...
 
-    def mark(self) -> bool:
+    def mark(self, expired: bytes = b"") -> bool:
         """Append a mark, at which every run store deletes its expired runs (RS-9).
+
+        `expired` is an encoded `Expired`. Without it, the mark's own time decides.
 
         Returns False if that is not possible now: a write is in flight, or this is a backup.
         """

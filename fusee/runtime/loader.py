@@ -89,6 +89,10 @@ class Loader:
         """Return the time of the group."""
         return self._core_of().log.now_us()
 
+    def offset_us(self) -> int:
+        """Return by how much the time of the group is ahead of real time."""
+        return self._core_of().corrections.offset_us
+
     def group_level(self) -> int:
         """Return the format level that the group has committed."""
         return self._core_of().log.format_level

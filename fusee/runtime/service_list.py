@@ -214,7 +214,7 @@ class TelemetryService(Service):
         self._runner = runner
         self.caller = TracingCaller(client)
         """Traces each call, and passes it to `client`."""
-        self._runs = RunTelemetry(core.gate)
+        self._runs = RunTelemetry(core.gate, lambda: core.corrections)
 
     def start(self) -> None:
         self._core.observe_appends(self._runs.on_append)

@@ -14,6 +14,7 @@ from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
+from fusee.base.durations import LATEST_US
 from fusee.base.errors import (
     CodeError,
     DecodeError,
@@ -51,7 +52,7 @@ from fusee.record.kinds import (
 from fusee.record.main_module import replayed_module
 from fusee.sdk.cleanup import Cleanup, describe
 from fusee.sdk.context import Context, RunIdentity
-from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
+from fusee.sdk.op import NO_DEFAULT, DateSleep, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
 from fusee.sdk.ops.children import send_signal
 from fusee.sdk.ops.completion import check_value
@@ -73,7 +74,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from fusee.base.remote_versions import RemoteVersions
-    from fusee.engine.program import PendingItems
+    from fusee.engine.program import PendingItems, PendingOp
     from fusee.engine.run_state import RunState
     from fusee.journal.machine import ImmediateT, Machine
     from fusee.loop.tasks import WorkflowTask
@@ -118,6 +119,10 @@ class RunServices(Protocol):
 
     def now_us(self) -> int:
         """Return the time of the group."""
+        ...
+
+    def offset_us(self) -> int:
+        """Return by how much the time of the group is ahead of real time (TM-4)."""
         ...
 
     def group_level(self) -> int:
@@ -238,7 +243,7 @@ class Activation:
     @cached_property
     def draws(self) -> ValueSource:
         """The run's source of time and random values."""
-        return self._keep(ValueSource(self, self.services.entropy, self.services.now_us))
+        return self._keep(ValueSource(self, self.services.entropy, self.services))
 
     @cached_property
     def queries(self) -> Queries:
@@ -558,6 +563,12 @@ class Activation:
         self.add_pending(op)
         return position
 
+    def update_due(self, op: PendingOp) -> None:
+        """See `Program.update_due`."""
+        if isinstance(op, DateSleep):
+            op.date_us = op.date_us or op.due_us
+            op.due_us = min(op.date_us + self.draws.offset_us(), LATEST_US)
+
     def cancel_timer(self, position: int) -> None:
         """Drop a timer that the code has cancelled. Nothing is recorded."""
         op = self.pending.pop(position, None)
@@ -623,13 +634,14 @@ class Activation:
         due_us: int = 0,
         codec: Codec | None = None,
         default: Any = NO_DEFAULT,
+        flags: int = 0,
     ) -> OpT:
         """Schedule an operation whose outcome comes in a later turn, and return its handle.
 
         `data` is its recorded input, `due_us` its timer, and `codec` decodes its result. After the
         turn the engine passes the handle to the `OpHandler` of `kind`.
         """
-        position = self.schedule_call(kind, name, data, due_us)
+        position = self.schedule_call(kind, name, data, due_us, flags)
         due_us = self.machine.recorded_due_us(position) or due_us
         op = op_type(self, kind, position, name, codec, due_us, default)
         self.add_pending(op)

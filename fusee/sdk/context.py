@@ -17,7 +17,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STATUS_TEXT_BYTES_MAX
 from fusee.base.names import check_id, check_name
 from fusee.loop.workflow_loop import WorkflowLoop
-from fusee.record.kinds import OpKind, StatusText
+from fusee.record.kinds import SCHEDULED_DATE, OpKind, StatusText
 from fusee.sdk.limits import LimitOption
 from fusee.sdk.messages import (
     Query,
@@ -28,7 +28,7 @@ from fusee.sdk.messages import (
     signal_of,
     update_of,
 )
-from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
+from fusee.sdk.op import NO_DEFAULT, DateSleep, Op, WaitOp
 from fusee.sdk.ops.children import (
     NO_CHILD_OPTIONS,
     Child,
@@ -373,8 +373,10 @@ class Context:
         """
         # 0 stands for "no timer" in the journal.
         due_us = max(1, instant_us(instant))
+        has_flag = self._activation.services.group_level() >= FormatLevel.CLOCK_CORRECTIONS
+        flags = SCHEDULED_DATE if has_flag else 0
         return self._activation.schedule(
-            _Sleep, OpKind.SLEEP, self._sleep_name(name), due_us=due_us
+            DateSleep, OpKind.SLEEP, self._sleep_name(name), due_us=due_us, flags=flags
         )
 
     def _sleep_name(self, name: str) -> str:

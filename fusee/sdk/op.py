@@ -354,6 +354,13 @@ class StepOp(Op[T]):
                 self.given = given
 
 
+class DateSleep(Op[None]):
+    """A `ctx.sleep_until`. A correction of group time moves its timer (TM-6)."""
+
+    date_us = 0
+    """The real time at which it ends, once `due_us` has been moved."""
+
+
 class TimerOp:
     """A durable timer for `asyncio.sleep`, `asyncio.timeout` or `loop.call_later`."""
 

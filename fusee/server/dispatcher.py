@@ -73,6 +73,7 @@ class ServerHandlers:
         local.wrap(self._route)
         local.wrap(self._in_reign, requests.AppendAuditRequest)
         local.wrap(self._in_reign, requests.ChangeLimitRequest)
+        local.wrap(self._in_reign, requests.CorrectClockRequest)
         local.wrap(self._in_reign, requests.NamespaceRequest)
         local.register(requests.CheckStartRequest, self._check_start)
         local.register(requests.CodeTypesRequest, self._code_types)

@@ -20,6 +20,7 @@ from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.base.version_order import newest_versions, unordered_text
 from fusee.base.worker_report import MissingCode
+from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.encryption import has_marker, marker_groups
 from fusee.engine.reports.page_types import ItemPage
@@ -105,6 +106,7 @@ class Reign:
         self._core = core
         self._clock = clock
         self._confirm = confirm
+        load_corrections(core)
         load_pause(core)
         self._census = CodeCensus(parts.loop, self._query_open_code, self._request_plan)
         self.log = SharedLog(core, fold, self._census.note_start, parts.node.stop)
@@ -169,6 +171,7 @@ class Reign:
             core.is_paused,
             self.is_encrypted,
             self.key.key_id,
+            core.corrections,
         )
 
     def begin_encryption(self) -> None:

@@ -211,7 +211,7 @@ class StoredCalls:
         return [
             StoredCallInfo(
                 number,
-                instant(call.at_us),
+                instant(self._core.corrections.real_us(call.at_us)),
                 call.workflow_id,
                 _kind_of(call),
                 call.name,

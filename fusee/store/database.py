@@ -17,7 +17,7 @@ import msgspec
 
 from fusee.base.checksum import hash_of_id
 from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause, paced, with_content
-from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, forget
+from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, Expired, forget
 from fusee.log.batch import BatchKind
 from fusee.store.compression import ChunkCompressor
 from fusee.store.derived import DERIVED, note_applied
@@ -126,7 +126,7 @@ class Database:
                 continue
             for mark in alike:
                 fold.add((mark,))
-                fold = Fold(self._delete_old(self._write(fold)), self.pause)
+                fold = Fold(self._delete_old(self._write(fold), Expired.of(mark)), self.pause)
         return self._write(fold)
 
     def _write(self, fold: Fold) -> StoreState:
@@ -155,14 +155,15 @@ class Database:
         keys = ((row.id, row.ordinal) for row, _ in fold.deleted)
         return self._delete(state, fold.deleted, [rows[key][0] for key in keys if key in rows])
 
-    def _delete_old(self, state: StoreState) -> StoreState:
+    def _delete_old(self, state: StoreState, expired: Expired) -> StoreState:
         """Delete the runs whose retention has expired (RS-9)."""
         left = GONE_AT_ONCE_MAX
-        while old := read_expired(
-            self.connection, state.ts_us, min(left, ROWS_AT_ONCE_MAX), self.pause
-        ):
-            state = self._delete(state, old, [row for row, _ in old])
-            left -= len(old)
+        for after_us, until_us in expired.ranges():
+            while old := read_expired(
+                self.connection, until_us, min(left, ROWS_AT_ONCE_MAX), self.pause, after_us
+            ):
+                state = self._delete(state, old, [row for row, _ in old])
+                left -= len(old)
         return state
 
     def _delete(

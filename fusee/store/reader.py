@@ -21,7 +21,15 @@ from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
 from fusee.store.failures import is_damage
 from fusee.store.queued_runs import QueueReader
-from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_journals, read_runs
+from fusee.store.rows import (
+    PAGE,
+    check_row,
+    decoded,
+    first_expiry_us,
+    last_closed_us,
+    read_journals,
+    read_runs,
+)
 from fusee.store.schema import HAS_ITEMS
 
 if TYPE_CHECKING:
@@ -252,9 +260,13 @@ class Reader:
         found = self._journals(PAGE, (after, runs_max))
         return [(row.number, _stored(row, turns)) for row, turns in found]
 
-    def first_expiry_us(self) -> int | None:
-        """Return when the first closed run's retention expires, or None."""
-        return self._read(first_expiry_us, self._connection)
+    def first_expiry_us(self, after_us: int = 0) -> int | None:
+        """Return the first expiry of a closed run after a time, or None."""
+        return self._read(first_expiry_us, self._connection, after_us)
+
+    def last_closed_us(self, until_us: int) -> int | None:
+        """Return the last time, up to `until_us`, at which a stored run has closed."""
+        return self._read(last_closed_us, self._connection, until_us)
 
     def check_trusted(self) -> None:
         """Raise `RunStoreDamaged` if a failed flush may have left valid but stale rows (RS-30)."""

@@ -69,6 +69,7 @@ _BY_NUMBER = "SELECT * FROM runs WHERE number = ?"
 _EXPIRY = "closed_us + retention_s * 1000000"
 _EXPIRING = (
     f"SELECT * FROM runs WHERE closed_us != 0 AND retention_s != 0 AND {_EXPIRY} <= ? "
+    f"AND {_EXPIRY} > ? "
     # Keep a run whose outbox has messages (OB-4).
     "AND +awake = 0 "
     # Keep a run until its successor has inherited its data (RS-11), and while the successor keeps
@@ -80,6 +81,11 @@ _EXPIRING = (
 )
 _READ_EXPIRED = f"SELECT json_group_array(json_array({_RUN}, checksum)) FROM ({_EXPIRING}) AS runs"
 _FIRST_EXPIRY = f"SELECT {_EXPIRY} FROM ({_EXPIRING}) AS runs"
+_LAST_EXPIRY = (
+    f"SELECT {_EXPIRY} FROM runs WHERE closed_us != 0 AND retention_s != 0 AND +closed_us <= ? "
+    f"ORDER BY {_EXPIRY} DESC LIMIT 1"
+)
+_LAST_CLOSED = "SELECT max(closed_us) FROM runs WHERE closed_us > 0 AND closed_us <= ?"
 _READ_GONE = (
     "SELECT json_group_array(json_array(json_array(id_hash, ordinal), checksum)) FROM gone "
     "WHERE id_hash IN (SELECT value FROM json_each(?))"
@@ -225,16 +231,34 @@ def _stored_turns(connection: sqlite3.Connection, row: RunRow) -> bytes:
 
 
 def read_expired(
-    connection: sqlite3.Connection, now_us: int, runs_max: int, pause: Callable[[], None] = no_pause
+    connection: sqlite3.Connection,
+    now_us: int,
+    runs_max: int,
+    pause: Callable[[], None] = no_pause,
+    after_us: int = 0,
 ) -> list[tuple[RunRow, int]]:
     """Return the closed runs whose retention has expired, with their digests, earliest first."""
-    found = connection.execute(_READ_EXPIRED, (now_us, runs_max)).fetchone()
+    found = connection.execute(_READ_EXPIRED, (now_us, after_us, runs_max)).fetchone()
     return _checked(paced(decoded(_decode_runs, found), pause))
 
 
-def first_expiry_us(connection: sqlite3.Connection) -> int | None:
-    """Return when the first closed run's retention expires, or None if no run will expire."""
-    found: tuple[int] | None = connection.execute(_FIRST_EXPIRY, (_LATEST_US, 1)).fetchone()
+def last_closed_us(connection: sqlite3.Connection, until_us: int) -> int | None:
+    """Return the last time, up to `until_us`, at which a stored run has closed."""
+    found: tuple[int | None] = connection.execute(_LAST_CLOSED, (until_us,)).fetchone()
+    return found[0]
+
+
+def last_expiry_us(connection: sqlite3.Connection, closed_until_us: int) -> int:
+    """Return the last expiry of the runs that had closed by a time, or 0. It may read many rows."""
+    found: tuple[int] | None = connection.execute(_LAST_EXPIRY, (closed_until_us,)).fetchone()
+    return 0 if found is None else found[0]
+
+
+def first_expiry_us(connection: sqlite3.Connection, after_us: int = 0) -> int | None:
+    """Return the first expiry of a closed run after a time, or None if there is none."""
+    found: tuple[int] | None = connection.execute(
+        _FIRST_EXPIRY, (_LATEST_US, after_us, 1)
+    ).fetchone()
     return None if found is None else found[0]
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from opentelemetry import context, metrics, propagate, trace
 
+from fusee.base.clock_corrections import ClockCorrections
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.record.kinds import (
@@ -53,7 +54,10 @@ class RunTelemetry:
     An error of the application's provider is logged once, and never reaches the engine.
     """
 
-    def __init__(self, gate: Gate) -> None:
+    def __init__(
+        self, gate: Gate, corrections: Callable[[], ClockCorrections] = ClockCorrections
+    ) -> None:
+        self._corrections = corrections
         self._gate = gate
         self._tracer = trace.get_tracer("fusee", __version__)
         meter = metrics.get_meter("fusee", __version__)
@@ -166,11 +170,11 @@ class RunTelemetry:
             propagate.extract(started.trace_context),
             trace.SpanKind.CONSUMER,
             {**attributes, **labels},
-            start_time=started.at_us * 1000,
+            start_time=self._corrections().real_us(started.at_us) * 1000,
         )
         if status not in (Status.COMPLETED, Status.CONTINUED):
             span.set_status(trace.StatusCode.ERROR)
-        span.end(closed.at_us * 1000)
+        span.end(self._corrections().real_us(closed.at_us) * 1000)
 
     def _guarded(self, report: Callable[[], None]) -> None:
         try:

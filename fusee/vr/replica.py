@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.log.batch import BatchKind
+from fusee.log.batch import BatchKind, mark_sections
 from fusee.vr import (
     backup,
     catch_up,
@@ -185,10 +185,11 @@ class Replica:
         batch = normal.propose(self.state, sections, now_us, ready)
         return batch, ready
 
-    def mark(self, now_us: int) -> tuple[Batch, Ready]:
+    def mark(self, now_us: int, expired: bytes = b"") -> tuple[Batch, Ready]:
         """Propose a batch at which every run store makes a checkpoint (C-1)."""
         ready = Ready()
-        batch = normal.propose(self.state, (), now_us, ready, BatchKind.CHECKPOINT_MARK)
+        sections = mark_sections(expired)
+        batch = normal.propose(self.state, sections, now_us, ready, BatchKind.CHECKPOINT_MARK)
         return batch, ready
 
     def wish(self, members: tuple[Member, ...], level: int = 0) -> bool:

@@ -18,6 +18,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.limits import (
     ID_BYTES_MAX,
     KEYS_MAX,
@@ -158,6 +159,8 @@ class ServerState(Message, frozen=True, tag="state"):
     is_encrypted: bool = False
     key_id: str = ""
     """The key to encrypt with, for a session that has it (EN-7)."""
+    corrections: ClockCorrections = NO_CORRECTIONS
+    """The corrections of group time (TM-4)."""
 
 
 class RemoteCode(Message, frozen=True, tag="remote_code"):

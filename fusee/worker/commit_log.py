@@ -86,6 +86,21 @@ class RemoteCommitLog(CommitLogBase):
         self.weigh()
         self._on_room()
 
+    def now_us(self) -> int:
+        """Return the server's time. The server has already judged its jumps."""
+        now_us = self._clock.wall_us()
+        if now_us > self.recent_us:
+            self.recent_us = now_us
+            return now_us
+        return self._slowed_time_us()
+
+    def ahead_us(self) -> int:
+        """Return 0: the server compares its time with its clocks."""
+        return 0
+
+    def set_offset(self, offset_us: int) -> None:
+        """Do nothing: the server's time includes the offset."""
+
     def advance_time(self, at_us: int) -> None:
         """Give later records no earlier time than `at_us`, which another worker has recorded."""
         self.recent_us = max(self.recent_us, at_us)
@@ -137,7 +152,7 @@ class RemoteCommitLog(CommitLogBase):
         """Return nothing: only the server has batches."""
         return []
 
-    def mark(self) -> bool:
+    def mark(self, expired: bytes = b"") -> bool:
         """Return False: the server marks its log itself."""
         return False
 

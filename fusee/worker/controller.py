@@ -231,6 +231,7 @@ class WorkerController:
 
     def _on_state(self, state: messages.ServerState) -> None:
         core = self._core
+        core.adopt_corrections(state.corrections)
         self._log.on_state(state)
         if self._takes_shards:
             self._queues.declare()

@@ -18,7 +18,7 @@ from fusee.io.encryption.keys import cipher_of
 from fusee.io.wal.files import read_superblock
 from fusee.journal.history import DamagedJournal
 from fusee.journal.inputs import InputCache
-from fusee.log.batch import decode_batch, sections
+from fusee.log.batch import DATA, decode_batch, sections
 from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, split_units
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_number
@@ -139,7 +139,8 @@ class Facts:
         self.batches.append([])
         self.batch_times_us.append(batch.ts_us)
         self.batch_views.append(batch.view)
-        decoded = [decode_section(section) for _, section in sections(batch)]
+        found = sections(batch) if batch.kind == DATA else ()
+        decoded = [decode_section(section) for _, section in found]
         # Sections are sorted by shard, so the marker may follow ciphertext of its own batch.
         self._may_encrypt |= any(g.workflow_id == ENCRYPTION_MARKER for s in decoded for g in s)
         for section in decoded:

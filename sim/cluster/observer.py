@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.engine.commit_log import BackupRole
+from fusee.engine.projection.retention import Expired
 from fusee.io.wal.read_only import read_replica_log
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, damaged_name, segment_number
@@ -46,6 +47,8 @@ class ClusterObserver(WorldWatcher):
     def __init__(self, ledger: GroupLedger, random: Random, founders: tuple[Member, ...]) -> None:
         self.decided: list[Batch] = []
         """Every batch that a replica has ever known to be decided, by op from 1."""
+        self.allowed_lead_us = 0
+        """By how much all clocks together were put ahead. Group time may follow them (TM-2)."""
         self.machines: list[Machine] = []
         self.promises = PromiseChecker(ledger.blame, self.machines, founders)
         self._folded = ReferenceStores(self.decided)
@@ -99,7 +102,7 @@ class ClusterObserver(WorldWatcher):
         machine.trace.add(machine.now_us, "decided", batch.op, batch.hash.hex()[:8], machine.slot)
         self.learn(batch)
         self.promises.decided(batch)
-        if wrong := ahead_of_time(batch, machine.now_us):
+        if wrong := ahead_of_time(batch, machine.now_us + self.allowed_lead_us):
             self._ledger.blame(wrong)
         if abs(machine.wall_offset_us) > 2 * SOUND_US:
             machine.marks.hit("fault:clock-of-primary")
@@ -114,7 +117,7 @@ class ClusterObserver(WorldWatcher):
         if batch.kind == BatchKind.DATA:
             self._ledger.facts.add(batch)
         elif batch.kind == BatchKind.CHECKPOINT_MARK:
-            self._ledger.on_mark(batch.ts_us)
+            self._ledger.on_mark(Expired.of(batch))
 
     def _retire(self, members: tuple[Member, ...], primary: Machine) -> None:
         """A table is decided: a machine may have lost its place to another one."""

@@ -13,14 +13,16 @@ if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Iterator, Set
 
+    from fusee.engine.projection.retention import Expired
     from sim.checkers.facts import Facts
 
 
-def over_at(facts: Facts, mark_us: int) -> Iterator[str]:
+def over_at(facts: Facts, expired: Expired) -> Iterator[str]:
     """Yield the runs whose time is over at a mark."""
     for run, closed in facts.closed.items():
         retention_s = facts.started[run].retention_s
-        if retention_s and closed.at_us + retention_s * 1_000_000 <= mark_us:
+        expiry_us = closed.at_us + retention_s * 1_000_000
+        if retention_s and any(after < expiry_us <= until for after, until in expired.ranges()):
             yield run
 
 

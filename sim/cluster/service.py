@@ -14,6 +14,7 @@ from sim.full.service import LoggingService
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from fusee.engine.projection.retention import Expired
     from fusee.sdk.step import StepSpec
     from sim.cluster.process import ReplicaProcess
     from sim.cluster.starvation import Starvation
@@ -31,9 +32,9 @@ class GroupLedger(Ledger):
         self.over: set[str] = set()
         """Runs that were past their retention at a mark that is decided."""
 
-    def on_mark(self, mark_us: int) -> None:
+    def on_mark(self, expired: Expired) -> None:
         """A mark is decided: from now on old runs may be gone, as if somebody had deleted them."""
-        self.over.update(over_at(self.facts, mark_us))
+        self.over.update(over_at(self.facts, expired))
         self.deletable |= self.over
 
     def on_deleted(self, run: str) -> None:

@@ -70,6 +70,7 @@ class InMemoryReplica:
     pressure = Pressure.NONE
     is_full = needs_seal = uncommitted = False
     batches_written = bytes_flushed = 0
+    inherited = 0, 0
 
     def __init__(self, group: Group, slot: int) -> None:
         self.slot = slot
@@ -104,6 +105,9 @@ class InMemoryReplica:
 
     def now_us(self) -> int:
         return self._group.now_us
+
+    def ahead_us(self) -> int:
+        return 0
 
     def weigh(self, arrived_bytes: int = 0) -> None:
         pass

@@ -13,7 +13,7 @@ import pytest
 
 import fusee
 from fusee import Context, workflow
-from fusee.api.requests import DismissRequest
+from fusee.api.requests import CorrectClockRequest, DismissRequest
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -124,6 +124,8 @@ async def at_rest(run):
 
 
 async def record_runs(engine):
+    engine.runtime.core.log.recent_us += 60_000_000  # As if the clock had been ahead.
+    await engine.runtime.client.call(CorrectClockRequest(records=True))
     await at_rest(await engine.start(repetitive, "compressed"))
     await engine.count()  # The run store has the journal before the kill.
 

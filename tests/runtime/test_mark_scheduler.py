@@ -6,6 +6,7 @@ import asyncio
 from typing import Any, cast
 
 from fusee.base.errors import RunStoreDamaged
+from fusee.engine.projection.retention import Expired
 from fusee.runtime.store_sync.marks import MarkScheduler
 from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.scheduler import Scheduler
@@ -16,6 +17,7 @@ class Node:
     """Counts the marks that were wanted."""
 
     stopped = None
+    format_level = 5
 
     def __init__(self) -> None:
         self.leads = True
@@ -33,9 +35,16 @@ class NothingOver:
         return None
 
 
+class NoJump:
+    def expired(self) -> Expired:
+        return Expired(1)
+
+
 def marking(node: Node) -> MarkScheduler:
     loop = asyncio.get_running_loop()
-    return MarkScheduler(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
+    return MarkScheduler(
+        cast("Any", node), cast("Any", NothingOver()), cast("Any", NoJump()), loop, mark_bytes=100
+    )
 
 
 @in_loop
@@ -79,7 +88,9 @@ class Unreadable:
 def test_a_store_that_cannot_be_read_is_told_of_once_and_asked_again(caplog) -> None:
     scheduler, raised = Scheduler(None), []
     loop = HostLoop(scheduler, raised.append, lambda: None)
-    marks = MarkScheduler(cast("Any", Node()), cast("Any", Unreadable()), loop, None)
+    marks = MarkScheduler(
+        cast("Any", Node()), cast("Any", Unreadable()), cast("Any", NoJump()), loop, None
+    )
 
     assert all(scheduler.run_next() for _ in range(10))
 

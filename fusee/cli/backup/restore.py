@@ -68,6 +68,8 @@ def restore(
     check_new(directory)
     archive = location.open()
     head = archive.require_head()
+    if to_us is not None:
+        to_us = head.corrections.last_group_us(to_us)
     with progress_bars("reading") as progress:
         restored = restoration.restore(
             archive,
@@ -78,6 +80,7 @@ def restore(
             base_op=base_op,
             progress=progress,
         )
+    restored.at = head.real(restored.at)
     steps, steps_file = restored.steps, directory / repeated_steps.FILE
     fields = {
         "directory": str(directory),
@@ -106,7 +109,7 @@ def restore(
     if steps.damage:
         print_warning(f"the list of later steps is incomplete: {steps.damage}")
     if to_us is not None and to_us > head.end.ts_us:
-        print_note(f"the backup ends before that time, with {head.end}")
+        print_note(f"the backup ends before that time, with {head.real(head.end)}")
     print_note(
         "steps that were called after the backup's end, or in a gap, are not listed. They too may"
         " run again, and their keys may recur with other inputs"

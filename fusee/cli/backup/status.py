@@ -52,6 +52,7 @@ def status(location: Location, target: Target, output: str) -> None:
     head, damage = archive.require_intact_head()
     if report is not None and report.group_id != head.group_id:
         report = None
+    head = head.in_real_time()
     loss = "" if damage is None else str(damage)
     is_behind = report is not None and report.archived_op > head.end.op
     # The location may be a copy of the engine's backup, which is merely older.

@@ -53,6 +53,7 @@ def verify(
     except ArchiveUnavailable as error:
         print_warning(f"the engines will not learn of this verification: {error}")
     restored = verified.restored
+    restored.at = head.real(restored.at)
     fields = {
         "url": archive.url,
         "op": restored.at.op,

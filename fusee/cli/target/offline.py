@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import astuple, replace
@@ -11,6 +12,7 @@ from msgspec.structs import astuple, replace
 from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
 from fusee.base.errors import FuseeError, RunNotFound
+from fusee.engine.commands.clock import read_corrections
 from fusee.engine.lookup import not_found
 from fusee.engine.reports.describe import RunStatus, describe
 from fusee.engine.reports.journal_entries import journal
@@ -83,11 +85,14 @@ class OfflineCaller:
 
         def read(runs: OfflineRuns) -> RunReply:
             run = _find(runs.table, message.id, message.ordinal)
-            info = _with_dismissals(runs.table, describe(run, table=runs.table))
+            corrections = read_corrections(runs.table)
+            info = describe(run, table=runs.table, corrections=corrections)
+            info = _with_dismissals(runs.table, info)
             has_result = message.with_result and info.status == RunStatus.COMPLETED
             closed = build_history(records_of(run)).closed if has_result else None
             result = None if closed is None else closed.payload
-            return RunReply(info, journal(run, full_inputs=message.full_inputs), result)
+            entries = journal(run, full_inputs=message.full_inputs, corrections=corrections)
+            return RunReply(info, entries, result)
 
         return self._read(read)
 
@@ -96,12 +101,13 @@ class OfflineCaller:
 
         def read(runs: OfflineRuns) -> TreeReply:
             table = runs.table
-            growing = grow(describe(_find(table, message.id, message.ordinal)))
+            described = partial(describe, corrections=read_corrections(table))
+            growing = grow(described(_find(table, message.id, message.ordinal)))
             try:
                 wanted = next(growing)
                 while True:
                     run = table.find(*wanted)
-                    wanted = growing.send(None if run is None else describe(run))
+                    wanted = growing.send(None if run is None else described(run))
             except StopIteration as grown:
                 return TreeReply(grown.value)
 
@@ -109,25 +115,28 @@ class OfflineCaller:
 
     def _reader_of(self, request: requests.Request[Any]) -> Callable[[OfflineRuns], object] | None:
         """Return the function that answers a request from the files, if there is one."""
-        now_us = time.time_ns() // 1000
         match request:
             case requests.ListRunsRequest():
-                return lambda runs: _search(runs).find(ListRequest(*astuple(request)), {}, now_us)
+                return lambda runs: _search(runs).find(
+                    ListRequest(*astuple(request)), {}, _now_us(runs)
+                )
             case requests.CountRunsRequest(query, keys):
-                return lambda runs: _search(runs).count(ListRequest(query, keys=keys), {}, now_us)
+                return lambda runs: _search(runs).count(
+                    ListRequest(query, keys=keys), {}, _now_us(runs)
+                )
             case requests.StatusCountsRequest(query, up_to):
-                return lambda runs: _search(runs).count_statuses(query, up_to, {}, now_us)
+                return lambda runs: _search(runs).count_statuses(query, up_to, {}, _now_us(runs))
             case requests.OverviewRequest(period, first, knows_patterns):
                 return lambda runs: replace(
                     _search(runs).overview(
-                        period, first, {}, now_us, knows_patterns=knows_patterns
+                        period, first, {}, _now_us(runs), knows_patterns=knows_patterns
                     ),
                     knows_holds=False,
                 )
             case requests.ShowRequest() as show:
                 return lambda runs: _describe(runs.table, show)
             case requests.JournalPageRequest() as page:
-                return lambda runs: self._page(runs.table, page, now_us)
+                return lambda runs: self._page(runs.table, page, _now_us(runs))
             case requests.ReadItemsRequest() as reading:
                 return lambda runs: _read_items(runs.table, reading)
             case _:
@@ -157,7 +166,7 @@ class OfflineCaller:
         run = journals.find(table, request.workflow_id, request.ordinal, hides_data=False)
         if run is None:
             raise _not_found(table, request.workflow_id, request.ordinal)
-        while not journals.advance(run, hides_data=False):
+        while not journals.advance(run, hides_data=False, corrections=read_corrections(table)):
             pass
         first, limit = request.first, request.limit
         page = journals.page(table, run, first, limit, None, now_us, hides_data=False)
@@ -165,7 +174,14 @@ class OfflineCaller:
 
 
 def _search(runs: OfflineRuns) -> SearchExecutor:
-    return SearchExecutor(runs.store.connection)
+    executor = SearchExecutor(runs.store.connection)
+    executor.corrections = read_corrections(runs.table)
+    return executor
+
+
+def _now_us(runs: OfflineRuns) -> int:
+    """Return the group time that an engine would have now."""
+    return time.time_ns() // 1000 + read_corrections(runs.table).offset_us
 
 
 def _find(table: RunTable, workflow_id: str, ordinal: int | None) -> RunState | FinishedRun:
@@ -186,7 +202,8 @@ def _not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNot
     (entries,) = audit_trail.find_entries(
         table, "run", [audit_trail.subject_of("run", run)]
     ).values()
-    return audit_trail.with_deletion(error, run, audit_trail.events_of(entries, table.codec.cipher))
+    events = audit_trail.events_of(entries, table.codec.cipher, read_corrections(table))
+    return audit_trail.with_deletion(error, run, events)
 
 
 def _with_dismissals(table: RunTable, info: RunInfo) -> RunInfo:
@@ -197,7 +214,8 @@ def _with_dismissals(table: RunTable, info: RunInfo) -> RunInfo:
 
     subject = audit_trail.subject_of("dismissal", f"{info.id}/{info.ordinal}")
     entries = audit_trail.find_entries(table, "dismissal", [subject])[subject]
-    return audit_trail.with_dismissals(info, audit_trail.events_of(entries, table.codec.cipher))
+    events = audit_trail.events_of(entries, table.codec.cipher, read_corrections(table))
+    return audit_trail.with_dismissals(info, events)
 
 
 def _read_items(table: RunTable, request: requests.ReadItemsRequest) -> ItemPage:
@@ -213,5 +231,7 @@ def _read_items(table: RunTable, request: requests.ReadItemsRequest) -> ItemPage
 
 def _describe(table: RunTable, request: requests.ShowRequest) -> tuple[RunInfo, list[JournalEntry]]:
     run = _find(table, request.workflow_id, request.ordinal)
-    entries = journal(run, full_inputs=request.full_inputs) if request.with_journal else []
-    return describe(run, table=table), entries
+    corrections, entries = read_corrections(table), list[JournalEntry]()
+    if request.with_journal:
+        entries = journal(run, full_inputs=request.full_inputs, corrections=corrections)
+    return describe(run, table=table, corrections=corrections), entries

@@ -63,6 +63,7 @@ HANDLERS: HandlerTable = {
     requests.ChangeQueueRequest: admin.control_queue,
     requests.AppendAuditRequest: admin.append_audit,
     requests.ReadAuditRequest: admin.read_audit,
+    requests.CorrectClockRequest: admin.correct_time,
     requests.BackupRequest: admin.backup,
     requests.EndRestorePauseRequest: admin.end_restore_pause,
     requests.ReadItemsRequest: _read_items,

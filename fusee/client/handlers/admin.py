@@ -1,4 +1,4 @@
-"""Serve the requests about the whole engine: limits, queues, the audit trail and backups."""
+"""Serve the requests about the whole engine: limits, queues, audit trail, time and backups."""
 
 from __future__ import annotations
 
@@ -8,8 +8,12 @@ from msgspec.structs import asdict, astuple
 
 from fusee.api import requests
 from fusee.api.archive_report import ArchiveReport
+from fusee.api.clock_report import ClockReport
+from fusee.base.clock_corrections import lead_text
+from fusee.base.logging import logger
 from fusee.client.actor import log_action
 from fusee.engine.commands import restore_pause
+from fusee.engine.commands.clock import correct_clock
 from fusee.engine.commands.limits import change_limit, permits_of
 
 if TYPE_CHECKING:
@@ -17,6 +21,8 @@ if TYPE_CHECKING:
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.list_types import QueueInfo
     from fusee.record.kinds import AuditEntry
+
+LOGGER = logger("fusee")
 
 
 async def list_limits(
@@ -114,6 +120,29 @@ async def read_audit(
     entries = await audit.read(local, request)
     await local.confirmed()
     return entries
+
+
+async def correct_time(
+    local: LocalDispatcher, request: requests.CorrectClockRequest
+) -> ClockReport:
+    """Report how far group time is ahead of the clocks, and record that if the request says so."""
+    request.check_level(local.format_level)
+    await local.admit()
+    core, corrected_us = local.core, 0
+    now_us, ahead_us = core.log.now_us(), core.log.ahead_us()
+    clock_us = now_us - ahead_us
+    real_us = clock_us - core.corrections.offset_us
+    if request.records:
+        # A run that has closed by the clocks' time may have done so before they went wrong (TM-7).
+        last_expiry_us = await local.ask_store(lambda search: search.last_expiry_us(clock_us))
+        await local.admit()
+        corrected_us = await local.call_or_refuse(correct_clock, core, last_expiry_us)
+    report = ClockReport(real_us, ahead_us, bool(corrected_us))
+    await local.committed(core.log.appended)
+    await local.confirmed()
+    if corrected_us:
+        LOGGER.warning("an operator has set the time back by %s", lead_text(corrected_us))
+    return report
 
 
 async def backup(local: LocalDispatcher, request: requests.BackupRequest) -> ArchiveReport:

@@ -21,6 +21,7 @@ from fusee.engine.long_replay import decoder_if_long
 from fusee.engine.lookup import not_found
 from fusee.engine.reports import describe
 from fusee.engine.reports.list_types import ListRequest
+from fusee.engine.reports.real_times import in_real_time
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.journal.history import History, build_history
@@ -93,8 +94,11 @@ async def show(
     if found is None:
         raise await missing_run(local, workflow_id, request.ordinal, hides_data=hides_data)
     history, turns = await _decode(local, without_data(found) if hides_data else found)
+    if core.corrections.entries:
+        turns = in_real_time(turns, core.corrections)
+        history = build_history(turns)
     shown, ticket = without_data(found) if hides_data else found, ticket_of(found)
-    info = describe.describe_history(shown, history, turns, core.journal_limits)
+    info = describe.describe_history(shown, history, turns, core.journal_limits, core.corrections)
     entries: list[describe.JournalEntry] = []
     if request.with_journal:
         from fusee.engine.reports.journal_entries import fill_journal  # A late import (LI-1).
@@ -178,7 +182,7 @@ async def journal_page(local: LocalDispatcher, request: requests.JournalPageRequ
         run = journals.find(core.table, workflow_id, ordinal, hides_data=hides_data)
         if run is None:
             raise await missing_run(local, workflow_id, ordinal, hides_data=hides_data)
-        if journals.advance(run, hides_data=hides_data):
+        if journals.advance(run, hides_data=hides_data, corrections=core.corrections):
             break
         await asyncio.sleep(0)
     limits, now_us = core.journal_limits, core.log.now_us()

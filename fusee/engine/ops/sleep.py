@@ -21,11 +21,18 @@ class SleepHandler(OpHandler):
 
     def arm(self, core: Core, run: RunState, op: PendingOp, ticket: Ticket) -> None:
         """Arm the timer. It fires at once if it is overdue."""
+        if core.corrections.entries and run.program is not None:
+            run.program.update_due(op)
         if op.due_us:
             core.arm_timer(run, op.position, op.due_us)
 
     def on_timer(self, core: Core, run: RunState, op: PendingOp) -> None:
-        """End the sleep."""
+        """End the sleep, unless a correction of group time has moved its end (TM-6)."""
+        if core.corrections.entries and run.program is not None:
+            run.program.update_due(op)
+            if op.due_us > core.log.recent_us:
+                core.arm_timer(run, op.position, op.due_us)
+                return
         run.inbox.append(OpResult(op.position, Outcome.VALUE))
         core.queue(run)
 

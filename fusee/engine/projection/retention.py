@@ -1,23 +1,27 @@
 """Delete closed runs whose retention period has ended (RS-9). Pure.
 
-Runs are deleted at mark batches, by the mark's timestamp and never by a clock, so every replica
+Runs are deleted at mark batches, by the times in the mark and never by a clock, so every replica
 deletes the same rows at the same batch. The last ordinal of each ID is kept, because idempotency
 keys must never repeat.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from struct import Struct
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from fusee.base.checksum import hash_of_id
 from fusee.engine.projection.fold import DIGEST_BYTES, DIGEST_SPACE, digest_of
+from fusee.log.batch import sections
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from fusee.base.clock_corrections import ClockCorrections
     from fusee.engine.projection.fold import RunRow, StoreState
+    from fusee.log.batch import Batch
 
 GONE_AT_ONCE_MAX = 20_000
 """How many runs one mark deletes, earliest expiry first. All replicas must agree on this number, so
@@ -29,6 +33,54 @@ MORE_US = 1_000_000
 """The interval after a mark that could not delete all expired runs. With a longer one, runs could
 expire faster than they are deleted.
 """
+
+
+_EXPIRED = Struct("<qqq")
+
+
+class Expired(NamedTuple):
+    """The expiries on which a mark acts: up to `until_us`, except those of one range (TM-3)."""
+
+    until_us: int
+    kept_after_us: int = 0
+    kept_until_us: int = 0
+
+    @staticmethod
+    def of(mark: Batch) -> Expired:
+        """Return what a mark says. One without content acts on all expiries up to its time."""
+        for _, content in sections(mark):
+            return Expired(*_EXPIRED.unpack(content))
+        return Expired(mark.ts_us)
+
+    def encode(self) -> bytes:
+        """Return the content of a mark. It needs format level 6."""
+        return _EXPIRED.pack(*self)
+
+    def ranges(self) -> list[tuple[int, int]]:
+        """Return the ranges of these expiries, each without its first time, earliest first."""
+        ranges = (0, min(self.kept_after_us, self.until_us)), (self.kept_until_us, self.until_us)
+        return [(after_us, until_us) for after_us, until_us in ranges if after_us < until_us]
+
+
+NOTHING_EXPIRED = Expired(0)
+
+
+def expired_at(trusted_us: int, corrections: ClockCorrections) -> Expired:
+    """Return the expiries that have really passed, if group time has done so up to `trusted_us`.
+
+    A run that closed before a corrected jump has aged by that jump, and gets it back (TM-7). The
+    store finds runs by their expiry, so other runs that expire among those are kept as long.
+    """
+    kept_after_us, kept_until_us, offset_us = trusted_us, 0, corrections.offset_us
+    earlier_offsets_us = [0, *(entry.offset_us for entry in corrections.entries)]
+    for entry, earlier_us in zip(corrections.entries, earlier_offsets_us, strict=False):
+        passed_us = trusted_us - (offset_us - earlier_us)
+        if passed_us < entry.last_expiry_us:
+            kept_after_us = min(kept_after_us, passed_us)
+            kept_until_us = max(kept_until_us, entry.last_expiry_us)
+    return (
+        Expired(trusted_us, kept_after_us, kept_until_us) if kept_until_us else Expired(trusted_us)
+    )
 
 
 class GoneRow(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 import msgspec
 from msgspec.structs import replace
 
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import TREE_RUNS_MAX
@@ -18,6 +19,7 @@ from fusee.engine.program import Wait
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.control_info import ControlEvent, control_fields
 from fusee.engine.reports.link_info import ChildInfo, link_fields
+from fusee.engine.reports.real_times import in_real_time
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.engine.run_table import RunTable
 from fusee.journal.history import History, build_history, size_bytes_in
@@ -279,11 +281,14 @@ def status_word(status: Status | None) -> RunStatus:
 
 
 def describe(
-    run: RunState | FinishedRun, limits: JournalLimits | None = None, table: RunTable | None = None
+    run: RunState | FinishedRun,
+    limits: JournalLimits | None = None,
+    table: RunTable | None = None,
+    corrections: ClockCorrections = NO_CORRECTIONS,
 ) -> RunInfo:
     """Return the description of one run. With its table, that includes its later runs."""
-    turns = records_of(run)
-    info = describe_history(run, build_history(turns), turns, limits)
+    turns = in_real_time(records_of(run), corrections)
+    info = describe_history(run, build_history(turns), turns, limits, corrections)
     return info if table is None else with_later_runs(info, table)
 
 
@@ -317,8 +322,9 @@ def describe_history(
     history: History,
     turns: Sequence[Sequence[AnyRecord]],
     limits: JournalLimits | None,
+    corrections: ClockCorrections = NO_CORRECTIONS,
 ) -> RunInfo:
-    """Return the description of a run whose records are decoded already."""
+    """Return the description of a run whose records are decoded already, and in real time."""
     started = history.started
     held = run.held if isinstance(run, RunState) else None
     unread: dict[str, int] = {}
@@ -362,7 +368,7 @@ def describe_history(
         journal_operations_max=None if limits is None else limits.operations,
         journal_bytes_max=None if limits is None else limits.size_bytes,
         finishing=is_finishing,
-        state=_state(run, history, pending, turns[-1], is_finishing=is_finishing)
+        state=_state(run, history, pending, turns[-1], corrections, is_finishing=is_finishing)
         if isinstance(run, RunState) and run.is_open
         else None,
         search=values_of(_attributes_of(history)),
@@ -379,6 +385,7 @@ def _state(
     history: History,
     pending: Sequence[PendingOperation],
     last_turn: Sequence[AnyRecord],
+    corrections: ClockCorrections,
     *,
     is_finishing: bool,
 ) -> OpenState:
@@ -402,7 +409,7 @@ def _state(
         if one.kind in ("step", "completion") and one.position not in history.completions
     ]
     if run.is_parked:  # The others were cancelled without a record, as read-only steps are.
-        due_us = run.parked().due_us
+        due_us = corrections.real_us(run.parked().due_us)
         retried = (one for one in steps if one.attempt > 1)
         steps = [one for one in retried if 0 < due_us <= history.attempts[one.position].due_us]
     if any(one.attempt > 1 for one in steps):

@@ -5,9 +5,11 @@ from itertools import chain
 
 import msgspec
 
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX
 from fusee.engine.reports.describe import JournalEntry, failure_text, text_of
+from fusee.engine.reports.real_times import in_real_time
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.record.encryption.turns import Unreadable, unreadable_in
@@ -33,14 +35,19 @@ JOURNAL_FAILURES_CHARS_MAX = 2_000_000
 _PIECE_RECORDS = 256
 
 
-def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[JournalEntry]:
+def journal(
+    run: RunState | FinishedRun,
+    *,
+    full_inputs: bool = True,
+    corrections: ClockCorrections = NO_CORRECTIONS,
+) -> list[JournalEntry]:
     """Return the operations of a run in the order its code called them.
 
     With `full_inputs`, the newest inputs that are stored as deltas are rebuilt, up to
     `REBUILT_INPUT_BYTES_MAX`. All others are abbreviated; see `JournalEntry.input_base`.
     """
     entries: list[JournalEntry] = []
-    all(fill_journal(entries, records_of(run), full_inputs=full_inputs))
+    all(fill_journal(entries, in_real_time(records_of(run), corrections), full_inputs=full_inputs))
     return entries
 
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec.structs import replace
 
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.limits import (
     PAGE_ATTEMPTS_MAX,
@@ -34,6 +35,7 @@ from fusee.engine.reports.describe import (
 from fusee.engine.reports.journal_entries import entries_of
 from fusee.engine.reports.link_info import ChildInfo, children_in
 from fusee.engine.reports.page_types import JournalPage, PageOperation
+from fusee.engine.reports.real_times import in_real_time
 from fusee.journal.history import add_record, build_history
 from fusee.journal.links import Links
 from fusee.record.attributes import values_of
@@ -81,14 +83,23 @@ _delivered, _outcome = attrgetter("delivered"), attrgetter("outcome")
 class JournalIndex:
     """Indexes the turns of one run, in order."""
 
-    def __init__(self, head: bytes, ordinal: int, codec: TurnCodec, first_turn: bytes) -> None:
+    def __init__(
+        self,
+        head: bytes,
+        ordinal: int,
+        codec: TurnCodec,
+        first_turn: bytes,
+        corrections: ClockCorrections = NO_CORRECTIONS,
+    ) -> None:
+        self.corrections = corrections
+        """The index has real times by these corrections."""
         self.turns: list[bytes | memoryview] = [first_turn]
         """The encoded turns. `advance` indexes those that `append` has added."""
         self.stored_bytes = len(first_turn)
         self._head = head
         self._codec = codec
         self._indexed = 1
-        started, *records = codec.decode(head, first_turn)
+        [[started, *records]] = in_real_time([codec.decode(head, first_turn)], corrections)
         self._history = build_history([[started]])
         """Has only the operations whose outcome the code has not received."""
         self._called_in = array("L")
@@ -124,7 +135,7 @@ class JournalIndex:
         end = min(self._indexed + turns_max, len(self.turns))
         for first in range(self._indexed, end, _BATCH_TURNS):
             turns = self.turns[first : min(first + _BATCH_TURNS, end)]
-            if not self._add_chain(first, turns):
+            if self.corrections.entries or not self._add_chain(first, turns):
                 self._add_turns(first, self._decode(turns))
         self._indexed = end
         return end == len(self.turns)
@@ -166,7 +177,8 @@ class JournalIndex:
         return True
 
     def _decode(self, turns: Sequence[bytes | memoryview]) -> list[list[AnyRecord]]:
-        return self._codec.decode_journal(self._head, encode_journal(turns))
+        decoded = self._codec.decode_journal(self._head, encode_journal(turns))
+        return in_real_time(decoded, self.corrections)
 
     def _add_turns(self, first: int, turns: list[list[AnyRecord]]) -> None:
         history, called_in, ended_in = self._history, self._called_in, self._ended_in
@@ -296,7 +308,7 @@ class JournalIndex:
         focus = self._focus(info)
         return JournalPage(
             info,
-            instant(now_us),
+            instant(self.corrections.real_us(now_us)),
             first,
             self._operations(positions, PAGE_CHARS_MAX // limit, focus),
             shortened(text_of(history.started.input), PAGE_RUN_VALUE_CHARS_MAX),
@@ -347,7 +359,7 @@ class JournalIndex:
         return replace(history, scheduled=scheduled, undelivered={}, has_links=False)
 
     def _describe(self, run: RunState, history: History, limits: JournalLimits | None) -> RunInfo:
-        info = describe_history(run, history, [list(self._controls)], limits)
+        info = describe_history(run, history, [list(self._controls)], limits, self.corrections)
         open_links = self._links.children.values() if history.closed is None else ()
         return replace(
             info,

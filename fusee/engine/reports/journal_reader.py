@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, cast
 from msgspec.structs import replace
 
 from fusee.base.checksum import shard_of
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.ids import Ordinal, ShardId
 from fusee.base.limits import INDEXED_BYTES_MAX, INDEXED_RUNS_MAX, INDEXED_TURNS_AT_ONCE
 from fusee.engine.encryption import without_data
@@ -71,13 +72,15 @@ class JournalReader:
         turns = cast("list[bytes | memoryview]", split_journal(found.journal))
         return _detached(table, workflow_id, found.ordinal, found.closed_status, turns)
 
-    def advance(self, run: RunState, *, hides_data: bool) -> bool:
+    def advance(
+        self, run: RunState, *, hides_data: bool, corrections: ClockCorrections = NO_CORRECTIONS
+    ) -> bool:
         """Index a bounded number of the run's turns, and return whether its index is complete."""
         key = run.workflow_id, run.ordinal, hides_data
         index = self._indexes.pop(key, None)  # An index that raises below is not kept.
-        if index is None or not index.is_prefix_of(run.groups):
+        if index is None or index.corrections != corrections or not index.is_prefix_of(run.groups):
             codec = NO_KEYS if hides_data else run.codec
-            index = JournalIndex(run.head, run.ordinal, codec, bytes(run.groups[0]))
+            index = JournalIndex(run.head, run.ordinal, codec, bytes(run.groups[0]), corrections)
         index.append(run.groups)
         is_complete = index.advance(INDEXED_TURNS_AT_ONCE)
         self._indexes[key] = index

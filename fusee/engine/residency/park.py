@@ -269,7 +269,8 @@ class RunParker:
         records_sites = core.log.format_level >= FormatLevel.PARKED_CONDITIONS
         sites = program.condition_sites() if program and records_sites else ()
         unload(core, run)
-        if run.is_parked:
+        # A correction of group time may have moved the recorded timer (TM-6).
+        if run.is_parked and not (core.corrections.entries and run.parked().due_us < due_us):
             self._arm(run)  # It was loaded only for a query.
             return
         run.parked_op = _NOT_COMMITTED

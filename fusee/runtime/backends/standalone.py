@@ -12,17 +12,19 @@ import functools
 import os
 import sqlite3
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.base.checksum import NO_HASH
-from fusee.base.errors import DirectoryRefused, EngineStopped
+from fusee.base.errors import DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
+from fusee.engine.commands.clock import read_corrections
 from fusee.engine.commands.restore_pause import RESTORED
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
@@ -384,11 +386,12 @@ def open_device_backend(
         raise
     node = LocalNode(state, log, clock)
     node.format_level = level
+    table = stored.recovery.finish()
     return StandaloneBackend(
         node,
-        stored.recovery.finish(),
+        table,
         SEAL_FAST_S if fast else SEAL_SLOW_S,
-        (*recovered.reports, *_clock_reports(ts_us, clock)),
+        (*recovered.reports, *_clock_reports(ts_us, clock, table)),
         stored,
         directory,
         device,
@@ -398,15 +401,19 @@ def open_device_backend(
     )
 
 
-def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
+def _clock_reports(ts_us: int, clock: Clock, table: RunTable) -> tuple[str, ...]:
     """Return a warning if the wall clock is behind the newest record of the log."""
     behind_s = (ts_us - clock.wall_us()) / 1e6
+    if behind_s >= CLOCK_BEHIND_S:
+        with suppress(RunStoreDamaged):
+            behind_s -= read_corrections(table).offset_us / 1e6
     if behind_s < CLOCK_BEHIND_S:
         return ()
     return (
         f"the wall clock is {behind_s:,.0f} s behind the newest record of the log: it was set"
         " back, or ran ahead before. Workflow time continues from that record, 1/16 slower, until"
-        " the clock has caught up. Until then, a sleep until a date ends early by the difference",
+        " the clock has caught up. Until then, a sleep until a date ends early by the difference."
+        " If the clock is right, run `fusee cluster correct-time`",
     )
 
 

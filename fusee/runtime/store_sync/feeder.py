@@ -20,6 +20,7 @@ from fusee.runtime.service import Service
 from fusee.runtime.store_sync.backpressure import StoreBackpressure
 from fusee.runtime.store_sync.eviction import EvictionScanner
 from fusee.runtime.store_sync.marks import MarkScheduler
+from fusee.runtime.store_sync.retention_guard import RetentionGuard
 from fusee.store.applier import BatchApplier
 from fusee.store.scrubber import StoreScrubber
 
@@ -145,7 +146,10 @@ class StoreFeeder:
         self.stored = stored
         self._is_ours = parts.is_ours
         self.backpressure = StoreBackpressure(loop, node.slow, link.on_stuck)
-        self._marks = MarkScheduler(node, stored.index, loop, link.mark_bytes, link.is_mark_wanted)
+        self.retention = RetentionGuard(core, node, stored.index, environment.clock.monotonic_ns)
+        self._marks = MarkScheduler(
+            node, stored.index, self.retention, loop, link.mark_bytes, link.is_mark_wanted
+        )
         self._start_short_job = run_inline if stored.is_in_memory else environment.start_short_job
         self.store = store = BatchApplier(
             stored.database,

@@ -5,14 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
+from fusee.base.format_levels import FormatLevel
 from fusee.base.logging import logger
-from fusee.engine.projection.retention import next_mark_us
+from fusee.engine.projection.retention import NOTHING_EXPIRED, Expired, next_mark_us
 
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
     from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.store_sync.retention_guard import RetentionGuard
     from fusee.store.reader import Reader
 
 LOGGER = logger("fusee")
@@ -22,6 +24,7 @@ RECHECK_S = 10.0
 """How soon the next expiry is read again after a change: a new run may expire earlier."""
 RETRY_S = 1.0
 """The pause after a mark was refused because a write is in flight or this replica is a backup."""
+_CORRECTIONS = FormatLevel.CLOCK_CORRECTIONS
 
 
 class MarkScheduler:
@@ -31,6 +34,7 @@ class MarkScheduler:
         self,
         node: EngineNode,
         index: Reader,
+        guard: RetentionGuard,
         loop: asyncio.AbstractEventLoop,
         mark_bytes: int | None,
         is_wanted: Callable[[], bool] = lambda: False,
@@ -39,6 +43,7 @@ class MarkScheduler:
         self.is_wanted = is_wanted
         self._node = node
         self._index = index
+        self._guard = guard
         self._loop = loop
         self._mark_bytes = mark_bytes
         self._marked_bytes = -1
@@ -55,7 +60,7 @@ class MarkScheduler:
         """Request a mark if one is due. `marked_bytes` of the `fed_bytes` precede the last mark."""
         is_due = self._mark_bytes is not None and fed_bytes - marked_bytes >= self._mark_bytes
         # The next mark may be due before the store has reported reaching this one.
-        if is_due and marked_bytes != self._marked_bytes and self._node.mark():
+        if is_due and marked_bytes != self._marked_bytes and self._mark():
             self._marked_bytes = marked_bytes
         if self._timer is None:
             self._check_expiry()
@@ -64,7 +69,18 @@ class MarkScheduler:
 
     def mark_now(self) -> None:
         """Request a mark now. This has no effect on a backup."""
-        self._node.mark()
+        self._mark()
+
+    def _mark(self) -> bool:
+        """Request a mark that says which runs have expired, if the group's level allows that."""
+        node = self._node
+        if node.format_level < _CORRECTIONS:
+            return node.mark()
+        try:
+            expired = self._guard.expired()
+        except RunStoreDamaged:
+            expired = NOTHING_EXPIRED  # A checkpoint must not wait for the store's repair.
+        return node.mark(expired.encode())
 
     def _check_in(self, delay_s: float) -> None:
         self.close()
@@ -78,7 +94,8 @@ class MarkScheduler:
         if node.stopped is not None:
             return
         try:
-            due_us = next_mark_us(self._index.first_expiry_us(), self._marked_us)
+            expired = self._guard.expired()
+            due_us = next_mark_us(self._next_expiry_us(expired), self._marked_us)
         except RunStoreDamaged as error:
             if not self._has_failed:
                 LOGGER.error(
@@ -92,13 +109,29 @@ class MarkScheduler:
         self._has_failed = False
         if due_us is None:
             return
-        now_us = node.now_us()
-        if due_us > now_us:
+        if not expired.until_us:  # This replica does not lead.
+            self._check_in(max(RETRY_S, (due_us - node.now_us()) / 1e6))
+            return
+        now_us = node.recent_us
+        is_held_back = expired.until_us < now_us
+        if is_held_back and (due_us > now_us or node.format_level < _CORRECTIONS):
+            self._check_in(RECHECK_S)
+        elif due_us > now_us:
             self._check_in((due_us - now_us) / 1e6)
-        elif node.mark():
+        elif self._mark():
             self._marked_us = now_us
         else:
             self._check_in(RETRY_S)
+
+    def _next_expiry_us(self, expired: Expired) -> int | None:
+        """Return the group time at which a run can next be deleted, if `expired` keeps pace."""
+        first_us = self._index.first_expiry_us()
+        if first_us is None or not expired.until_us:
+            return first_us
+        if first_us <= expired.kept_until_us:
+            first_us += expired.until_us - expired.kept_after_us
+            first_us = min(first_us, self._index.first_expiry_us(expired.kept_until_us) or first_us)
+        return first_us + self._node.recent_us - expired.until_us
 
     def close(self) -> None:
         """Cancel the timer."""

@@ -25,6 +25,18 @@ class ValueRecorder(Protocol):
         ...
 
 
+class GroupTime(Protocol):
+    """The engine's clock."""
+
+    def now_us(self) -> int:
+        """Return the time of the group."""
+        ...
+
+    def offset_us(self) -> int:
+        """Return by how much that is ahead of real time."""
+        ...
+
+
 class RunRandom(Random):
     """The generator behind `ctx.rng`, which only the run's own code may use.
 
@@ -52,14 +64,16 @@ class RunRandom(Random):
 class ValueSource:
     """The source of `ctx.now`, `ctx.random`, `ctx.rng` and `ctx.uuid4` for one run."""
 
-    __slots__ = ("_clock_us", "_entropy", "_rng", "_run")
+    __slots__ = ("_clock", "_entropy", "_offset_us", "_read_us", "_rng", "_run")
 
     def __init__(
-        self, run: ValueRecorder, entropy: Callable[[int], bytes], clock_us: Callable[[], int]
+        self, run: ValueRecorder, entropy: Callable[[int], bytes], clock: GroupTime
     ) -> None:
         self._run: ValueRecorder | None = run
         self._entropy = entropy
-        self._clock_us = clock_us
+        self._clock = clock
+        self._read_us = self._offset_us = 0
+        """The last time that the code has read, and by how much group time was ahead of it."""
         self._rng: RunRandom | None = None
 
     def close(self) -> None:
@@ -72,19 +86,42 @@ class ValueSource:
         drawn = self._run.immediate(Drawn(machine.next_position, op, machine.now_us, fresh))
         return fresh if drawn is None else drawn.value
 
+    def offset_us(self) -> int:
+        """Return by how much group time is ahead of this run's clock (TM-5).
+
+        A run that has read a time which a correction has put into the future keeps its old offset.
+        """
+        offset_us = self._clock.offset_us()
+        if offset_us != self._offset_us and self._clock.now_us() - offset_us < self._read_us:
+            return self._offset_us
+        return offset_us
+
     def now_us(self) -> int:
-        """Return the group's time, but never less than the last time that this run saw."""
+        """Return the time on this run's clock, which never goes back."""
+        offset_us = self.offset_us()
+        return self.record_time(max(self._group_us() - offset_us, self._read_us), offset_us)
+
+    def real_now_us(self) -> int:
+        """Return the real time, even if that is before a time that this run has read."""
+        offset_us = self._clock.offset_us()
+        return self.record_time(self._group_us() - offset_us, offset_us)
+
+    def _group_us(self) -> int:
+        assert self._run is not None, "a run that left memory has no context to draw from"
+        return max(self._clock.now_us(), self._run.machine.now_us)
+
+    def record_time(self, time_us: int, offset_us: int) -> int:
+        """Record a time and its distance from group time. A replay returns the recorded time."""
         assert self._run is not None, "a run that left memory has no context to draw from"
         machine = self._run.machine
-        fresh = max(self._clock_us(), machine.now_us)
-        drawn = self._run.immediate(
-            Drawn(machine.next_position, OpKind.NOW, machine.now_us, fresh.to_bytes(8, "big"))
-        )
+        value = time_us.to_bytes(8, "big") + (offset_us.to_bytes(8, "big") if offset_us else b"")
+        drawn = self._run.immediate(Drawn(machine.next_position, OpKind.NOW, machine.now_us, value))
         if drawn is None:
-            return fresh
-        value = int.from_bytes(drawn.value, "big")
-        machine.now_us = max(machine.now_us, value)
-        return value
+            return time_us
+        self._read_us = int.from_bytes(drawn.value[:8], "big")
+        self._offset_us = int.from_bytes(drawn.value[8:], "big")
+        machine.now_us = max(machine.now_us, self._read_us + self._offset_us)
+        return self._read_us
 
     def random(self) -> float:
         """Return a number in [0, 1) with 53 random bits."""

@@ -149,6 +149,8 @@ PAUSE = Update[str, bool]("pause")
 """The input is a note. The result says whether the schedule was active."""
 RESUME = Update[None, bool]("resume")
 """The result says whether the schedule was paused."""
+REPLAN = Update[None, None]("replan")
+"""Work out the next time again, after a correction of group time (TM-8)."""
 TRIGGER = Update[Overlap | None, str | None]("trigger")
 """The result is the ID of the run, or None if the overlap policy has skipped it."""
 BACKFILL = Update[Backfill, BackfillResult]("backfill")

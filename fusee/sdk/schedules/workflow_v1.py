@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec.structs import replace
 
-from fusee.base.durations import instant, instant_us
+from fusee.base.durations import LATEST_US, instant, instant_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning
 from fusee.base.format_levels import FormatLevel
 from fusee.record.attributes import Attribute, AttributeKind
@@ -70,6 +70,8 @@ RETRY_US_MAX = 300 * US_PER_S
 POLL_US = 60 * US_PER_S
 FIRST_PUT_S = 60
 """How long a schedule without a definition waits for one before it ends."""
+_CURSOR_AHEAD_S = 1
+"""Only a correction of group time leaves the cursor further ahead than this."""
 _REPLACING = ("cancel_other", "terminate_other")
 _LIVE, _BACKFILLS = _LANES = False, True
 """A lane is identified by whether its runs are backfills."""
@@ -103,15 +105,16 @@ class _Timer:
         """The due time and the position."""
         self.has_fired = False
 
-    def set(self, due_us: int | None) -> None:
-        """Arm the timer for a time, or disarm it."""
+    def set(self, due_us: int | None, offset_us: int = 0) -> None:
+        """Arm the timer for a time that group time is `offset_us` ahead of, or disarm it."""
         if self._armed is not None:
             if self._armed[0] == due_us:
                 return
             self._activation.loop.drop_timer(self._armed[1])
         self._armed, self.has_fired = None, False
         if due_us is not None:
-            self._armed = due_us, self._activation.start_timer(due_us, self._fire, self._name)
+            group_us = min(due_us + offset_us, LATEST_US)
+            self._armed = due_us, self._activation.start_timer(group_us, self._fire, self._name)
 
     def _fire(self) -> None:
         self._armed, self.has_fired = None, True
@@ -139,6 +142,7 @@ class _Scheduler:
         ctx.on_update(messages.PUT)(self._put).validator(self._check_put)
         ctx.on_update(messages.PAUSE)(self._pause).validator(self._check_exists)
         ctx.on_update(messages.RESUME)(self._resume).validator(self._check_exists)
+        ctx.on_update(messages.REPLAN)(self._replan).validator(self._check_exists)
         ctx.on_update(messages.TRIGGER)(self._trigger).validator(self._check_exists)
         ctx.on_update(messages.BACKFILL)(self._backfill).validator(self._check_backfill)
         ctx.on_update(messages.DELETE)(self._delete).validator(self._check_exists)
@@ -203,7 +207,7 @@ class _Scheduler:
             self._publish()
             if self._should_continue():
                 return True
-            self._next_timer.set(state.wake_us)
+            self._next_timer.set(state.wake_us, self._activation.services.offset_us())
             self._retry_timer.set(state.retry_us)
             await ctx.condition(self._has_work)
         return False
@@ -243,21 +247,27 @@ class _Scheduler:
 
     def _plan(self) -> None:
         """Offer the times that are due, and work out when the next one is."""
-        state, timing = self.state, self._definition.timing
+        state = self.state
         self._next_timer.has_fired = False
         if state.is_paused:
             return
-        now_us = self._activation.services.now_us
-        plan = recorded(
-            self._activation,
-            planner.Plan,
-            lambda: planner.make_plan(
-                self._name, timing, state.cursor_s, now_us(), state.carried_s
-            ),
-        )
+        plan = recorded(self._activation, planner.Plan, self._make_plan)
         state.cursor_s, state.next_s, state.wake_us = plan.cursor_s, plan.next_s, plan.wake_us
         self._miss("catchup", plan.dropped)
         self._offer_times(plan.due_s, self._definition.overlap)
+
+    def _make_plan(self) -> planner.Plan:
+        state, timing, now_us = self.state, self._definition.timing, self._real_us()
+        after_s, carried_s = state.cursor_s, state.carried_s
+        if self._activation.services.offset_us() and after_s > now_us // US_PER_S + _CURSOR_AHEAD_S:
+            # A wrong clock has moved the cursor. No time that has a run starts another (TM-8).
+            after_s, carried_s = now_us // US_PER_S, None
+        return planner.make_plan(self._name, timing, after_s, now_us, carried_s)
+
+    def _real_us(self) -> int:
+        """Return the real time. It is not recorded, so no replayed decision may depend on it."""
+        services = self._activation.services
+        return services.now_us() - services.offset_us()
 
     def _offer_times(
         self, times_s: list[int], overlap: Overlap, *, is_backfill: bool = False
@@ -458,7 +468,7 @@ class _Scheduler:
             planner.check_timing(timing)
         except ValueError as error:
             raise BadValue(str(error)) from None
-        if is_new and planner.never_fires(timing, self._activation.services.now_us() // US_PER_S):
+        if is_new and planner.never_fires(timing, self._real_us() // US_PER_S):
             raise BadValue(
                 "the schedule would never fire: its times are all in the past, after its end, or"
                 " skipped"
@@ -466,7 +476,7 @@ class _Scheduler:
 
     def _check_backfill(self, backfill: Backfill) -> None:
         self._check_exists()
-        if backfill.last_s > self._activation.services.now_us() // US_PER_S:
+        if backfill.last_s > self._real_us() // US_PER_S:
             raise BadValue("a backfill must not end in the future; use trigger to start a run now")
         try:
             times_s = self._times_of(backfill)
@@ -492,7 +502,7 @@ class _Scheduler:
     # ------------------------------------------------------------ updates
 
     def _now_s(self) -> int:
-        return self._activation.draws.now_us() // US_PER_S
+        return self._activation.draws.real_now_us() // US_PER_S
 
     def _put(self, put: Put) -> bool:
         state, before, definition = self.state, self.state.definition, put.definition
@@ -541,6 +551,9 @@ class _Scheduler:
         self._plan()
         return True
 
+    def _replan(self, _value: None) -> None:
+        self._plan()
+
     async def _trigger(self, overlap: Overlap | None) -> str | None:
         state = self.state
         state.triggers += 1
@@ -585,13 +598,13 @@ class _Scheduler:
         return self.state.definition if self._activation.run_state.closed_status is None else None
 
     def _describe(self) -> messages.ScheduleInfo | None:
-        definition, now_us = self._shown_definition(), self._activation.services.now_us()
+        definition, now_us = self._shown_definition(), self._real_us()
         if definition is None:
             return None
         return views.info_of(self._name, definition, self.state, now_us)
 
     def _next(self, count: int) -> list[datetime] | None:
-        definition, now_us = self._shown_definition(), self._activation.services.now_us()
+        definition, now_us = self._shown_definition(), self._real_us()
         if definition is None:
             return None
         return views.next_times(definition, self.state, now_us, count)

@@ -20,7 +20,8 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.base.checksum import hash_of_id
-from fusee.base.durations import instant
+from fusee.base.clock_corrections import NO_CORRECTIONS
+from fusee.base.durations import instant, instant_us
 from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.projection.fold import RunRow as StoredRow
@@ -34,11 +35,12 @@ from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
 from fusee.search.expressions import All, Among, AnyOf, Compare, IsNull, Not, QueryField, narrowed
+from fusee.search.group_times import in_group_time
 from fusee.search.parser import parse
 from fusee.search.resolve import ATTEMPT, DISMISSED, HAS_LATER_RUN, STATE, resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
-from fusee.store.rows import check_row, read_transaction
+from fusee.store.rows import check_row, last_expiry_us, read_transaction
 from fusee.store.search.held import HeldNumbers, Window, held_table
 from fusee.store.search.overview import RollupReader
 from fusee.store.search.sql import (
@@ -153,6 +155,8 @@ class SearchExecutor:
         `on_damage` is called when the database proves to be damaged (RS-13).
         """
         self.code = code
+        self.corrections = NO_CORRECTIONS
+        """The store and every `now_us` have group times. Queries and answers have real times."""
         self._connection = connection
         self._on_damage = on_damage
         self._rare_runs = rare_runs
@@ -260,13 +264,15 @@ class SearchExecutor:
     ) -> Overview:
         """Return the open problems, and the activity of the workflows from the name `first` on."""
         with self._read_transaction():
-            return self._rollups(held).overview(
+            found = self._rollups(held).overview(
                 PERIODS[period],
                 first,
                 now_us,
                 is_encrypted=self.is_encrypted(),
                 knows_patterns=knows_patterns,
             )
+        since = instant(instant_us(found.since) - self.corrections.offset_us)
+        return msgspec.structs.replace(found, since=since)
 
     def _rollups(self, held: HoldReasons) -> RollupReader:
         self._held = held
@@ -292,6 +298,11 @@ class SearchExecutor:
         with self._read_transaction():
             query = "SELECT DISTINCT shard, workflow, version FROM runs WHERE status = 0"
             return self._connection.execute(query).fetchall()
+
+    def last_expiry_us(self, closed_until_us: int) -> int:
+        """Return the last expiry of the runs that had closed by a group time, or 0."""
+        with self._read_transaction():
+            return last_expiry_us(self._connection, closed_until_us)
 
     def is_encrypted(self) -> bool:
         """Return whether the directory encrypts payloads, so that the store knows no errors."""
@@ -325,15 +336,16 @@ class SearchExecutor:
 
     def _resolve(self, search: Search, query: str, keys: _Keys, now_us: int) -> Search:
         states = tuple(state.value for state in OpenState)
-        return resolve(
+        resolved = resolve(
             search,
             query,
             keys,
             tuple(STATUSES),
-            now_us,
+            self.corrections.real_us(now_us),
             states=states,
             is_encrypted=self.is_encrypted,
         )
+        return in_group_time(resolved, self.corrections)
 
     def _execute(self, statement: Sql) -> list[Any]:
         if _reads_held(statement):
@@ -469,8 +481,8 @@ class SearchExecutor:
             row.version,
             _WORDS[row.status],
             reason,
-            instant(row.started_us),
-            instant(row.closed_us) if row.closed_us else None,
+            instant(self.corrections.real_us(row.started_us)),
+            instant(self.corrections.real_us(row.closed_us)) if row.closed_us else None,
             read_attributes(row.search),
             state,
             summary.step or None,

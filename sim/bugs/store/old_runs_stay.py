@@ -2,10 +2,11 @@ DESCRIPTION = "A retention mark deletes by the time of the previous batch (RS-9)
 MODULE = "fusee.store.database"
 FRAGMENT = """\
                 fold.add((mark,))
-                fold = Fold(self._delete_old(self._write(fold)), self.pause)
+                fold = Fold(self._delete_old(self._write(fold), Expired.of(mark)), self.pause)
 """
 INSTEAD = """\
-                fold = Fold(self._delete_old(self._write(fold)), self.pause)
+                before = Expired(fold.state.ts_us)
+                fold = Fold(self._delete_old(self._write(fold), before), self.pause)
                 fold.add((mark,))
 """
 LEVEL = "cluster"

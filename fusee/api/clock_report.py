@@ -1,0 +1,16 @@
+"""The answer to a `CorrectClockRequest`."""
+
+from __future__ import annotations
+
+import msgspec
+
+
+class ClockReport(msgspec.Struct, frozen=True):
+    """How the engine's time compares with its clocks."""
+
+    clock_us: int
+    """The time by the clocks of the engine or its group."""
+    ahead_us: int
+    """How far the engine's time was ahead of that when the request arrived."""
+    is_corrected: bool = False
+    """Whether this request has recorded a correction."""
