@@ -115,6 +115,7 @@ nav:
   - Deploy:
       - docs/modes.md
       - docs/operating.md
+      - docs/clocks.md
       - docs/cluster.md
       - docs/deployment.md
       - docs/containers.md
@@ -160,6 +161,7 @@ nav:
       - docs/internals/queues.md
       - docs/internals/updates.md
       - docs/internals/streams.md
+      - docs/internals/time.md
       - docs/internals/control.md
       - docs/internals/resets.md
       - docs/internals/children.md

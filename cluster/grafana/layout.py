@@ -377,7 +377,10 @@ ONE_REPLICA = Dashboard(
                 "Clock offset",
                 "Should be well below a second. Empty on a backup.",
                 "s",
-                {"{{peer}}": f"fusee_clock_offset_seconds{{{REPLICA}}}"},
+                {
+                    "{{peer}}": f"fusee_clock_offset_seconds{{{REPLICA}}}",
+                    "engine": f"fusee_time_ahead_seconds{{{REPLICA}}}",
+                },
             ),
             Panel(
                 "Failed TLS handshakes",

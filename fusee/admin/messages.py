@@ -149,6 +149,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     backup_error: str = ""
     backup_loss_age_s: float | None = None
     """How long ago it last found that its backup had lost history."""
+    time_ahead_us: int = 0
+    """How far its time is ahead of its clocks. Only a primary knows that."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

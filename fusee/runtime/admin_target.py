@@ -75,6 +75,7 @@ class OwnerTarget:
             is_confidential=self.is_confidential,
             readable_level=NEWEST_LEVEL,
             is_paused=runtime.core.is_paused,
+            time_ahead_us=runtime.core.log.ahead_us(),
             is_storage_full=runtime.core.storage_full,
             backup_failing_s=0.0 if archive is None else archive.failing_s,
             backup_error=runtime.archive_error,

@@ -82,6 +82,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """The state of the backup, if there is one. Only the metrics page shows it."""
     is_paused: bool = False
     """The engine was restored from a backup, and waits for an operator to resume it."""
+    time_ahead_us: int = 0
+    """How far the engine's time is ahead of its clocks. Only a primary knows that."""
     is_storage_full: bool = False
     """The engine refuses starts for lack of disk space."""
     server_trouble: str | None = None

@@ -345,6 +345,11 @@ _OTHERS = (
         _clocks,
         _PEER,
     ),
+    Metric(
+        "fusee_time_ahead_seconds",
+        "How far the engine's time is ahead of its clocks. Primary only.",
+        lambda vitals: {(): vitals.time_ahead_us / 1e6 if vitals.leads else None},
+    ),
 )
 _SECURITY = (
     Metric(

@@ -115,6 +115,7 @@ class ReasonCode(StrEnum):
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"
+    TIME_AHEAD = "time_ahead"
     RUNS_HELD = "runs_held"
     """Some runs cannot continue without an operator. This says nothing about the quorum."""
     NOT_INITIALISED = "not_initialised"

@@ -16,6 +16,7 @@ import msgspec
 
 from fusee.admin.status.certificates import certificate_problem
 from fusee.admin.status.group_view import Reason, ReasonCode
+from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
 from fusee.base.worker_report import WorkerReport
 
 if TYPE_CHECKING:
@@ -39,6 +40,7 @@ ENGINE_CODES = (
     ReasonCode.CERTIFICATE_EXPIRING,
     ReasonCode.LOG_DAMAGED,
     ReasonCode.RESTORE_PAUSED,
+    ReasonCode.TIME_AHEAD,
     ReasonCode.RUNS_HELD,
     ReasonCode.SCHEDULE_CANNOT_START,
     ReasonCode.NO_WORKERS,
@@ -116,6 +118,8 @@ _REMEDIES = {
     " error: fusee schedule show NAME",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
+    ReasonCode.TIME_AHEAD: "Sleeps until a date and schedules fire early, and closed runs are kept"
+    " longer. If the clocks are behind, repair them. If they are right: fusee cluster correct-time",
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"
     " start one: " + _RUN_WORKER,
     ReasonCode.WORKER_LOST: "A lost worker's log says where its code is blocked. Kill its process"
@@ -143,6 +147,8 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_paused: bool = False
     is_storage_full: bool = False
     """Only for a standalone engine. In a group, a full disk is a problem of its replica."""
+    time_ahead_us: int = 0
+    """How far the engine's time is ahead of its clocks."""
     held_runs: int = 0
     held_reasons: Sequence[str] = ()
     """The reasons of the holds, if they were counted."""
@@ -172,6 +178,9 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
         yield Reason(ReasonCode.RESTORE_PAUSED, "paused after a restore")
     if facts.is_storage_full:
         yield Reason(ReasonCode.DISK_FULL, "disk nearly full", remedy=_STANDALONE_DISK_REMEDY)
+    if facts.time_ahead_us > AHEAD_US_MAX:
+        text = f"time {lead_text(facts.time_ahead_us)} ahead of the clocks"
+        yield Reason(ReasonCode.TIME_AHEAD, text)
     if count := facts.held_runs:
         text = f"{count:,} {'run' if count == 1 else 'runs'} held"
         yield Reason(ReasonCode.RUNS_HELD, text, remedy=_held_remedy(facts))

@@ -9,6 +9,7 @@ import click
 
 from fusee.base.limits import MEMBERS_MAX
 from fusee.base.names import LABEL
+from fusee.cli.cluster.correct_time import correct_time
 from fusee.cli.cluster.decide import decide
 from fusee.cli.cluster.failover import failover
 from fusee.cli.cluster.grow import grow
@@ -38,7 +39,18 @@ def cluster() -> None:
 
 
 _READ_COMMANDS = (status, history, members, check)
-_WRITE_COMMANDS = (init, failover, grow, shrink, replace, set_address, upgrade, decide, recover)
+_WRITE_COMMANDS = (
+    init,
+    failover,
+    grow,
+    shrink,
+    replace,
+    set_address,
+    upgrade,
+    decide,
+    recover,
+    correct_time,
+)
 for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
     cluster.add_command(_command)
 

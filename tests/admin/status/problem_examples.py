@@ -91,6 +91,7 @@ EXAMPLES = {
     ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
+    ReasonCode.TIME_AHEAD: engine(time_ahead_us=60_000_000),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
     ReasonCode.SCHEDULE_CANNOT_START: measured(failing_schedules=("nightly",)),
     ReasonCode.NO_WORKERS: server(),
