@@ -259,6 +259,7 @@ sim-fixed-features: $(DEV)
 	@$(SWARM) --level health --seeds 0:20
 	@$(SWARM) --level schedules --seeds 0:30
 	@$(SWARM) --level schedules_cluster --seeds 0:8
+	@$(SWARM) --level clocks --seeds 0:4
 	@$(SWARM) --level queues --seeds 0:12
 	@$(SWARM) --level queues_cluster --seeds 0:3
 	@$(SWARM) --level queues_server --seeds 0:6
