@@ -13,10 +13,21 @@ import click
 from fusee.admin.plans.recover import CannotRecover, plan_recovery
 from fusee.admin.status.poll import poll_group
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
+from fusee.cli.cluster.recover_backup import BackupComparison, compare_with_backup
 from fusee.cli.cluster.status_output import time_of
 from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.host_config import config_defaults
 from fusee.cli.options import output_option
-from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
+from fusee.cli.output import (
+    JSON,
+    TSV,
+    duration,
+    print_json,
+    print_table,
+    print_tsv,
+    print_warning,
+    timestamp,
+)
 from fusee.cli.target.group import GroupTarget, seeded_options
 from fusee.io.disk.new_directory import check_new
 from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_replica_log
@@ -66,7 +77,8 @@ def recover(
     copied to NEWDIR as a standalone engine with a new identity, so that no replica of the old group
     can rejoin it. The old directories are not changed.
 
-    The command first shows what may be lost. It refuses while a quorum could still be restored.
+    The command first shows what may be lost, and whether the configured backup is newer. It
+    refuses while a quorum could still be restored.
     """
     if accept_data_loss != (to is not None):
         raise click.UsageError("--accept-data-loss and --to NEWDIR must be given together")
@@ -78,11 +90,18 @@ def recover(
             plan = plan_recovery(remains, asyncio.run(_ask_members(target, remains)))
         except CannotRecover as error:
             raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
+        config, backup = config_defaults().backup, None
+        if config is not None:
+            backup = compare_with_backup(config, remains[plan.best], plan.last_op)
         if output != JSON:
             _show(plan, remains, output)
+        if backup is not None and (backup.is_newer or backup.error):
+            print_warning(backup.text)
+        elif backup is not None and output not in (JSON, TSV):
+            click.echo(backup.text)
         copied = None if to is None else _carry_out(to, plan, remains)
     if output == JSON:
-        print_json(_document(plan, remains, copied))
+        print_json(_document(plan, remains, backup, copied))
     if copied is None:
         raise CommandFailed(
             ExitCode.REFUSED,
@@ -221,7 +240,10 @@ def _moment(at_us: int | None) -> str:
 
 
 def _document(
-    plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], copied: CloneResult | None
+    plan: RecoveryPlan,
+    remains: dict[str, ReadOnlyLog],
+    backup: BackupComparison | None,
+    copied: CloneResult | None,
 ) -> dict[str, Any]:
     logs = [
         {
@@ -246,5 +268,6 @@ def _document(
         "certain_until": time_of(plan.commit_us) if plan.commit_us else None,
         "damaged_op": plan.damaged_op,
         "missing": plan.missing,
+        "backup": None if backup is None else backup.document(),
         "recovered": new,
     }
