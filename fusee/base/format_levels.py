@@ -145,6 +145,8 @@ class FormatLevel(IntEnum):
     """The run store may compress the chunks of a journal."""
     SCHEMA_EFFECTS = 6
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
+    STALLED_PRIMARIES = 6
+    """A deposed primary reports the steps that were running when it stalled."""
     MIXED_ERROR_BASES = 6
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
     SHRINKING = 6

@@ -165,6 +165,8 @@ class Measurements:
         names = [*sorted(set(workflow_names))[:WORKFLOW_LABELS_MAX], OTHER_WORKFLOW]
         self.workflows = {name: WorkflowMeasurements() for name in names}
         self.open_runs: int | None = None
+        self.stall_suspects = 0
+        """How many runs a primary suspects of stalling its predecessors."""
         self.held_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and reason. It is replaced as a whole, never changed."""
         self.retrying_runs: dict[tuple[str, str], int] | None = None

@@ -9,10 +9,11 @@ from fusee.base.errors import FuseeError
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.logging import logger
 from fusee.client.outcome_sender import OutcomeSender, Unsent
-from fusee.engine.outcome_transfer import accept, forward_late_results
+from fusee.engine.outcome_transfer import accept, forward_late_results, with_pending_steps
+from fusee.engine.residency.stall_reports import StalledReign, stall_reports
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable
+    from collections.abc import Awaitable, Callable, Sequence
 
     from fusee.engine.core import Core
     from fusee.engine.roles import Roles
@@ -46,15 +47,29 @@ class OutcomeForwarder:
         """How many outcomes no primary has acknowledged yet."""
         return self._sender.count
 
-    def deposed(self, ended: Iterable[StepOutcome], running: Iterable[Attempt]) -> None:
+    def deposed(
+        self,
+        ended: Sequence[StepOutcome],
+        running: Sequence[Attempt],
+        stalled: StalledReign | None = None,
+    ) -> None:
         """Take over the work of a reign that has just ended, before anything else is folded.
 
         `running` are the attempts whose outcomes were wanted and whose functions have not ended.
+        `stalled` is set if the reign has ended because this process stood still (CL-5).
         """
         self._has_warned = False
         forward_late_results((attempt.task for attempt in running), self._ended_late)
         for outcome in ended:
             self._enqueue(outcome)
+        if stalled is not None and self._core.log.format_level >= FormatLevel.STALLED_PRIMARIES:
+            here = (attempt.task for attempt in running if not attempt.spec.in_process)
+            steps = (step for _, step in with_pending_steps(here, with_completions=True))
+            for report in stall_reports(stalled, steps):
+                self._sender.add(unsent := Unsent(report))
+                if self._sender.is_overfull:
+                    self._sender.remove([unsent])  # An outcome is worth more than a report.
+                    break
         self.deliver()
 
     def _ended_late(self, outcome: StepOutcome) -> None:

@@ -32,7 +32,7 @@ from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from fusee.base.ids import ShardId, Ticket
     from fusee.base.measurements import QueueUsage
@@ -86,6 +86,15 @@ class CrashGuard(Protocol):
 
     def end_takeover(self) -> None:
         """Note that no more inherited runs will be found."""
+        ...
+
+    @property
+    def stall_suspects(self) -> int:
+        """How many runs are suspected of stalling their primaries."""
+        ...
+
+    def forget(self, runs: Iterable[RunState]) -> None:
+        """End the trials of runs that this reign will not execute."""
         ...
 
     def acquit_all(self) -> None:

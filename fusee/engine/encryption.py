@@ -209,5 +209,13 @@ def hold_text_without_data(held: Hold) -> str:
     return "the details may contain encrypted data; `fusee runs show` with the key prints them"
 
 
-_PLAIN_HOLDS = (KEY_MISSING, "no-code", "blocked-loop", "crash-loop", "journal-full", "moved-input")
+_PLAIN_HOLDS = (
+    KEY_MISSING,
+    "no-code",
+    "blocked-loop",
+    "crash-loop",
+    "journal-full",
+    "moved-input",
+    "stalled-primary",
+)
 """The reasons whose texts have only names, sizes and source locations."""

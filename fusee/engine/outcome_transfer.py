@@ -25,6 +25,7 @@ from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
+from fusee.engine.residency.stall_reports import record_stall
 from fusee.engine.run_state import AttemptState, Awaited, Forwarded, RunState
 from fusee.engine.streams.writes import REFUSALS, Item, count_of, read_writers, take_items
 from fusee.record.failure.encode import describe_failure, encode_failure
@@ -38,7 +39,7 @@ from fusee.record.kinds import (
     Outcome,
     Scheduled,
 )
-from fusee.wire.calls import NextAttempt, StepAttempt, StepOutcome
+from fusee.wire.calls import NextAttempt, Stall, StepAttempt, StepOutcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -106,6 +107,14 @@ def collect_uncommitted(core: Core, undecided: Sequence[AtomicGroup]) -> Uncommi
     to stop are left out, because such a function may have done only a part of its work.
     """
     return _uninterrupted((*_in_records(core, undecided), *_in_inboxes(core)))
+
+
+def ended_positions(core: Core, undecided: Sequence[AtomicGroup]) -> dict[RunState, list[int]]:
+    """Like `collect_uncommitted`, but return positions, also of results that are not forwarded."""
+    found: dict[RunState, list[int]] = defaultdict(list)
+    for run, result in (*_in_records(core, undecided), *_in_inboxes(core)):
+        found[run].append(result.position)
+    return found
 
 
 def withdraw_uncommitted(runs: Sequence[RunState], undecided: Sequence[AtomicGroup]) -> Uncommitted:
@@ -190,17 +199,24 @@ def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome]
     def forward(step: StepAttempt, result: AttemptResult) -> None:
         send(outcome_of(step, result))
 
+    for attempt, step in with_pending_steps(tasks):
+        # The last items of an attempt that has written may be lost (SW-4).
+        if step.attempt == attempt.attempt and not attempt.writer:
+            attempt.transfer = Forwarded(partial(forward, step))
+
+
+def with_pending_steps(
+    tasks: Iterable[StepTask], *, with_completions: bool = False
+) -> Iterator[tuple[AttemptState, StepAttempt]]:
+    """Yield the tasks whose step has no outcome, each with that step's current attempt."""
     by_run: dict[RunState, list[AttemptState]] = defaultdict(list)
     for task in tasks:
         assert type(task) is AttemptState
         by_run[task.run].append(task)
     for run, attempts in by_run.items():
-        pending = pending_attempts(run, [attempt.position for attempt in attempts])
-        for attempt in attempts:
-            step = pending.get(attempt.position)
-            # The last items of an attempt that has written may be lost (SW-4).
-            if step is not None and step.attempt == attempt.attempt and not attempt.writer:
-                attempt.transfer = Forwarded(partial(forward, step))
+        positions = [attempt.position for attempt in attempts]
+        pending = pending_attempts(run, positions, with_completions=with_completions)
+        yield from ((one, pending[one.position]) for one in attempts if one.position in pending)
 
 
 # ---------------------------------------------------------------- the successor
@@ -222,8 +238,12 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
             continue
         pending = pending_attempts(run, [outcome.step.position for outcome in offered])
         read_writers(core, run)
+        stalled: dict[Stall, list[int]] = defaultdict(list)
         for outcome in offered:
             position = outcome.step.position
+            if outcome.stall is not None:
+                stalled[outcome.stall].append(position)
+                continue
             task = run.in_flight.get(position)
             if task and type(task.transfer) is Awaited and task.attempt == outcome.step.attempt:
                 pending.pop(position, None)
@@ -239,6 +259,9 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
             if pending.get(position) == outcome.step and _is_awaited(run, position):
                 del pending[position]
                 _record(core, run, outcome)
+        for stall, positions in stalled.items():
+            if still_pending := sorted(pending_attempts(run, positions, with_completions=True)):
+                record_stall(core, run, stall, still_pending)
 
 
 def _accept_straggler(core: Core, task: AttemptState, outcome: StepOutcome) -> None:

@@ -43,7 +43,7 @@ class OpResult(msgspec.Struct, gc=False):
 HoldKind = Literal[
     "blocked-loop", "continuing", "crash-loop", "damaged-journal", "decode", "hold_on",
     "journal-full", "key-missing", "moved-input", "no-code", "nondeterminism", "refused-call",
-    "stream",
+    "stalled-primary", "stream",
 ]  # fmt: skip
 DetailedReason = NewType("DetailedReason", str)
 HoldReason = HoldKind | DetailedReason

@@ -17,7 +17,12 @@ from fusee.base.ids import OpNumber, Ticket
 from fusee.engine.commit_log import PrimaryRole
 from fusee.engine.inbox import record_inbox
 from fusee.engine.lifecycle import detach, unwind_some
-from fusee.engine.outcome_transfer import collect_uncommitted, transferable
+from fusee.engine.outcome_transfer import (
+    collect_uncommitted,
+    ended_positions,
+    pending_attempts,
+    transferable,
+)
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
 from fusee.record.group import CLOSES, DELETES, DISMISSAL_MARKS, ITEMS, OUTBOX, STARTS, decode_group
@@ -31,7 +36,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_index import RunIndex
     from fusee.engine.run_table import RunTable
     from fusee.engine.scheduler import RunScheduler
-    from fusee.wire.calls import StepOutcome
+    from fusee.wire.calls import StepAttempt, StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20
 """How much one `catch_up` applies. This takes a few milliseconds of the application's loop."""
@@ -57,6 +62,8 @@ class Roles:
         """The primary's slot; None if it is unknown, or if it is this replica."""
         self.is_replaced = False
         """Another replica has taken this one's slot."""
+        self.stalled_steps: list[StepAttempt] | None = None
+        """If a list, the next deposition adds the steps whose end it has not committed (CL-5)."""
         self._core = core
         self._scheduler = scheduler
         self._log = log
@@ -185,6 +192,7 @@ class Roles:
             core.meter.end_reign()
         undecided = self._log.take_undecided()
         uncommitted = collect_uncommitted(core, undecided)
+        ended = {} if self.stalled_steps is None else ended_positions(core, undecided)
         in_memory = [run for run in core.table.in_memory() if isinstance(run, RunState)]
         for run in [*in_memory, *core.ready]:  # Copies for queries are in no table.
             _reset_to_records(core, run)
@@ -197,6 +205,11 @@ class Roles:
             run.parked_op = min(run.parked_op, self._log.committed_op)
         self._fold.op = self._log.committed_op
         self._dues.begin(core.table.open_runs())
+        if self.stalled_steps is not None:
+            for run, positions in ended.items():
+                self.stalled_steps += pending_attempts(
+                    run, positions, with_completions=True
+                ).values()
         return transferable(uncommitted)
 
 

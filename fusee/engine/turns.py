@@ -38,7 +38,7 @@ from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
 from fusee.engine.outbox.links import has_unsent, leaves_messages, links_of
 from fusee.engine.program import RELOAD, UNDECODED, OpResult
-from fusee.engine.residency.crash_loop import hang_hold
+from fusee.engine.residency.crash_loop import hang_hold, stall_hold
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
 from fusee.engine.timers import GRACE_POSITION, PARKED_POSITION
@@ -46,6 +46,7 @@ from fusee.engine.update_index import UPDATE_TURN
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.skipped_inputs import choose_skipped
+from fusee.journal.stalls import is_proven, open_stalls
 from fusee.journal.texts import RunFacts, changed_inputs_text
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.failure.encode import raise_site
@@ -126,6 +127,13 @@ def load(core: Core, run: RunState) -> None:
         if len(history.hangs) >= HANGS_MAX and run.is_open and not run.viewing:
             hold(core, run, hang_hold(run, history.hangs))
             return
+        if (
+            history.stalls
+            and run.is_open
+            and not run.viewing
+            and _holds_stalled(core, run, history)
+        ):
+            return
         if not history.has_turns and history.closed is None:
             history = None  # Signals came before the first turn: there is nothing to replay.
     if started.parent is not None and run.links is None:
@@ -133,6 +141,14 @@ def load(core: Core, run: RunState) -> None:
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
     _begin(core, run, machine)
+
+
+def _holds_stalled(core: Core, run: RunState, history: History) -> bool:
+    """Hold a run whose step is proven to stall its primaries, and return whether it is (CL-7)."""
+    stalls = open_stalls(history)
+    if is_proven(stalls):
+        hold(core, run, stall_hold(run, history, stalls))
+    return is_proven(stalls)
 
 
 def _read_history(core: Core, run: RunState, decoder: JournalDecoder | None) -> History | None:

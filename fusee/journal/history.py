@@ -59,6 +59,7 @@ from fusee.record.kinds import (
     Scheduled,
     SignalReceived,
     Stage,
+    Stalled,
     Started,
     StatusText,
     StepDropped,
@@ -114,6 +115,8 @@ class History(msgspec.Struct):
     stage: int = Stage.RUNNING
     hangs: tuple[Hung, ...] = ()
     """The workers that the run has hung since its start or its last retry."""
+    stalls: tuple[Stalled, ...] = ()
+    """See `add_stall`."""
     writers: dict[int, StepWriter] | None = None
     """See `add_writer`."""
     written: tuple[int, TurnWritten] | None = None
@@ -255,7 +258,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.stage = record.stage
         case Closed():
             history.closed = record
-        case Parked() | Continues() | Resumed() | Hung() | ParentNotified():
+        case Parked() | Continues() | Resumed() | Hung() | Stalled() | ParentNotified():
             _add_resumption(history, record)  # Otherwise only the store and the engine use these.
         case Patched():
             history.patches.setdefault((record.position, record.patch_id), len(history.deliveries))
@@ -307,8 +310,16 @@ def _add_operation(history: History, record: Scheduled | Immediate) -> None:
         history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
 
 
+def add_stall(stalls: tuple[Stalled, ...], record: AnyRecord) -> tuple[Stalled, ...]:
+    """Return the stalls that count after a record. A retry or a survived trial clears them."""
+    if isinstance(record, Stalled):
+        return (*stalls, record) if record.positions else ()
+    return () if isinstance(record, Resumed) and record.request_id else stalls
+
+
 def _add_resumption(history: History, record: AnyRecord) -> None:
-    """Note a hang, or an operator's retry of the held run."""
+    """Note a hang or a stall, or an operator's retry of the held run."""
+    history.stalls = add_stall(history.stalls, record)
     if isinstance(record, Hung):
         history.hangs += (record,)
     elif isinstance(record, Resumed) and record.request_id:

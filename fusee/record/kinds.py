@@ -444,6 +444,20 @@ class Hung(Record, frozen=True, tag=49):
     text: str
 
 
+class Stalled(Record, frozen=True, tag=88):
+    """The primary of `reign` stood still and was deposed, while the steps at `positions` ran.
+
+    They had run for at most `after_us`. `blame` is 0 unless the run was on trial alone (CL-7). A
+    record without positions clears the earlier ones. From format level 6 on (K-4).
+    """
+
+    at_us: int
+    reign: int = -1
+    positions: list[int] = []
+    after_us: int = 0
+    blame: int = 0
+
+
 class Reset(Record, frozen=True, tag=35):
     """The run begins with a copy of a part of the previous run's journal. Follows `Continues`."""
 
@@ -1027,6 +1041,7 @@ AnyRecord = (
     | TurnWritten
     | Resumed
     | Hung
+    | Stalled
     | Reset
 )
 StoredRecord = AnyRecord | Encrypted

@@ -59,7 +59,7 @@ class OwnerTarget:
         runtime = self._runtime
         runtime.check_space()
         archive = runtime.archive_measurements
-        open_runs = runtime.core.table.open_runs()
+        open_runs, guard = runtime.core.table.open_runs(), runtime.core.crash_guard
         server = runtime.backend if isinstance(runtime.backend, WorkerHost) else None
         code = runtime.registry.code if server is None else server.worker_code()
         return OwnerInfo(
@@ -76,6 +76,7 @@ class OwnerTarget:
             readable_level=NEWEST_LEVEL,
             is_paused=runtime.core.is_paused,
             time_ahead_us=runtime.core.log.ahead_us(),
+            stall_suspects=0 if guard is None else guard.stall_suspects,
             is_storage_full=runtime.core.storage_full,
             backup_failing_s=0.0 if archive is None else archive.failing_s,
             backup_error=runtime.archive_error,

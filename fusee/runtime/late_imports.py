@@ -32,7 +32,8 @@ LATE_MODULES = _modules("""
     engine.commands.reset_plan engine.outcome_transfer engine.queues.admitter engine.queues.policy
     engine.queues.runs engine.queues.settings engine.reports.journal_entries
     engine.reports.journal_index engine.reports.journal_reader engine.reports.tree
-    engine.reports.unread_signal engine.stored_keys engine.streams.append engine.streams.ends
+    engine.reports.unread_signal engine.residency.stall_reports engine.stored_keys
+    engine.streams.append engine.streams.ends
     engine.streams.latest engine.streams.read engine.streams.reset_markers engine.streams.tail
     engine.streams.turn_items engine.streams.writes executor.item_buffer executor.items
     executor.namespace executor.pools executor.process_pool executor.worker io.host.cpus

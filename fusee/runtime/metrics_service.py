@@ -148,6 +148,8 @@ class MetricsService(Service):
         measurements.applied_op = core.table.index.applied_op
         measurements.is_encrypted = has_marker(core)
         measurements.pools = self._pool_usage()
+        guard = core.crash_guard
+        measurements.stall_suspects = 0 if guard is None else guard.stall_suspects
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             measurements.limits, measurements.retrying_runs = {}, None

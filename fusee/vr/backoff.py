@@ -43,6 +43,8 @@ class Backoff(msgspec.Struct):
     """The longest pause of this primary since a quorum last answered it."""
     resumed_ns: int = 0
     """When the primary's latest pause ended."""
+    paused_view: int = -1
+    """The last view in which this replica was the primary, and was deposed after a pause."""
 
 
 def timeout_ns(state: ReplicaState) -> int:
@@ -79,6 +81,8 @@ def on_deposed(state: ReplicaState, now_ns: int) -> bool:
     pause_ns, state.backoff.pause_ns = state.backoff.pause_ns, 0
     grown_ns = REPEAT_GROWTH * timeout_ns(state) or FIRST_GROWTH * state.silence_ns
     adopt(state, min(PAUSE_FACTOR * pause_ns, grown_ns))
+    if pause_ns:
+        state.backoff.paused_view = state.view
     return pause_ns > 0
 
 

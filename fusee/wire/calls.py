@@ -63,6 +63,14 @@ class NextAttempt(CallStruct, frozen=True):
     """The time from the start of the first attempt to this failure, for `Retry(within=)`."""
 
 
+class Stall(CallStruct, frozen=True):
+    """A primary stood still and was deposed. The fields are those of the record `Stalled`."""
+
+    reign: Annotated[int, Meta(ge=0)]
+    after_us: DurationUs
+    blame: Annotated[int, Meta(ge=0)]
+
+
 class StepOutcome(CallStruct, frozen=True):
     """What the function of an attempt returned or raised."""
 
@@ -79,6 +87,8 @@ class StepOutcome(CallStruct, frozen=True):
     """How many items the call has written before this message."""
     has_items: bool = False
     """The function still runs, and `payload` has its next items, each with its stream's name."""
+    stall: Stall | None = None
+    """Set if this is no outcome, but says that the function ran then. From format level 6 on."""
 
 
 # ---------------------------------------------------------------- replies

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.outbox.remote import RemoteOutbox
+from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import (
@@ -56,6 +57,8 @@ def lost_wakeups(core: Core) -> Iterator[str]:
                 continue  # It is paused or delayed.
             if state.is_waiting and not state.limit_us:
                 continue  # Its queue admits it; `stalled_queues` checks that.
+        if program is None and _awaits_trial(core, run):
+            continue
         if program is None and _posted_by(core, run):
             continue  # The receipt of its notice to its parent loads it.
         if program is None:
@@ -118,6 +121,12 @@ def _can_wake(core: Core, run: RunState, op: PendingOp) -> bool:
             return False  # A signal would not find it, though its timeout might.
         return not op.due_us or op.position in run.timers
     return bool(op.due_us) and op.position in run.timers
+
+
+def _awaits_trial(core: Core, run: RunState) -> bool:
+    """Whether a run waits for its trial, and the timer that begins trials is armed (CL-3)."""
+    guard = core.crash_guard
+    return isinstance(guard, CrashLoopGuard) and run in guard._waiting and guard._timer is not None
 
 
 def _posted_by(core: Core, run: object) -> list[object]:

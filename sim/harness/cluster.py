@@ -42,10 +42,13 @@ class ClusterHarness:
     timing: ProtocolTiming | None = None
 
     def __init__(self) -> None:
-        self.group = SimCluster(0, self.settings)
+        self.group = self._make_group()
         for machine in self.group.machines:
             machine.timing = self.timing
         self.group.begin()
+
+    def _make_group(self) -> SimCluster:
+        return SimCluster(0, self.settings)
 
     def run(self, story: Coroutine[Any, Any, None]) -> None:
         """Run a scenario's coroutine to its end, in virtual time."""

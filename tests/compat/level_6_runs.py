@@ -14,6 +14,7 @@ import pytest
 import fusee
 from fusee import Context, workflow
 from fusee.api.requests import CorrectClockRequest, DismissRequest
+from fusee.record.kinds import Stalled
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -162,6 +163,11 @@ async def record_runs(engine):
     await finish(superseded)
     await engine.delete("superseded")
 
+    await at_rest(await engine.start(payment, "stalled"))
+    core = engine.runtime.core
+    core.append(core.table.open_run("stalled", 1), [Stalled(core.log.now_us(), 1, [1], 1, 3)])
+    core.wake()
+
     dismissed = await engine.start(payment, "dismissed")
     await dismissed.signal(app.go, "decline")
     with suppress(fusee.WorkflowFailed):
@@ -183,6 +189,11 @@ def first_run(engine, definition, name):
 async def check_runs_finish(engine):
     with pytest.raises(fusee.RunNotFound, match="superseded/2 is gone"):
         await first_run(engine, payment, "superseded").result()
+
+    stalled = engine.get(payment, "stalled")
+    with pytest.raises(fusee.RunHeld, match="stood still"):
+        await stalled.query("any")
+    await finish(await stalled.retry())
 
     moved = engine.get(payroll, "moved")
     await moved.signal(app.go, "go")

@@ -112,6 +112,8 @@ class ReasonCode(StrEnum):
     CERTIFICATE_EXPIRED = "certificate_expired"
     """New connections are refused. Those that are open still work."""
     SCHEDULE_CANNOT_START = "schedule_cannot_start"
+    STEP_STALLS_PRIMARY = "step_stalls_primary"
+    """Several primaries have stalled and were deposed while the same steps were running."""
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"

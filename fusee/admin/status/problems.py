@@ -41,6 +41,7 @@ ENGINE_CODES = (
     ReasonCode.LOG_DAMAGED,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.TIME_AHEAD,
+    ReasonCode.STEP_STALLS_PRIMARY,
     ReasonCode.RUNS_HELD,
     ReasonCode.SCHEDULE_CANNOT_START,
     ReasonCode.NO_WORKERS,
@@ -116,6 +117,9 @@ _REMEDIES = {
     ReasonCode.SCHEDULE_CANNOT_START: "Deploy the workflow that the schedule starts, make room in"
     " its queue, or replace its definition. It tries again at least every 5 minutes. To see the"
     " error: fusee schedule show NAME",
+    ReasonCode.STEP_STALLS_PRIMARY: "The primary tries these runs in turn, and holds the one whose"
+    " step stalls it. Give a step that keeps the interpreter lock process=True. The primaries' logs"
+    " name the runs. To see the failovers: fusee cluster history",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
     ReasonCode.TIME_AHEAD: "Sleeps until a date and schedules fire early, and closed runs are kept"
@@ -149,6 +153,7 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Only for a standalone engine. In a group, a full disk is a problem of its replica."""
     time_ahead_us: int = 0
     """How far the engine's time is ahead of its clocks."""
+    stall_suspects: int = 0
     held_runs: int = 0
     held_reasons: Sequence[str] = ()
     """The reasons of the holds, if they were counted."""
@@ -181,6 +186,9 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if facts.time_ahead_us > AHEAD_US_MAX:
         text = f"time {lead_text(facts.time_ahead_us)} ahead of the clocks"
         yield Reason(ReasonCode.TIME_AHEAD, text)
+    if count := facts.stall_suspects:
+        text = f"{count:,} {'run' if count == 1 else 'runs'} suspected of deposing primaries"
+        yield Reason(ReasonCode.STEP_STALLS_PRIMARY, text)
     if count := facts.held_runs:
         text = f"{count:,} {'run' if count == 1 else 'runs'} held"
         yield Reason(ReasonCode.RUNS_HELD, text, remedy=_held_remedy(facts))

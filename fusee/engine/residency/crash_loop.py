@@ -14,14 +14,18 @@ Every run that was active at a crash gets the same count, so the last trials sep
 A run whose steps only wait for permits cannot be the cause of a crash, and proves nothing by
 surviving. Its trial is suspended, and begins again before one of those steps runs (CL-4).
 
+A step can also stall its primary without killing it, and long after `TRIAL_US`. The deposed primary
+reports that (`stall_reports`). After two stalls a run is tried as with count 3, and after more as
+with count 4, for longer than the last primary survived it (CL-6).
+
 A run that has hung a worker needs no trials, because that worker has named it. The guard records
 the hang before the run is loaded again, and does not count it against the other runs (HG-3, HG-4).
 """
 
 from __future__ import annotations
 
-from itertools import takewhile
-from typing import TYPE_CHECKING, Final
+from itertools import islice, takewhile
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -37,20 +41,21 @@ from fusee.journal.crash_count import (
     has_undelivered,
     recorded_crashes,
 )
+from fusee.journal.stalls import STALLS_OF_A_SUSPECT, open_stalls, trial_us
 from fusee.journal.texts import operation_text
-from fusee.record.kinds import Hung, Resumed
+from fusee.record.kinds import Hung, Resumed, Scheduled, Stalled
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
     from fusee.engine.step_task import StepTask
     from fusee.journal.history import History
-    from fusee.record.kinds import Scheduled
 
 CRASH_LOOP: Final = "crash-loop"
 BLOCKED_LOOP: Final = "blocked-loop"
+STALLED_PRIMARY: Final = "stalled-primary"
 TRIAL_US = 10_000_000
 SUSPECTS_MAX = 32
 _ALONE = CRASHES_MAX - 1
@@ -64,6 +69,35 @@ class _Work(msgspec.Struct, frozen=True):
     crashes: int
     steps: tuple[int, ...]
     """The positions of the steps that must run again."""
+    stalls: int = 0
+    """How many primaries have stalled while those steps ran; 0 if too few to suspect them."""
+    stall_trial_us: int = 0
+
+    @property
+    def suspicion(self) -> int:
+        """The count of crashes that gets the same kind of trial."""
+        if not self.stalls:
+            return self.crashes
+        return max(self.crashes, _FEW if self.stalls == STALLS_OF_A_SUSPECT else _ALONE)
+
+    @property
+    def trial_us(self) -> int:
+        """How long the process must survive this work."""
+        return max(TRIAL_US, self.stall_trial_us)
+
+    @property
+    def stage_us(self) -> int:
+        """When the trial next changes: the count of crashes is cleared before the stalls are."""
+        return TRIAL_US if self.crashes else self.trial_us
+
+
+class TrialStart(NamedTuple):
+    """When a reign resumed a run that is suspected of stalls, and until when it is alone."""
+
+    at_us: int
+    alone_until_us: int = 0
+    steps: tuple[int, ...] = ()
+    """The positions of the steps on trial."""
 
 
 class CrashLoopGuard:
@@ -83,6 +117,7 @@ class CrashLoopGuard:
         "_timer",
         "_trials",
         "_waiting",
+        "stall_trials",
     )
 
     def __init__(self, core: Core, *, may_blame: bool) -> None:
@@ -96,6 +131,9 @@ class CrashLoopGuard:
         """The runs on trial, oldest first, each with the time at which it has survived."""
         self._suspects: dict[RunState, int] = {}
         """The counts of those among them whose number is limited."""
+        self.stall_trials: dict[tuple[str, int], TrialStart] = {}
+        """By workflow ID and ordinal. An entry outlasts its trial, because a step that has stalled
+        the process can end before the engine learns of its deposition."""
         self._waiting: dict[RunState, _Work] = {}
         """The runs whose trial cannot begin yet."""
         self._suspended: dict[RunState, _Work] = {}
@@ -130,13 +168,16 @@ class CrashLoopGuard:
         crashes = recorded_crashes(records_of(run), steps)
         crashes = max(crashes, 1) if run.shard in self._explained else crashes + 1
         work = _Work(crashes if self._may_blame else min(crashes, _FEW - 1), steps)
+        stalls = open_stalls(history) if history is not None and self._may_blame else []
+        if len(stalls) >= STALLS_OF_A_SUSPECT:
+            work = _Work(work.crashes, steps, len(stalls), trial_us(stalls))
         if work.crashes >= CRASHES_MAX:
             hold(core, run, Hold(CRASH_LOOP, _held_text(run, calls)))
-        elif self._has_room(work.crashes):
+        elif self._has_room(work):
             self._begin(run, work)
         else:
             self._waiting[run] = work
-            self._arm()
+            self._arm(None if self._trials else self._began_us + work.trial_us)
             if work.crashes == _ALONE:
                 core.gate.when(run.last_ticket, core.say, [(WARNING, _waiting_text(run))])
         return True
@@ -150,6 +191,8 @@ class CrashLoopGuard:
         work = self._suspended.get(run) if trial is None else trial[0]
         if work is None or _is_working(run, work, self._core.log.recent_us):
             return
+        if work.stalls and run.is_open and any(position in run.timers for position in work.steps):
+            return  # The attempt has failed, and the next one may stall the primary too.
         if not (run.is_open and any(position in run.in_flight for position in work.steps)):
             self._acquit(run)
         elif trial is not None:
@@ -168,7 +211,7 @@ class CrashLoopGuard:
         if run not in self._suspended or not run.is_open or self._core.draining:
             return False
         work, self._permitted[run] = self._suspended.pop(run), [start]
-        if self._has_room(work.crashes):
+        if self._has_room(work):
             self._begin(run, work)
         else:
             self._waiting[run] = work
@@ -182,8 +225,10 @@ class CrashLoopGuard:
         if self._core.draining:
             return
         now_us = self._core.log.now_us()
-        for run in list(takewhile(lambda run: self._trials[run][1] <= now_us, self._trials)):
+        for run in list(takewhile(lambda run: self._trials[run][1] <= now_us, self._of_crashes())):
             self._acquit(run)
+        for run in self._of_stalls():
+            self._continue_stall_trial(run, now_us)
         self._advance()
 
     def install(self) -> None:
@@ -198,6 +243,11 @@ class CrashLoopGuard:
     def is_takeover(self) -> bool:
         """Whether inherited runs are still being replayed."""
         return self._is_takeover
+
+    @property
+    def stall_suspects(self) -> int:
+        """How many runs wait for a trial, or are on trial, because primaries have stalled."""
+        return len(self._of_stalls()) + sum(work.stalls > 0 for work in self._waiting.values())
 
     def begin_takeover(self) -> None:
         """Expect more inherited runs, because a worker has gained a shard."""
@@ -214,7 +264,7 @@ class CrashLoopGuard:
             self._hangs_until_us = self._core.log.now_us() + TRIAL_US
 
     def forget(self, runs: Iterable[RunState]) -> None:
-        """End the trials of runs that move to another worker without a crash (CL-2)."""
+        """End the trials of runs that are held, or move to another worker (CL-2)."""
         for run in runs:
             if self._waiting.pop(run, None) is not None:
                 self._start_steps(run)
@@ -232,6 +282,30 @@ class CrashLoopGuard:
         """End all trials, because the reign is about to end without a crash (CL-2)."""
         for run in [*self._trials, *self._suspended]:
             self._acquit(run)
+
+    def _of_crashes(self) -> Iterator[RunState]:
+        """Yield the runs whose trial lasts `TRIAL_US`, in the order in which those end."""
+        return (run for run, (work, _) in self._trials.items() if not work.stalls)
+
+    def _of_stalls(self) -> list[RunState]:
+        """Return the runs on trial for stalls. There are at most `SUSPECTS_MAX`."""
+        return [run for run in self._suspects if self._trials[run][0].stalls]
+
+    def _continue_stall_trial(self, run: RunState, now_us: int) -> None:
+        """Clear the count of crashes after `TRIAL_US` (CL-2), and the stalls at the end (CL-6)."""
+        work, until_us = self._trials[run]
+        if until_us > now_us:
+            return
+        ends_us = until_us - work.stage_us + work.trial_us
+        if ends_us <= now_us or not run.is_open or run.is_parked:
+            self._acquit(run)
+            record: Resumed | Stalled = Stalled(now_us)
+        else:
+            self._trials[run] = msgspec.structs.replace(work, crashes=0), ends_us
+            record = Resumed(now_us, 0)
+        if run.is_open and not run.is_parked:
+            self._core.append(run, [record])
+            self._core.wake()
 
     def _records_hangs(self, run: RunState) -> bool:
         """Append the hangs that a run lacks, and return whether it must wait for their commit."""
@@ -256,9 +330,10 @@ class CrashLoopGuard:
             return False
         return not run.last_ticket or run.facts().at_us < self._began_us
 
-    def _has_room(self, crashes: int) -> bool:
+    def _has_room(self, work: _Work) -> bool:
+        crashes = work.suspicion
         if crashes == _ALONE:
-            return not self._trials and self._core.log.recent_us >= self._began_us + TRIAL_US
+            return not self._trials and self._core.log.recent_us >= self._began_us + work.trial_us
         suspects = self._suspects.values()
         return crashes < _FEW or (len(suspects) < SUSPECTS_MAX and _ALONE not in suspects)
 
@@ -266,9 +341,14 @@ class CrashLoopGuard:
         """Record the trial, and load the run or start its steps once that record is durable."""
         core = self._core
         now_us = core.log.now_us()
-        self._trials[run] = work, now_us + TRIAL_US
-        if work.crashes >= _FEW:
-            self._suspects[run] = work.crashes
+        self._trials[run] = work, now_us + work.stage_us
+        if work.suspicion >= _FEW:
+            self._suspects[run] = work.suspicion
+        if work.stalls:
+            until_us = now_us + work.trial_us if work.suspicion == _ALONE else 0
+            self.stall_trials[run.workflow_id, run.ordinal] = TrialStart(
+                now_us, until_us, work.steps
+            )
         ticket = core.append(run, [Resumed(now_us, work.crashes)])
         if run in self._permitted:
             core.gate.when(ticket, self._start_steps, run)
@@ -276,7 +356,7 @@ class CrashLoopGuard:
             run.queued = True  # It counts as loading, and nothing else can queue it early.
             core.gate.when(ticket, self._queue, run)
         core.wake()
-        self._arm()
+        self._arm(now_us + work.stage_us)
 
     def _queue(self, run: RunState) -> None:
         run.queued = False
@@ -291,7 +371,7 @@ class CrashLoopGuard:
         work, _ = self._trials.pop(run)
         self._suspects.pop(run, None)
         self._suspended[run] = work
-        self._core.append(run, [Resumed(self._core.log.now_us(), work.crashes - 1)])
+        self._core.append(run, [Resumed(self._core.log.now_us(), max(0, work.crashes - 1))])
         self._core.wake()
 
     def _acquit(self, run: RunState) -> None:
@@ -313,13 +393,14 @@ class CrashLoopGuard:
             if not run.is_open or (run in self._permitted and not run.in_flight):
                 del self._waiting[run]
                 self._start_steps(run)
-            elif self._has_room(work.crashes):
+            elif self._has_room(work):
                 del self._waiting[run]
                 self._begin(run, work)
         if not self._is_takeover and core.log.recent_us >= self._hangs_until_us:
             self._hangs.clear()
         if self._trials or self._waiting or (self._hangs and not self._is_takeover):
-            self._arm()
+            # The timer of a long trial that has ended early must not delay a waiting run.
+            self._arm(0 if self._waiting and not self._trials else None)
             return
         if self._timer is not None:
             core.timers.cancel(self._timer)
@@ -327,14 +408,21 @@ class CrashLoopGuard:
         if not (self._is_takeover or self._suspended):
             core.crash_guard = None
 
-    def _arm(self) -> None:
-        """Arm the timer for the end of the oldest trial, or else of the present wait."""
-        if self._timer is None:
-            oldest = next(iter(self._trials.values()), None)
-            wait_us = self._began_us + TRIAL_US if self._waiting else self._hangs_until_us
-            due_us = wait_us if oldest is None else oldest[1]
-            self._timer = TimerKey(due_us, 0, "", 0, TRIAL_POSITION)
-            self._core.timers.add(self._timer)
+    def _arm(self, latest_us: int | None = None) -> None:
+        """Arm the timer for the first end of a trial, or else of a wait.
+
+        An armed timer stays, unless it is due after `latest_us`.
+        """
+        if self._timer is not None:
+            if latest_us is None or self._timer.due_us <= latest_us:
+                return
+            self._core.timers.cancel(self._timer)
+        ends = [
+            self._trials[run][1] for run in (*islice(self._of_crashes(), 1), *self._of_stalls())
+        ]
+        ends = ends or [self._began_us + work.trial_us for work in self._waiting.values()]
+        self._timer = TimerKey(min(ends, default=self._hangs_until_us), 0, "", 0, TRIAL_POSITION)
+        self._core.timers.add(self._timer)
 
 
 def _is_working(run: RunState, work: _Work, now_us: int) -> bool:
@@ -364,6 +452,20 @@ def hang_hold(run: RunState, hangs: Sequence[Hung]) -> Hold:
         f"  held: run {run.key} does not resume by itself; its progress is recorded\n"
         "  hint: move the blocking call into a step that is a plain `def`, which runs in a thread;"
         " after the fix, use `fusee runs retry`",
+    )
+
+
+def stall_hold(run: RunState, history: History, stalls: Sequence[Stalled]) -> Hold:
+    """Return the hold of a run whose step has stalled its primaries."""
+    calls = [history.scheduled.get(position) for position in stalls[-1].positions[:_NAMES_MAX]]
+    steps = [operation_text(call.op, call.name) for call in calls if isinstance(call, Scheduled)]
+    return Hold(
+        STALLED_PRIMARY,
+        f"{len(stalls)} primaries stood still and were deposed while they ran"
+        f" {' or '.join(steps)}\n"
+        f"  held: run {run.key} does not resume by itself; its progress is recorded\n"
+        "  hint: look for a call that keeps the interpreter lock, and give its step `process=True`,"
+        " or raise `max_silence_timeout`; after the fix, use `fusee runs retry`",
     )
 
 

@@ -13,6 +13,9 @@ from fusee.client.forwarded_handler import ForwardedRequestHandler
 from fusee.client.outcome_forwarder import OutcomeForwarder
 from fusee.client.router import RequestRouter
 from fusee.client.start_check import KnownCode
+from fusee.engine.commit_log import PrimaryRole
+from fusee.engine.residency.crash_loop import CrashLoopGuard, TrialStart
+from fusee.engine.residency.stall_reports import StalledReign
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.handover import Handover
 
@@ -20,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.errors import EngineStopped
-    from fusee.engine.commit_log import BackupRole, GroupCommitLog, PrimaryRole
+    from fusee.engine.commit_log import BackupRole, GroupCommitLog
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
     from fusee.executor.lag_admission import MeasureLag
@@ -52,6 +55,8 @@ class Membership:
     """For how long a new primary hands out no permit of a limit (LM-4)."""
     on_quiesce: Callable[[QuiesceCallback], None] = lambda callback: None
     """Sets the function that lets the running steps finish before an epoch ends (HO-6)."""
+    stalled_reign: Callable[[], int] = lambda: -1
+    """Returns the last reign that has ended because the node's thread stood still (CL-5)."""
 
 
 class RoleController:
@@ -68,6 +73,10 @@ class RoleController:
         self._ticks = parts.ticks
         self._wake = wake = parts.pump.wake
         self._check_usable = parts.check_usable
+        self._stalled_reign = membership.stalled_reign
+        self._reign, self._led_us = 0, 0
+        """The latest reign of this replica, and when its engine began to lead in it."""
+        self._trials: dict[tuple[str, int], TrialStart] = {}
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
         """A corrupt store. The engine stops following until it has been replaced (C-17)."""
@@ -126,6 +135,10 @@ class RoleController:
         """Become the primary or a backup. Called in order with the commits."""
         has_led, was_replaced = self.roles.leads, self.roles.is_replaced
         running = [attempt for attempt in self._runner.running if not attempt.is_lost]
+        stalled = self._stall() if self.roles.takes_calls else None
+        self.roles.stalled_steps = None if stalled is None else stalled.ended
+        if isinstance(role, PrimaryRole):
+            self._reign = role.reign
         ended = self.roles.change(role)
         if self.roles.is_replaced and not was_replaced:
             LOGGER.warning(
@@ -134,9 +147,15 @@ class RoleController:
             )
         if has_led:
             self.local.fail_waiters(self._not_primary())
-            self.forwarder.deposed(ended, running)
+            self.forwarder.deposed(ended, running, stalled)
         self.router.role_changed()
         self._wake()
+
+    def _stall(self) -> StalledReign | None:
+        """Describe the reign that is ending, if a stall has ended it."""
+        if self._stalled_reign() != self._reign:
+            return None
+        return StalledReign(self._reign, self._led_us, self._core.log.now_us(), self._trials, [])
 
     def follow(self, *, is_slowed: bool) -> None:
         """On a backup, fold the committed batches. After an election, lead once they are folded."""
@@ -160,6 +179,8 @@ class RoleController:
             self.step_down()
             return
         if self.roles.leads:
+            self._led_us, guard = self._core.log.now_us(), self._core.crash_guard
+            self._trials = guard.stall_trials if isinstance(guard, CrashLoopGuard) else {}
             self._withhold_permits()
             self.forwarder.deliver()
             self.router.role_changed()

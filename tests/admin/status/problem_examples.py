@@ -92,6 +92,7 @@ EXAMPLES = {
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
     ReasonCode.TIME_AHEAD: engine(time_ahead_us=60_000_000),
+    ReasonCode.STEP_STALLS_PRIMARY: measured(stall_suspects=1),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
     ReasonCode.SCHEDULE_CANNOT_START: measured(failing_schedules=("nightly",)),
     ReasonCode.NO_WORKERS: server(),

@@ -16,6 +16,7 @@ from fusee import Context, Engine, Retry, current_step
 from fusee.base.errors import RetriesExhausted
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, MIB, PAYLOAD_BYTES_MAX
+from fusee.engine.residency.stall_reports import StalledReign
 from fusee.wire.calls import StepAttempt, StepOutcome
 from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness
@@ -193,3 +194,16 @@ async def test_a_function_that_returns_early_because_of_a_close_runs_again(tmp_p
 
     async with Engine.open(tmp_path, workflows=[flow]) as engine:
         assert await engine.get(flow, "a").result() == "whole"
+
+
+@pytest.mark.parametrize(("level", "count"), [(5, 0), (6, 1)])
+def test_a_stall_is_reported_only_from_format_level_6_on(level, count):
+    async def scene(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
+        jobs.elect(two)
+        one.format_level = level
+
+        one.member.forwarder.deposed([], [], StalledReign(1, 0, 1, {}, [outcome(1).step]))
+
+        assert one.member.forwarder.queued == count
+
+    Jobs(RoleHarness()).scene(scene)

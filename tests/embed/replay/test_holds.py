@@ -14,9 +14,10 @@ from fusee.engine.lifecycle import reload, unload
 from fusee.engine.program import HoldKind
 from fusee.io.encryption.keys import cipher_of
 from fusee.journal.history import DamagedJournal
+from fusee.journal.stalls import BLAME_MAX
 from fusee.journal.texts import CodeAction, RunFacts, Verb, mismatch_at_cancel
 from fusee.node.memory_log import MemoryLog
-from fusee.record.kinds import Completed, Hung, OpKind, Outcome, Resumed, Scheduled
+from fusee.record.kinds import Completed, Hung, OpKind, Outcome, Resumed, Scheduled, Stalled
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.server import Server
@@ -377,6 +378,10 @@ async def hangs(scene):
     await scene.append(*(Hung(at_us, "step 'one'") for at_us in range(HANGS_MAX)))
 
 
+async def stalls(scene):
+    await scene.append(Stalled(scene.core.log.now_us(), 1, [99], 1, BLAME_MAX))
+
+
 CAUSES = {
     removed_workflow: "no-code",
     changed_class: "decode",
@@ -384,6 +389,7 @@ CAUSES = {
     outcome_without_a_call: "damaged-journal",
     crashes: "crash-loop",
     hangs: "blocked-loop",
+    stalls: "stalled-primary",
 }
 """The engine looks for these only when it loads a run, so they have no live case."""
 OF_A_NEW_ENGINE = (removed_workflow, removed_key, crashes)
