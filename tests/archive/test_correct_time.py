@@ -159,3 +159,29 @@ async def test_a_backup_survives_the_jump_and_is_restored_to_real_times(url):
         assert [one for one in times if one in runs_in(Path(name))][-1] == name
     async with opened("last") as engine:
         assert engine.runtime.core.corrections.offset_us > 0
+
+
+@in_loop
+async def test_the_command_is_refused_below_format_level_6():
+    await live_a_year_ahead()
+    async with opened() as engine:
+        engine.runtime.backend.node.format_level = 5
+
+        refused = await beside(fusee, *CORRECT, "--yes")
+
+        assert "correcting the time needs format level 6" in refused.stderr
+        assert not engine.runtime.core.corrections.entries
+
+
+@in_loop
+async def test_an_encrypted_directory_is_corrected_without_its_key_but_its_schedules_need_it():
+    key = "payload.keys"
+    assert fusee("keys", "add", key).exit_code == 0
+    await live_a_year_ahead(key=key)
+    async with opened(key=key) as engine:
+        partly = await beside(fusee, *CORRECT, "--yes")
+
+        assert (partly.exit_code != 0, "'daily' was not reached" in partly.stderr) == (True, True)
+        assert now() <= await engine.run(today, "after") <= now()
+        await beside(document, *CORRECT, "--yes", "--key-file", key)
+        assert (await engine.schedules.describe("daily")).next_at < now() + timedelta(days=1)
