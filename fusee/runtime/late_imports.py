@@ -42,8 +42,8 @@ LATE_MODULES = _modules("""
     record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
     sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
-    sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.instants
-    search.parser search.resolve search.tokenizer store.items store.search.executor
+    sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.group_times
+    search.instants search.parser search.resolve search.tokenizer store.items store.search.executor
     store.search.held store.search.overview store.search.sql wire.body wire.frame
 """)
 """`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
