@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from sim.cluster.process import ReplicaProcess
 
 STALL_US: Final = 2_000_000
-PATIENCE_S: Final = 400
+PATIENCE_S: Final = 260
 PROGRESS: Final = Stream[str]("progress")
 
 
@@ -101,10 +101,9 @@ class StallHarness(ClusterHarness):
         """Wait until a run has ended without being held."""
         for _ in range(PATIENCE_S):
             self.expect(name not in self.holds(), f"run {name} is held")
-            if (primary := self.group.primary) is not None:
-                runs = primary.engine.runtime.core.table.open_runs()
-                if all(run.workflow_id != name for run in runs):
-                    return
+            info = await self.backup().call(lambda engine: engine.get(self.job, name).describe())
+            if info.closed_at is not None:
+                return
             await self.sleep(1.0)
         self.expect(False, f"run {name} does not end; calls: {self.calls}")
 

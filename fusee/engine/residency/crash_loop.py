@@ -191,8 +191,6 @@ class CrashLoopGuard:
         work = self._suspended.get(run) if trial is None else trial[0]
         if work is None or _is_working(run, work, self._core.log.recent_us):
             return
-        if work.stalls and run.is_open and any(position in run.timers for position in work.steps):
-            return  # The attempt has failed, and the next one may stall the primary too.
         if not (run.is_open and any(position in run.in_flight for position in work.steps)):
             self._acquit(run)
         elif trial is not None:

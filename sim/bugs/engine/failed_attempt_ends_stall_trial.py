@@ -1,7 +1,0 @@
-DESCRIPTION = "A failed attempt ends the trial of a step that stalls its primary (CL-6)."
-MODULE = "fusee.engine.residency.crash_loop"
-FRAGMENT = "        if work.stalls and run.is_open and any("
-INSTEAD = "        if not work.stalls and run.is_open and any("
-LEVEL = "cluster"
-SCENARIO = "a_failing_step_that_stalls_each_primary_is_held"
-EQUIVALENT = "Random seeds crash their engines on purpose, so those engines hold no run."
