@@ -190,6 +190,8 @@ async def check_runs_finish(engine):
     with pytest.raises(fusee.RunNotFound, match="superseded/2 is gone"):
         await first_run(engine, payment, "superseded").result()
 
+    assert [row.id async for row in engine.runs("dismissed = true")] == ["dismissed"]
+
     stalled = engine.get(payment, "stalled")
     with pytest.raises(fusee.RunHeld, match="stood still"):
         await stalled.query("any")
