@@ -49,6 +49,7 @@ from fusee.record.kinds import (
     Resumed,
     Scheduled,
     SignalReceived,
+    Stalled,
     Started,
 )
 
@@ -192,7 +193,7 @@ class Facts:
         if isinstance(record, Debounced | Queued):
             self._precedes_code(run, record)
         elif not self._is_from_outbox(run, record) and not isinstance(
-            record, SignalReceived | Controlled | Resumed
+            record, SignalReceived | Controlled | Resumed | Stalled
         ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record)

@@ -70,7 +70,7 @@ class _Translator:
         is_option = isinstance(record, kinds.Configured | kinds.UpdatesKnown)
         if not (is_option or (is_pause and record.at_us == self._reset_us.get(run))):
             self._in_first_group.discard(run)
-        is_from_outside = isinstance(record, kinds.Closed | kinds.Resumed) or (
+        is_from_outside = isinstance(record, kinds.Closed | kinds.Resumed | kinds.Stalled) or (
             isinstance(record, kinds.Controlled) and record.action not in _COPIED_ACTIONS
         )
         is_inherited = run in self._in_first_group
@@ -140,6 +140,8 @@ class _Translator:
                 yield events.Reset(*head, record.position, record.is_retry, record.reapply, source)
             case kinds.Resumed():
                 yield events.Crashed(*head, record.crashes)
+            case kinds.Stalled():
+                pass  # Simulated engines blame no run, so this changes nothing.
             case kinds.Patched():
                 yield events.Patched(*head, record.patch_id)
             case kinds.SignalReceived():

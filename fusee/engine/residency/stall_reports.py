@@ -63,6 +63,7 @@ def record_stall(core: Core, run: RunState, stall: Stall, positions: list[int]) 
                 return  # The report was sent again.
             stalls = add_stall(stalls, record)
     new = Stalled(core.log.now_us(), stall.reign, positions, stall.after_us, stall.blame)
+    was_parked = run.is_parked
     ticket = core.append(run, [new])
     core.wake()
     same = [one for one in (*stalls, new) if not set(positions).isdisjoint(one.positions)]
@@ -71,7 +72,11 @@ def record_stall(core: Core, run: RunState, stall: Stall, positions: list[int]) 
         core.gate.when(
             ticket, core.say, [(WARNING, f"{text}. If it is the cause, it will be held")]
         )
-    if is_proven(same) and run.held is None:
+    if run.held is not None:
+        return
+    if is_proven(same):
         if core.crash_guard is not None:
             core.crash_guard.forget([run])
         reload(core, run)  # Loading holds it.
+    elif run.program is None or was_parked:
+        core.queue(run)  # The record has unparked it, so the store would no longer wake it.
