@@ -54,6 +54,22 @@ def test_a_missing_variable_stops_the_playbook_before_it_connects(play):
     assert (code, "missing required arguments: fusee_step_worker_module" in output) == (2, True)
 
 
+def test_an_unreachable_host_stops_the_playbook_before_the_next_one(play, tmp_path):
+    ssh = tmp_path / "ssh"
+    ssh.write_text("#!/bin/sh\nexit 255")
+    ssh.chmod(0o755)
+    hosts = {name: {"ansible_ssh_executable": str(ssh)} for name in ("g1", "g2")}
+
+    code, output = play(
+        "step_workers", inventory={"fusee_step_workers": {"hosts": hosts}}, **VARIABLES
+    )
+
+    assert (code != 0, "g1 became unreachable, so no later host was changed" in output) == (
+        True,
+        True,
+    )
+
+
 def test_a_dry_run_on_this_machine_reaches_the_unit_and_prints_no_secret(play, tmp_path):
     host = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
     inventory = {"fusee_step_workers": {"hosts": {"g1": host | {"ansible_become": False}}}}

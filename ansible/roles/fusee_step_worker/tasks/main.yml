@@ -3,7 +3,7 @@
   ansible.builtin.command:
     argv: [dpkg-query, --show, "--showformat=${db:Status-Status}", python3-venv]
   changed_when: false
-  failed_when: false
+  failed_when: fusee_step_worker_package.stdout is undefined # A missing package is no failure.
   register: fusee_step_worker_package
 
 - name: Install the system packages
