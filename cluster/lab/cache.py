@@ -16,7 +16,7 @@ DIRECTORY = ROOT / ".fusee-lab"
 LOG = DIRECTORY / "ansible.log"
 IMAGE = DIRECTORY / "bookworm"
 IMAGE_PYTHON = "3.11"
-EXTRAS = ("server", "backup")
+EXTRAS = ("server", "backup", "web")
 IMAGE_PACKAGES = (
     "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,procps,e2fsprogs,xfsprogs,"
     "python3,python3-apt,python3-venv,openssl,prometheus"

@@ -33,6 +33,20 @@ async def checkout(ctx: Context, order: Order) -> Receipt:
 
 WORKFLOWS = [checkout, checkout_1]
 """
+_REMOTE_STEP = """
+
+@fusee.step(pool="labels")
+def print_label() -> str:
+    return f"label of release {os.environ['LABEL_RELEASE']}"
+
+
+@workflow
+async def label(ctx: Context) -> str:
+    return await ctx.step(print_label)
+
+
+WORKFLOWS.append(label)
+"""
 
 Trigger = tuple[str, Callable[[], object]]
 """A function to call when a playbook first prints a text."""
@@ -57,6 +71,7 @@ class Controller:
             "fusee_disk_flush_max_us": 1_000_000,
         }
         self.shop_version = 1
+        self.has_remote_step = False
         INVENTORY_DIR.mkdir()
         cache.LOG.write_text("")
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -81,9 +96,9 @@ class Controller:
         for directory in (shop, wheels):
             shutil.rmtree(directory, ignore_errors=True)
         shutil.copytree(cache.ROOT / "examples/shop", shop)
-        if self.shop_version == 2:
-            with (shop / "workflows.py").open("a") as file:
-                file.write(_SECOND_VERSION)
+        with (shop / "workflows.py").open("a") as file:
+            file.write(_SECOND_VERSION if self.shop_version == 2 else "")
+            file.write(_REMOTE_STEP if self.has_remote_step else "")
         pip = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
         run(*pip, "--no-index", "--wheel-dir", wheels, cache.ROOT, shop)
 
@@ -144,7 +159,8 @@ class Controller:
             "hosts": {self.hosts[0].name: {}},
             "vars": {"fusee_monitoring_scrape_interval": "5s"},
         }
-        groups = {"fusee": {"hosts": hosts, "vars": connection | self.variables}}
+        groups: dict[str, Any] = {"fusee": {"hosts": hosts, "vars": connection | self.variables}}
+        groups["fusee_step_workers"] = {"hosts": {name: {} for name in list(hosts)[1:]}}
         path = INVENTORY_DIR / "hosts.json"
         path.write_text(json.dumps(groups | {"fusee_monitoring": monitoring}, indent=2))
         return path

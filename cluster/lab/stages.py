@@ -23,6 +23,7 @@ STOP_SSH = "systemctl kill --signal=KILL ssh; systemctl stop ssh"
 WORKERS = 2
 LARGE_ORDER = {"product": "kettle", "quantity": 10}
 """This order waits for an approval."""
+BEFORE_STEP_WORKERS_RESTART = "Find the step workers that are enabled]"
 AFTER_DRAIN = "Give the load balancer time to notice]"
 
 
@@ -268,6 +269,65 @@ def replacement(lab: Lab) -> str:
     return f"the primary's host was wiped; {orders} orders, none lost, {len(load.failures)} resent"
 
 
+def step_workers(lab: Lab) -> str:
+    """Two hosts run step workers. A bad release takes one down, and a play can be interrupted."""
+    controller, token, (a, b, c) = lab.controller, secrets.token_hex(16), lab.hosts
+    before = dict(controller.variables)
+    lines = shlex.quote(f"[named]\nname=labels roles=work token={token}")
+    lab.on_all(f"echo {lines} | install -o fusee -m 400 /dev/stdin /etc/fusee/web-tokens")
+    web = {"api": "0.0.0.0:7118", "web": {"token_file": "/etc/fusee/web-tokens"}}
+    controller.variables |= {
+        "fusee_config": before.get("fusee_config", {}) | web,
+        "fusee_step_worker_module": "shop.workflows",
+        "fusee_step_worker_pools": ["labels"],
+        "fusee_step_worker_urls": [f"http://{host.address}:7118" for host in lab.hosts],
+        "fusee_step_worker_token": token,
+        "fusee_step_worker_processes": 2,
+        "fusee_step_worker_pip_arguments": before["fusee_pip_arguments"],
+    }
+    controller.has_remote_step = True
+    controller.build_wheels()
+    controller.play("rolling_upgrade")
+
+    def play(release: int, **more: Any) -> str:
+        environment = {"LABEL_RELEASE": str(release)}
+        return controller.play("step_workers", fusee_step_worker_environment=environment, **more)
+
+    def pids() -> list[str]:
+        show = "systemctl show --value --property=MainPID fusee-work@1 fusee-work@2"
+        return [pid for host in (b, c) for pid in host.run(show).split()]
+
+    def require_label(release: int) -> None:
+        name, label = secrets.token_hex(8), f"label of release {release}"
+        a.run(f"fusee runs start label {name}")
+        wait_until(lambda: label in a.run(f"fusee runs show {name}"), f"a run has the {label}", 60)
+
+    play(1)
+    require_label(1)
+    running = pids()
+    require(changes_in(play(1)) == 0 and pids() == running, "the second run changed something")
+
+    play(2, fusee_step_worker_module="shop.absent", refusal="no later step worker was restarted")
+    require(pids()[1:] == running[1:], "a bad release took more than one step worker down")
+    require_label(1)
+
+    stop_ssh = (BEFORE_STEP_WORKERS_RESTART, lambda: b.run(STOP_SSH))
+    try:
+        play(2, trigger=stop_ssh, refusal="so no later host was changed")
+    finally:
+        b.run("systemctl start ssh")
+    require(pids()[1:] == running[1:], "the interrupted play has restarted a later step worker")
+    play(2)
+    require(not {*running, "0"} & {*pids()}, "the next play left a step worker out")
+    require_label(2)
+
+    for host in (b, c):
+        host.run("systemctl disable --now fusee-work@1 fusee-work@2")
+    controller.variables, controller.has_remote_step = before, False
+    controller.build_wheels()
+    return "a bad release stopped one of four, and an interrupted upgrade was finished"
+
+
 def workers(lab: Lab) -> str:
     """Blank hosts become servers with workers, encryption and a backup, and are upgraded."""
     lab.wipe_all()
@@ -345,6 +405,7 @@ STAGES: dict[str, Callable[[Lab], str]] = {
         unreachable,
         rotation,
         replacement,
+        step_workers,
         workers,
         restore,
     )
