@@ -168,9 +168,13 @@ class Trial:
     # ------------------------------------------------------------ experiments
 
     def _leader(self) -> ConfiguredMachine | None:
-        """Return the replica whose node leads, whether or not its engine has noticed."""
-        nodes = [one for one in self.machines if one.process is not None and one.process.has_node]
-        return next((one for one in nodes if one.process.node.status().is_leading), None)  # type: ignore[union-attr]
+        """Return the replica whose node leads with a quorum, whether or not its engine knows."""
+        for machine in self.machines:
+            if (process := machine.process) is not None and process.has_node:
+                status = process.node.status()
+                if status.is_leading and not status.is_abdicated:
+                    return machine
+        return None
 
     def _hand_over(self, old: ConfiguredMachine, new: ConfiguredMachine) -> None:
         assert old.process is not None
