@@ -19,7 +19,7 @@ from fusee.io.wal.trial_open import FAILED_INTERVAL_NS, SECOND_NS, TrialOpen
 from fusee.log import superblock as sb
 from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
-from fusee.log.segment import DATA_START, segment_name, segment_number
+from fusee.log.segment import DATA_START, SegmentSizes, segment_name, segment_number
 from fusee.log.superblock import BatchId, Checkpoint
 from fusee.vr.ready import Keep, Write
 from tests.support.advice import unconditional_advice
@@ -28,13 +28,14 @@ from tests.support.members import MEMBERS, MemberLog, chain, frames, id_of, memb
 from tests.support.ram_device import BLOCK_SIZE
 
 SEEDS = int(os.environ.get("FUSEE_TEST_SEEDS", "48"))
+SIZES = SegmentSizes(32 * 1024, 64 * 1024, kept_bytes=0)
 
 
 class Running(MemberLog):
     """An open log with the scrubber's repairs and a trial open, on a clock of its own."""
 
-    def __init__(self, device, **options) -> None:
-        super().__init__(device, **options)
+    def __init__(self, device) -> None:
+        super().__init__(device, sizes=SIZES)
         self.now_ns = 0
         self.trial = TrialOpen(self.log, device, 0)
         self.known = {}
@@ -223,9 +224,9 @@ def test_a_fault_ends_when_the_log_is_trimmed_past_it():
     log.settle()
     assert "cannot identify the predecessor" in log.trial.fault
 
-    while log.log.superblock.base.segment == 1:
-        log.write(10)
-        log.trim(log.log.head.op - 1)
+    log.write(30)
+    log.trim(log.log.head.op - 1)
+    assert log.log.superblock.base.segment > 1
     log.tick(step_ns=1)
 
     assert (log.trial.fault, log.again().opened.rebuilt_for) == ("", "")
