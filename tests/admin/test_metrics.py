@@ -46,6 +46,7 @@ OF_A_REPLICA = {
     "repaired_ago_ms": "fusee_repair_timestamp_seconds",
     "flags": "fusee_replica_flag",
     "has_expired_certificate": "fusee_tls_certificate_expiry_timestamp_seconds",
+    "log_fault": "fusee_problem",
     "unconnected": "fusee_peer_connected",
     "trouble": "fusee_peer_flag",
     "last_known": "fusee_peer_silence_seconds",
