@@ -183,7 +183,8 @@ def test_the_trial_open_predicts_the_next_open(tmp_path):
         kind = list(KINDS)[seed % len(KINDS)]
         damage(log, directory, random, kind)
         log.settle()
-        if random.random() < 0.5:
+        # A trim stops the log if it cannot rename a segment, so that no status is left to compare.
+        if kind != "deleted" and random.random() < 0.5:
             work(log, random)
             log.settle()
         device.close()
