@@ -189,8 +189,9 @@ def open_replica_log(
         if isinstance(lost, SuperblockRefused) and lost.fault not in _LOST:
             raise
         raise MemberBarred(
-            f"{lost} This directory belongs to a member of a group, and a restored backup would"
-            " lack the member's latest votes and acknowledgements: replace the replica."
+            f"{lost} This directory belongs to a member of a group. If that has other members, a"
+            " restored backup would lack this one's latest votes and acknowledgements: replace the"
+            " replica."
         ) from lost
 
 

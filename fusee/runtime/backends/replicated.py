@@ -141,7 +141,7 @@ async def open_replicated_backend(
         if isinstance(error, StillWorking):
             raise asyncio.CancelledError from error
         is_refused = isinstance(error, (DirectoryRefused, AcknowledgedDataLost))
-        if is_refused and not isinstance(error, NoPeerHasBatch):
+        if is_refused and len(cluster.replicas) > 1 and not isinstance(error, NoPeerHasBatch):
             error.add_note(_NO_BACKUP)
         raise
     backend.directory, backend.device, backend.archive_hold = directory, device, hold

@@ -221,6 +221,12 @@ async def test_a_replica_that_is_refused_is_not_to_return_on_a_backup(tmp_path):
             pass
     assert "Do not restore a replica's directory" in refused.value.__notes__[0]
 
+    alone = Cluster("a", {"a": addresses["a"]})
+    with pytest.raises(DirectoryRefused) as refused:
+        async with Engine.open(tmp_path / "a", workflows=[doubled], cluster=alone):
+            pass
+    assert not hasattr(refused.value, "__notes__")
+
 
 @in_loop
 async def test_an_address_of_another_machine_is_refused_by_name(tmp_path):
