@@ -119,7 +119,9 @@ class SearchService:
 
     async def last_expiry_us(self, closed_until_us: int) -> int:
         """Return the last expiry of the runs that had closed by a group time, or 0."""
-        return await self._answer(lambda executor, *_: executor.last_expiry_us(closed_until_us))
+        return await self._answer(
+            lambda executor, held, now_us: executor.last_expiry_us(closed_until_us)
+        )
 
     async def _answer(self, query: Callable[[SearchExecutor, HoldReasons, int], T]) -> T:
         if self._query_count >= SEARCHES_MAX:

@@ -28,6 +28,7 @@ from fusee.record.kinds import (
     ChildReopened,
     ChildScheduled,
     ChildStarted,
+    ClockCorrected,
     Closed,
     Completed,
     CompletionStarted,
@@ -273,6 +274,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             pass  # Only the index of updates uses them.
         case (
             CallStored()
+            | ClockCorrected()
             | LimitsChanged()
             | LeasesChanged()
             | RatesUsed()

@@ -126,7 +126,7 @@ def _can_wake(core: Core, run: RunState, op: PendingOp) -> bool:
 def _awaits_trial(core: Core, run: RunState) -> bool:
     """Whether a run waits for its trial, and the timer that begins trials is armed (CL-3)."""
     guard = core.crash_guard
-    return isinstance(guard, CrashLoopGuard) and run in guard._waiting and guard._timer is not None
+    return isinstance(guard, CrashLoopGuard) and guard.will_try(run)
 
 
 def _posted_by(core: Core, run: object) -> list[object]:

@@ -145,8 +145,8 @@ def may_cut(run: RunState | FinishedRun) -> bool:
     """Return whether the retry of a run reads its journal, because it may have to copy that."""
     if run.closed_status is not None:
         return run.closed_status in (Status.FAILED, Status.TIMED_OUT)
-    held = run.held if isinstance(run, RunState) else None
-    is_held_on = held is not None and held.reason.startswith("hold_on:")
+    assert isinstance(run, RunState), "only a closed run is compacted"
+    is_held_on = run.held is not None and run.held.reason.startswith("hold_on:")
     return is_held_on and run.facts().workflow != SCHEDULE_WORKFLOW
 
 

@@ -217,6 +217,10 @@ class CrashLoopGuard:
             self._core.wake()
         return True
 
+    def will_try(self, run: RunState) -> bool:
+        """Return whether a run waits for its trial, and the timer that begins trials is armed."""
+        return run in self._waiting and self._timer is not None
+
     def on_timer(self) -> None:
         """End the trials that the process has survived, and begin those that have room."""
         self._timer = None

@@ -180,7 +180,9 @@ class Peers:
         if self._redirects_end is not None:
             self._redirects_end.cancel()
         if addresses:
-            self._redirects_end = asyncio.get_running_loop().call_later(for_s, self.redirect, {}, 0)
+            none: dict[bytes, tuple[str, int]] = {}
+            loop = asyncio.get_running_loop()
+            self._redirects_end = loop.call_later(for_s, self.redirect, none, 0)
         self._redirects = addresses
         self.call(self._addresses)
 
