@@ -9,6 +9,9 @@ import msgspec
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+NOT_SET = "not set"
+LISTEN = "server.listen"
+
 
 class ReplicaSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     """The configuration of one process, as far as it matters to a failover. It holds no secret."""
@@ -34,3 +37,13 @@ def differing_keys(replicas: Collection[ReplicaSettings]) -> tuple[str, ...]:
         for key in sorted(keys)
         if len({one.values[key] for one in replicas if key in one.values}) > 1
     )
+
+
+def lacks_listener(own: ReplicaSettings, peers: Collection[ReplicaSettings], quorum: int) -> bool:
+    """Return whether a server accepts no workers over TCP, although a quorum of servers does.
+
+    Every quorum then contains a server that listens. So avoiding this one blocks no drain, also
+    while the setting is being added to a group or removed from it.
+    """
+    listening = sum(one.values.get(LISTEN, NOT_SET) != NOT_SET for one in peers)
+    return own.values.get(LISTEN) == NOT_SET and listening >= quorum

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
 from fusee.base.logging import logger
+from fusee.base.replica_settings import lacks_listener
 from fusee.engine.key_agreement import GroupKeys
 from fusee.io.host.loop_probe import LoopProbe
 
@@ -36,6 +37,8 @@ class EngineMonitor:
         self._wake_engine = wake_engine
         self._wake_node = wake_node
         self._announced: dict[bytes, Announcement] = {}
+        self._judged: object = None
+        """The announcements and the member table from which `lacks_listener` was derived."""
         self._clock = clock
         self._probe = LoopProbe(wake_engine, clock)
         self._election_probe = LoopProbe(wake_engine, clock)
@@ -46,7 +49,7 @@ class EngineMonitor:
     # ------------------------------------------------------------ the engine's thread
 
     def keys(self) -> GroupKeys:
-        """Return what this replica knows about the keys of the current members."""
+        """Any thread: return what this replica knows about the current members' settings."""
         state = self._node.replica.state
         assert state.settings is not None, "only an engine that has announced its keys asks"
         rows = [row for row in state.table.members if row.incarnation != state.incarnation]
@@ -87,8 +90,16 @@ class EngineMonitor:
         node.handover_policy.has_missed_election = (
             self._election_probe.silent_ms > LOOP_SILENT_MS_MAX
         )
-        state = node.replica.state
-        state.is_unfit = node.tracker.is_blocked or bool(node.tracker.key_problem)
+        state, tracker = node.replica.state, node.tracker
+        if (state.announced, state.table) != self._judged:
+            self._judged = dict(state.announced), state.table
+            self._judge_listener()
+        state.is_unfit = tracker.is_blocked or bool(tracker.key_problem) or tracker.lacks_listener
         if self.on_announced is not None and state.announced != self._announced:
             self._announced = dict(state.announced)
             self._wake_engine(self.on_announced)
+
+    def _judge_listener(self) -> None:
+        if self._node.replica.state.settings is not None:
+            group = self.keys()
+            self._node.tracker.lacks_listener = lacks_listener(group.own, group.peers, group.quorum)

@@ -43,6 +43,7 @@ class StatusTracker:
         self.is_blocked = False
         """Whether the application's event loop has stopped answering."""
         self.key_problem = ""
+        self.lacks_listener = False
         self.missing_code: tuple[str, ...] = ()
         self.stopped = ""
         self.connected: set[int] = set()
@@ -232,6 +233,7 @@ class StatusTracker:
             is_undecided=state.undecided is not None,
             is_blocked=self.is_blocked,
             key_problem=self.key_problem,
+            lacks_listener=self.lacks_listener,
             missing_code=self.missing_code,
             differing_settings=self._differing_settings(),
         )

@@ -1,7 +1,7 @@
 """Which settings the replicas of a group compare (AD-21).
 
 A setting must agree if a failover would otherwise change what runs do, lose data, or switch
-something off. Each setting is in exactly one of the three collections below, and
+something off. Each setting is in exactly one of the four collections below, and
 `tests/runtime/test_shared_settings.py` fails for a new one until it is.
 """
 
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
-from fusee.base.replica_settings import ReplicaSettings
+from fusee.base.replica_settings import LISTEN, NOT_SET, ReplicaSettings
 from fusee.runtime.config import BACKUP, SETTINGS
 
 if TYPE_CHECKING:
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from fusee.runtime.config import EngineConfig
     from fusee.sdk.registry import Registry
 
-NOT_SET = "not set"
 MODE = "mode"
 """Compared like a setting: whether the replica runs the workflows itself, or is a server."""
 
@@ -69,6 +68,9 @@ COMPARED: dict[str, Callable[[Any], str]] = {
 """The settings that must agree. Each function gives equal values the same text, without secrets."""
 _BACKUP_KEYS = [key for key in COMPARED if key.startswith(f"{BACKUP}.")]
 
+COMPARED_BY_SERVERS: dict[str, Callable[[Any], str]] = {LISTEN: _whether_set}
+"""The settings that must agree and that only a server reads."""
+
 COMPARED_BY_KEY_IDS = ("encryption_key_file", "defer_encryption")
 """These differ in each rotation, so `fusee.runtime.takeover_check` judges them by their effect."""
 
@@ -77,7 +79,7 @@ NOT_COMPARED = {
         dir health ui api on_stop systemd_notify telemetry wait drain blocked_after cluster.me
         cluster.listen web.actions web.decrypt web.token_file web.cert_file web.key_file
         web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
-        web.roles server.listen server.socket server.share_socket server.cert_file server.key_file
+        web.roles server.socket server.share_socket server.cert_file server.key_file
         server.ca_file server.plain
     """,
     "It fits the engine to its machine, and changes only the speed.": """
@@ -118,7 +120,8 @@ def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None)
 
 def settings_of_server(config: EngineConfig) -> ReplicaSettings:
     """Return what a replica of a server announces. Only its workers read the other settings."""
-    return ReplicaSettings({MODE: "server"} | _backup_texts(config))
+    own = {key: text(SETTINGS[key].value_in(config)) for key, text in COMPARED_BY_SERVERS.items()}
+    return ReplicaSettings({MODE: "server"} | own | _backup_texts(config))
 
 
 def is_of_server(settings: ReplicaSettings) -> bool:

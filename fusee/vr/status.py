@@ -148,6 +148,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """The format level that the group has committed, as far as this replica knows (K-4)."""
     is_blocked: bool = False
     """Whether the application's event loop has stopped answering."""
+    lacks_listener: bool = False
+    """Whether it is a server without `server.listen`, in a group where a quorum has one."""
     key_problem: str = ""
     """Why its encryption keys keep it from leading, as words that follow its name (EN-21)."""
     missing_code: tuple[str, ...] = ()

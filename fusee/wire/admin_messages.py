@@ -370,6 +370,8 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     certificate: CertificateExpiry | None = None
     log_fault: Text = ""
     """Why its next open would rebuild or refuse its log, if it knows a reason (H-13)."""
+    lacks_listener: bool = False
+    """Whether it is a server without `server.listen`, in a group where a quorum has one."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

@@ -15,6 +15,7 @@ from fusee.runtime.config import SETTINGS
 from fusee.runtime.shared_settings import (
     COMPARED,
     COMPARED_BY_KEY_IDS,
+    COMPARED_BY_SERVERS,
     NOT_COMPARED,
     settings_of,
     settings_of_server,
@@ -40,8 +41,9 @@ def announced(**values) -> ReplicaSettings:
 
 def test_each_setting_is_decided_exactly_once():
     free = [key for keys in NOT_COMPARED.values() for key in keys.split()]
+    compared = [*COMPARED, *COMPARED_BY_SERVERS, *COMPARED_BY_KEY_IDS]
 
-    assert sorted([*COMPARED, *COMPARED_BY_KEY_IDS, *free]) == sorted(SETTINGS), (
+    assert sorted([*compared, *free]) == sorted(SETTINGS), (
         "decide in fusee/runtime/shared_settings.py whether replicas must agree on the setting"
     )
 
@@ -73,7 +75,7 @@ def test_a_missing_backup_is_one_difference():
     assert differing_keys([announced(), without]) == ("backup.url",)
 
 
-def test_servers_compare_only_their_backups_and_differ_from_an_engine():
+def test_servers_ignore_the_settings_of_workers_and_differ_from_an_engine():
     servers = [settings_of_server(EngineConfig(child_depth=depth)) for depth in (1, 2)]
 
     assert differing_keys(servers) == ()

@@ -33,12 +33,13 @@ class Servers:
         self.addresses = addresses
         self._directory, self._cluster, self._all = directory, cluster, []
 
-    async def open(self, name):
+    async def open(self, name, **settings):
         server = Server.open(
             self._directory / name,
             cluster=Cluster(name, self.addresses, **self._cluster),
             environment=Environment(timing=PATIENT),
             lease=LEASE_S,
+            **settings,
         )
         self.sites[name] = Site(await server.__aenter__())
         self._all.append(self.sites[name])

@@ -30,8 +30,14 @@ BLOCKED = "blocked"
 """The flag of a replica whose application's event loop does not answer."""
 WRONG_KEYS = "wrong_keys"
 """The flag of a replica whose encryption keys do not fit those of its group."""
+NOT_LISTENING = "not_listening"
+"""The flag of a server that accepts no workers over TCP, although most of its group do."""
 
-_LEAD_OBSTACLES = {BLOCKED: "has a blocked event loop", WRONG_KEYS: "has other encryption keys"}
+_LEAD_OBSTACLES = {
+    BLOCKED: "has a blocked event loop",
+    WRONG_KEYS: "has other encryption keys",
+    NOT_LISTENING: "lacks server.listen, so workers cannot reach it over TCP",
+}
 _WRITE_OBSTACLES = {"full": "has a full disk", "store_stuck": "cannot write its run store"}
 
 
@@ -46,6 +52,7 @@ def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
         "store_stuck": replica.is_store_stuck,
         BLOCKED: replica.is_blocked,
         WRONG_KEYS: bool(replica.key_problem),
+        NOT_LISTENING: replica.lacks_listener,
     }
 
 
