@@ -7,6 +7,7 @@ import shutil
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
+from fusee.engine.projection.retention import Expired
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.bootstrap import create_group_from_log
@@ -54,7 +55,7 @@ def trim(directory: Path, kept_bytes: int = 0) -> int:
         prev=head_hash,
         commit_op=op,
         ts_us=store.state.ts_us,
-        sections=[(0, bytes(SEGMENT_SIZE_FIRST))],
+        sections=[(0, Expired(store.state.ts_us).encode()), (1, bytes(SEGMENT_SIZE_FIRST))],
         kind=BatchKind.CHECKPOINT_MARK,
     )
     log.submit(mark, op, lambda error: None)
