@@ -6,7 +6,11 @@ import msgspec
 
 
 class ArchiveReport(msgspec.Struct, frozen=True):
-    """How far the primary has archived its log. Times are microseconds of group time."""
+    """How far the primary has archived its log.
+
+    Times are microseconds of group time, except `created_us` and `oldest_us`. Those are real times,
+    because their reader compares them with its own clock (TM-4).
+    """
 
     now_us: int
     committed_op: int

@@ -270,11 +270,11 @@ class Archiver:
         if (known and known.created_us) != (stored and stored.created_us):
             self._drop_upload()  # Its chunks and its segment number belong to the other history.
             if known is not None and stored is None:
-                self._report_lost_history(archive, f"It reached {known.end}")
+                self._report_lost_history(archive, f"It reached {known.real(known.end)}")
             elif known is not None:
                 self._report_loss(
-                    f"the backup at {archive.url}, which reached {known.end}, was replaced by"
-                    " another backup of this group. The primary continues that one"
+                    f"the backup at {archive.url}, which reached {known.real(known.end)}, was"
+                    " replaced by another backup of this group. The primary continues that one"
                 )
             known, knows_end, self._broken_segment = None, False, 0
         head = stored
@@ -303,8 +303,8 @@ class Archiver:
         head, damage = archive.with_intact_segments(head, last)
         if damage is not None and not self._broken_segment:
             self._report_loss(
-                f"the backup breaks off after {head.end}: {damage}. The primary uploads a new"
-                " base, and no point in between can be restored"
+                f"the backup breaks off after {head.real(head.end)}: {damage}. The primary uploads"
+                " a new base, and no point in between can be restored"
             )
         self._set_broken(0 if damage is None else last)
         return head

@@ -101,6 +101,7 @@ def load(core: Core, run: RunState) -> None:
         started.python,
         started.fusee,
         started.format_level,
+        core.corrections,
     )
     history = None
     signals = Signals()

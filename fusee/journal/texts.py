@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.errors import NonDeterminism
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -45,6 +46,8 @@ class RunFacts(msgspec.Struct, frozen=True, gc=False):
     fusee: str = ""
     format_level: int = NEWEST_LEVEL
     """See `Started.format_level`."""
+    corrections: ClockCorrections = NO_CORRECTIONS
+    """Messages show real times by these corrections (TM-4)."""
 
     @property
     def label(self) -> str:
@@ -253,7 +256,8 @@ def _error(
 def _text(
     facts: RunFacts, position: int, recorded: str, at_us: int, called: CodeAction, hint: str
 ) -> str:
-    at = datetime.fromtimestamp(at_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    real_us = facts.corrections.real_us(at_us)
+    at = datetime.fromtimestamp(real_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     what = "it" if called.verb == "cancelled" else called.what.partition("\n")[0]
     where = f", at {called.source}" if called.source else ""
     lines = [

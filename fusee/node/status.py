@@ -306,5 +306,8 @@ class StatusTracker:
                 size_bytes += len(entry.batch.data)
         clock = self._clock  # Use the group's time, as the batches do, not the local clock.
         now_us = state.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
+        # After a correction, the batches stay ahead of the clocks by an offset that only the engine
+        # knows. The newest batch then gives the time.
+        now_us = max(now_us, state.head_ts_us)
         age_ms = 0.0 if since_us is None else max(0, now_us - since_us) / 1000
         return size_bytes, age_ms

@@ -318,6 +318,6 @@ class ArchiveService(Service):
             base_op=base.at.op,
             base_us=base.begun_us,
             base_bytes=base.size_bytes,
-            created_us=head.created_us,
-            oldest_us=head.bases[0].begun_us,
+            created_us=head.corrections.real_us(head.created_us),
+            oldest_us=head.corrections.real_us(head.bases[0].begun_us),
         )

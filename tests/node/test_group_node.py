@@ -318,6 +318,17 @@ def test_a_primary_knows_how_far_the_others_are_behind(group):
         assert 1000 < peer.lag_bytes < 2000
 
 
+def test_a_primary_sees_a_lag_after_a_correction_of_the_time(group):
+    primary = group.primary()
+    primary.commit_log.set_offset(6 * 3_600_000_000)
+    group.isolate(primary.slot)
+    for _ in range(2):
+        primary.append(b"x")
+        group.times.run(7)
+
+    assert [peer.lag_ms for peer in primary.node.tracker.status().peers] == [7, 7]
+
+
 def test_an_engine_that_is_late_gets_a_batch_that_has_rotted_since_its_log_was_opened(group):
     primary = group.primary()
     for _ in range(18):  # More than anybody keeps in memory.

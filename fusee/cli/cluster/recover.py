@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+from msgspec.structs import replace
 
 from fusee.admin.plans.recover import CannotRecover, plan_recovery
 from fusee.admin.status.poll import poll_group
+from fusee.base.clock_corrections import NO_CORRECTIONS
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.cli.cluster.recover_backup import BackupComparison, compare_with_backup
 from fusee.cli.cluster.status_output import time_of
@@ -33,6 +35,7 @@ from fusee.io.disk.new_directory import check_new
 from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_replica_log
 from fusee.log.superblock import Origin
 from fusee.offline.clone import CloneResult, copy_directory, cover
+from fusee.offline.corrections import find_corrections
 from fusee.offline.directory import closed_directory
 from fusee.vr.quorum import quorum_size
 from fusee.vr.reconfig.members import is_replaced
@@ -42,6 +45,7 @@ if TYPE_CHECKING:
 
     from fusee.admin.plans.recover import RecoveryPlan
     from fusee.admin.status.replies import PollResult
+    from fusee.base.clock_corrections import ClockCorrections
 
 _COLUMNS = ("", "REPLICA", "DIRECTORY", "EPOCH", "LOG VIEW", "HEAD", "COMMIT", "NEWEST RECORD")
 _NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")
@@ -90,11 +94,13 @@ def recover(
             plan = plan_recovery(remains, asyncio.run(_ask_members(target, remains)))
         except CannotRecover as error:
             raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
+        corrections = _corrections_of(remains, plan.best)
+        plan = _in_real_time(plan, corrections)
         config, backup = config_defaults().backup, None
         if config is not None:
             backup = compare_with_backup(config, remains[plan.best], plan.last_op)
         if output != JSON:
-            _show(plan, remains, output)
+            _show(plan, remains, corrections, output)
         if backup is not None and (backup.is_newer or backup.error):
             print_warning(backup.text)
         elif backup is not None and output not in (JSON, TSV):
@@ -145,6 +151,25 @@ async def _ask_members(
     return await poll_group([*target.seeds, *dict.fromkeys(known)], target.tls)
 
 
+def _corrections_of(remains: dict[str, ReadOnlyLog], best: str) -> ClockCorrections:
+    corrections = find_corrections(remains, best)
+    if corrections is None:
+        print_warning(
+            "no run store can be read. If fusee cluster correct-time was ever used in this group,"
+            " the times of these logs are shown too late by the corrected difference"
+        )
+    return corrections or NO_CORRECTIONS
+
+
+def _in_real_time(plan: RecoveryPlan, corrections: ClockCorrections) -> RecoveryPlan:
+    """Return a plan with real times, for display (TM-4)."""
+    return replace(
+        plan,
+        last_us=plan.last_us and corrections.real_us(plan.last_us),
+        commit_us=plan.commit_us and corrections.real_us(plan.commit_us),
+    )
+
+
 def _carry_out(to: Path, plan: RecoveryPlan, remains: dict[str, ReadOnlyLog]) -> CloneResult:
     best = remains[plan.best]
     others = {path: log for path, log in remains.items() if path != plan.best}
@@ -170,7 +195,9 @@ def _name_of(log: ReadOnlyLog) -> str:
     return "(replaced)" if own is None or is_replaced(log.superblock) else own.name
 
 
-def _show(plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -> None:
+def _show(
+    plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], corrections: ClockCorrections, output: str
+) -> None:
     rows = [
         (
             "*" if path == plan.best else "",
@@ -180,7 +207,7 @@ def _show(plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], output: str) -> N
             str(log.log_view),
             f"{log.log.head.op:,}",
             f"{log.commit_op:,}",
-            timestamp(time_of(log.end.ts_us)) if log.end.ts_us else "-",
+            timestamp(time_of(corrections.real_us(log.end.ts_us))) if log.end.ts_us else "-",
         )
         for path, log in remains.items()
     ]

@@ -71,8 +71,9 @@ def compare_with_backup(
 
 
 def _end_of(config: BackupConfig, group_id: bytes) -> Position | str:
-    """Return the last batch of a group's backup, or why it cannot be read."""
+    """Return the last batch of a group's backup with its real time, or why it cannot be read."""
     try:
-        return Location(config, None).open(group_id).require_head().end
+        head = Location(config, None).open(group_id).require_head()
     except (FuseeError, OSError) as error:
         return str(error).rstrip(".")
+    return head.real(head.end)

@@ -168,7 +168,10 @@ async def _signal_state(
             break
         await asyncio.sleep(REPLAY_POLL_S)
     read = partial(
-        unread_signal.describe_signal, signal_id=signal_id, hides_data=request.hides_data
+        unread_signal.describe_signal,
+        signal_id=signal_id,
+        corrections=local.core.corrections,
+        hides_data=request.hides_data,
     )
     return await read_run(local, workflow_id, request.ordinal, read)
 

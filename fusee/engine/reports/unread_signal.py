@@ -13,6 +13,7 @@ from fusee.engine.reports.describe import PendingOperation, RunInfo, UnreadSigna
 from fusee.engine.run_state import RunState
 
 if TYPE_CHECKING:
+    from fusee.base.clock_corrections import ClockCorrections
     from fusee.engine.program import Program, SignalReader
     from fusee.engine.run_state import FinishedRun, Signals
     from fusee.record.kinds import SignalReceived
@@ -64,7 +65,7 @@ def is_undecided(run: RunState | FinishedRun | None, signal_id: str) -> bool:
 
 
 def describe_signal(
-    run: RunState | FinishedRun, signal_id: str, *, hides_data: bool
+    run: RunState | FinishedRun, signal_id: str, corrections: ClockCorrections, *, hides_data: bool
 ) -> RunInfo | None:
     """Return just what `signal_warning` needs, without reading the journal.
 
@@ -87,7 +88,7 @@ def describe_signal(
     started = run.facts()
     return RunInfo(
         *(run.workflow_id, run.ordinal, started.workflow, started.version),
-        *(status_word(run.closed_status), instant(started.at_us)),
+        *(status_word(run.closed_status), instant(corrections.real_us(started.at_us))),
         pending=waits,
         newest_unread_signal=unread,
     )

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
 from fusee.engine.encryption import KEY_MISSING
@@ -119,6 +120,7 @@ class Replay:
             load_program=self._loaded,
             random=Random(0),
         )
+        load_corrections(self._core)
         self._scheduler = RunScheduler(self._core, RunningLoop)
 
     def _loaded(self, run: RunState, machine: Machine) -> Program | Hold:
