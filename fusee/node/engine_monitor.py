@@ -43,6 +43,7 @@ class EngineMonitor:
         self._probe = LoopProbe(wake_engine, clock)
         self._election_probe = LoopProbe(wake_engine, clock)
         self._due_ns = 0
+        self._is_closing = False
         self._key_problem = ""
         """The last that the engine has reported."""
 
@@ -68,7 +69,15 @@ class EngineMonitor:
         """Report the code that open runs need and the engine lacks. Only operators use it."""
         self._node.tracker.missing_code = missing
 
+    def note_closing(self) -> None:
+        """Report that the engine is closing, so that no peer hands over to it."""
+        self._wake_node(self._take_closing)
+
     # ------------------------------------------------------------ the node's thread
+
+    def _take_closing(self) -> None:
+        self._is_closing = True
+        self.tick()
 
     def _take_key_problem(self, problem: str) -> None:
         if problem:
@@ -94,7 +103,8 @@ class EngineMonitor:
         if (state.announced, state.table) != self._judged:
             self._judged = dict(state.announced), state.table
             self._judge_listener()
-        state.is_unfit = tracker.is_blocked or bool(tracker.key_problem) or tracker.lacks_listener
+        is_misconfigured = bool(tracker.key_problem) or tracker.lacks_listener
+        state.is_unfit = tracker.is_blocked or is_misconfigured or self._is_closing
         if self.on_announced is not None and state.announced != self._announced:
             self._announced = dict(state.announced)
             self._wake_engine(self.on_announced)

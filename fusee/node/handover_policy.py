@@ -25,6 +25,8 @@ class HandoverPolicy:
         """The successor's slot, and until when this primary first waits for its commits."""
         self.has_missed_election = False
         """Whether the engine's loop has been blocked since before this replica was elected."""
+        self._was_elected_drained = False
+        """False for a primary that is drained later, because the command moves that one."""
         self._state = state
         self._tracker = tracker
         self._clock = clock
@@ -37,15 +39,17 @@ class HandoverPolicy:
         """Return the best successor, or this replica's own slot if it has no peers.
 
         Members rank by being connected, then by having a working engine, then by being able to take
-        work, then by log length. A tie goes to the next in line, so that no view is skipped.
+        work, then by not being drained, then by log length. A tie goes to the next in line, so that
+        no view is skipped.
         """
         state = self._state
 
-        def rank(slot: int) -> tuple[bool, bool, bool, int, int]:
+        def rank(slot: int) -> tuple[bool, bool, bool, bool, int, int]:
             ahead = (slot - state.view) % state.member_count
             is_connected = slot in self._tracker.connected
             is_fit, can_take_work = slot not in state.unfit, self._can_take_work(slot)
-            return is_connected, is_fit, can_take_work, state.durable.get(slot, 0), -ahead
+            is_staying, durable_op = slot not in state.drained, state.durable.get(slot, 0)
+            return is_connected, is_fit, can_take_work, is_staying, durable_op, -ahead
 
         return max(state.others, key=rank, default=state.slot)
 
@@ -83,7 +87,8 @@ class HandoverPolicy:
 
         A drained one does. So does one whose engine could not lead, if another's could (GN-21).
         """
-        is_unwilling = (self._tracker.is_drained and bool(self._state.others)) or (
+        self._was_elected_drained = self._state.is_drained
+        is_unwilling = (self._state.is_drained and bool(self._state.others)) or (
             self._state.is_unfit and self._good_successor() is not None
         )
         if self.target is None and is_unwilling and self._may_hand_over():
@@ -97,6 +102,9 @@ class HandoverPolicy:
     @property
     def health_problem(self) -> str:
         """Why this replica should not be the primary, or "" if it is healthy."""
+        return self._fault() or ("this replica is drained" if self._was_elected_drained else "")
+
+    def _fault(self) -> str:
         if self._state.is_full:
             return "the disk of this replica is nearly full"
         if self._state.checkpoints.fetch is not None:
@@ -118,9 +126,13 @@ class HandoverPolicy:
         It returns a successor at most once in `HANDOVER_INTERVAL_NS`.
         """
         self._track_disk_stall()
+        if not self._state.is_drained:
+            self._was_elected_drained = False
         if not (self._tracker.is_leading and self.health_problem):
             return None
         slot = self._good_successor()
+        if slot in self._state.drained and not self._fault():
+            return None
         return slot if slot is not None and self._may_hand_over() else None
 
     def _track_disk_stall(self) -> None:

@@ -38,8 +38,6 @@ class StatusTracker:
 
     def __init__(self, state: ReplicaState, clock: Clock) -> None:
         self.is_leading = False
-        self.is_drained = False
-        """Whether the replica is about to be stopped, so that it hands over if it is elected."""
         self.is_blocked = False
         """Whether the application's event loop has stopped answering."""
         self.key_problem = ""
@@ -220,7 +218,7 @@ class StatusTracker:
             repaired=self._repaired,
             repaired_at_us=self._repaired_at_us,
             is_disputed=self._disputed_op > 0,
-            is_drained=self.is_drained,
+            is_drained=state.is_drained,
             is_store_stuck=state.is_store_stuck,
             refused=dict(self.refused),
             member_count=state.member_count,

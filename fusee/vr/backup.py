@@ -105,6 +105,7 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
         has_room=not (state.is_full or state.is_store_stuck) and state.checkpoints.fetch is None,
         checkpoint=state.checkpoints.own,
         is_unfit=state.is_unfit,
+        is_drained=state.is_drained,
     )
     ready.messages.append((state.primary, message))
 

@@ -77,6 +77,8 @@ class PrepareOk(Message, frozen=True, tag=2):
     """The checkpoint in the sender's superblock (C-1, C-5)."""
     is_unfit: bool = False
     """Whether the sender's engine could not run the workflows if it were elected (GN-20)."""
+    is_drained: bool = False
+    """Whether an operator is about to stop the sender (GN-8)."""
 
 
 class Commit(Message, frozen=True, tag=3):

@@ -263,6 +263,10 @@ class ReplicaState(LocalState, msgspec.Struct):
     """Whether the local engine could not run the workflows. The replica still votes (GN-20)."""
     unfit: set[int] = set()
     """The backups whose last reply to a heartbeat said so."""
+    is_drained: bool = False
+    """Whether this replica is about to be stopped, so that it hands over if elected (GN-8)."""
+    drained: set[int] = set()
+    """The backups whose last reply to a heartbeat said that they are drained."""
 
     # Group time (TM-2). Each clock is stored as its value at time 0 of the local monotonic clock.
     clock_us: int | None = None

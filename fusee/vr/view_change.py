@@ -51,6 +51,7 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     state.clocks_us.clear()
     state.roomy.clear()
     state.unfit.clear()
+    state.drained.clear()
     state.early.clear()
     state.echo_ns = 0  # It was a time on the previous primary's clock.
     if state.wish is not None:

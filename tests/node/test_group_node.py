@@ -206,14 +206,14 @@ def test_a_primary_that_ends_hands_over_to_whoever_misses_the_least(group):
 def test_a_drained_member_gives_the_lead_to_another_one_and_never_takes_it(group):
     old = group.primary()
     drained = group.desks[(old.slot + 1) % 3]
-    drained.node.tracker.is_drained = True
+    drained.node.replica.state.is_drained = True
     old.node.hand_over(drained.slot)
     group.times.run(40)
 
     assert group.primary().slot != drained.slot
     assert not [role for role in drained.told if isinstance(role, PrimaryRole)]
 
-    drained.node.tracker.is_drained = False
+    drained.node.replica.state.is_drained = False
     group.primary().node.hand_over(drained.slot)
     group.times.run(40)
     assert isinstance(drained.commit_log.role, PrimaryRole)
@@ -223,7 +223,7 @@ def test_a_lead_that_comes_back_to_a_drained_member_stays_there(group):
     old = group.primary()
     gone, *left = (group.desks[(old.slot + step) % 3] for step in (1, 2, 0))
     for desk in left:
-        desk.node.tracker.is_drained = True
+        desk.node.replica.state.is_drained = True
     gone.is_up = False
     old.node.hand_over(left[0].slot)
     group.times.run(3_000)

@@ -1,8 +1,8 @@
-"""A primary whose disk hangs lets another one lead; one whose disk is slow does not (GN-10)."""
+"""When a primary lets another replica lead, and which one it chooses (GN-8, GN-10)."""
 
 from __future__ import annotations
 
-from fusee.node.handover_policy import HUNG_NS
+from fusee.node.handover_policy import HANDOVER_INTERVAL_NS, HUNG_NS
 from tests.node.groups import MS, Desk, Group
 
 
@@ -52,3 +52,43 @@ def test_a_disk_that_gets_on_keeps_the_lead_however_far_behind_it_is():
 
     assert fitter_after(group, primary, HUNG_NS * 3 // 4) is None
     assert not primary.node.replica.can_propose
+
+
+def test_a_primary_chooses_a_drained_successor_only_if_no_other_is_fit():
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    drained, other = (group.desks[(primary.slot + step) % 3] for step in (1, 2))
+    drained.node.replica.state.is_drained = True
+    group.times.run(1_000)
+    assert primary.node.handover_policy.best() == other.slot
+
+    other.node.replica.state.is_unfit = True
+    group.times.run(1_000)
+    assert primary.node.handover_policy.best() == drained.slot
+
+
+def test_a_drained_replica_that_had_to_lead_hands_over_once_another_is_not_drained():
+    group = Group()
+    group.connect()
+    old = group.primary()
+    for desk in group.desks:
+        desk.node.replica.state.is_drained = True
+    old.node.hand_over(None)
+    group.times.run(1_000)
+    primary = group.primary()
+    assert fitter_after(group, primary, HANDOVER_INTERVAL_NS) is None
+
+    other = group.desks[(primary.slot + 2) % 3]
+    other.node.replica.state.is_drained = False
+    group.times.run(1_000)
+    assert primary.node.handover_policy.healthier_successor() == other.slot
+
+
+def test_a_primary_that_is_drained_waits_for_the_command_and_its_grace_period():
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    primary.node.replica.state.is_drained = True
+
+    assert fitter_after(group, primary, HANDOVER_INTERVAL_NS) is None

@@ -207,7 +207,7 @@ class AdminHandler:
             return RequestRefusal(
                 RequestRefusalReason.OTHER_GROUP, f"{self._name} does not belong to this group"
             )
-        self._node.tracker.is_drained = asked.is_drained
+        self._node.replica.state.is_drained = asked.is_drained
         return OperationStarted()
 
     def _leave_view(self, asked: LeaveView) -> OperationStarted | RequestRefusal:

@@ -234,6 +234,7 @@ class ReplicatedBackend:
             self.thread.lag_probe.measure,
             withhold_permits_ns=timing.quorum_ns + timing.silence_ns,
             on_quiesce=self.thread.handovers.listen_for_quiescing,
+            note_closing=self.thread.engine_monitor.note_closing,
             stalled_reign=lambda: self.thread.node.replica.state.backoff.paused_view,
         )
         self._controller = make(parts, membership)

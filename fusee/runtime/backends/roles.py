@@ -57,6 +57,8 @@ class Membership:
     """Sets the function that lets the running steps finish before an epoch ends (HO-6)."""
     stalled_reign: Callable[[], int] = lambda: -1
     """Returns the last reign that has ended because the node's thread stood still (CL-5)."""
+    note_closing: Callable[[], None] = lambda: None
+    """Tells the node that this replica is closing, and is therefore no successor (GN-20)."""
 
 
 class RoleController:
@@ -74,6 +76,7 @@ class RoleController:
         self._wake = wake = parts.pump.wake
         self._check_usable = parts.check_usable
         self._stalled_reign = membership.stalled_reign
+        self._note_closing = membership.note_closing
         self._reign, self._led_us = 0, 0
         """The latest reign of this replica, and when its engine began to lead in it."""
         self._trials: dict[tuple[str, int], TrialStart] = {}
@@ -124,6 +127,7 @@ class RoleController:
     async def drain(self, drain_s: float) -> None:
         """Hand over if this replica is the primary, then wait for the step functions."""
         deadline = self._loop.time() + drain_s
+        self._note_closing()
         # Only half of the time, because all runs of the group wait for the handover (HO-3).
         await self.handover.leave(drain_s / 2)
         await self._runner.idle(deadline - self._loop.time())
