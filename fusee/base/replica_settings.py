@@ -10,6 +10,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
 NOT_SET = "not set"
+MODE = "mode"
+"""Compared like a setting: whether the replica runs the workflows itself, or is a server."""
 LISTEN = "server.listen"
 
 
@@ -24,6 +26,11 @@ class ReplicaSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it has a key, and does not defer encryption."""
     code: str = ""
     """A digest of the names and versions of its workflows."""
+
+
+def is_of_server(settings: ReplicaSettings) -> bool:
+    """Return whether settings are those of a server, which has neither keys nor workflows."""
+    return settings.values.get(MODE) == "server"
 
 
 def differing_keys(replicas: Collection[ReplicaSettings]) -> tuple[str, ...]:

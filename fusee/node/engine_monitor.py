@@ -65,6 +65,10 @@ class EngineMonitor:
             self._key_problem = problem
             self._wake_node(partial(self._take_key_problem, problem))
 
+    def note_key_in_use(self, key_id: str) -> None:
+        """Report the key with which the engine encrypts, or "" for none. Only operators use it."""
+        self._node.tracker.key_id = key_id
+
     def note_missing_code(self, missing: tuple[str, ...]) -> None:
         """Report the code that open runs need and the engine lacks. Only operators use it."""
         self._node.tracker.missing_code = missing

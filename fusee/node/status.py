@@ -41,6 +41,7 @@ class StatusTracker:
         self.is_blocked = False
         """Whether the application's event loop has stopped answering."""
         self.key_problem = ""
+        self.key_id = ""
         self.lacks_listener = False
         self.missing_code: tuple[str, ...] = ()
         self.stopped = ""

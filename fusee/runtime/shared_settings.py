@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
-from fusee.base.replica_settings import LISTEN, NOT_SET, ReplicaSettings
+from fusee.base.replica_settings import LISTEN, MODE, NOT_SET, ReplicaSettings
 from fusee.runtime.config import BACKUP, SETTINGS
 
 if TYPE_CHECKING:
@@ -21,9 +21,6 @@ if TYPE_CHECKING:
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.config import EngineConfig
     from fusee.sdk.registry import Registry
-
-MODE = "mode"
-"""Compared like a setting: whether the replica runs the workflows itself, or is a server."""
 
 
 def _plain(value: object) -> str:
@@ -122,11 +119,6 @@ def settings_of_server(config: EngineConfig) -> ReplicaSettings:
     """Return what a replica of a server announces. Only its workers read the other settings."""
     own = {key: text(SETTINGS[key].value_in(config)) for key, text in COMPARED_BY_SERVERS.items()}
     return ReplicaSettings({MODE: "server"} | own | _backup_texts(config))
-
-
-def is_of_server(settings: ReplicaSettings) -> bool:
-    """Return whether settings are those of a server, which has neither keys nor workflows."""
-    return settings.values[MODE] == "server"
 
 
 def _backup_texts(config: EngineConfig) -> dict[str, str]:

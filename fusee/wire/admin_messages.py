@@ -372,6 +372,8 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """Why its next open would rebuild or refuse its log, if it knows a reason (H-13)."""
     lacks_listener: bool = False
     """Whether it is a server without `server.listen`, in a group where a quorum has one."""
+    key_id: Text = ""
+    """The key with which it encrypts as the primary; empty if it would not encrypt."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.admin.status.group_view import WRONG_KEYS
+from fusee.base.replica_settings import is_of_server
 from fusee.log.superblock import Member
 from fusee.vr.reconfig.members import FIRST_EPOCH
 from fusee.wire.admin_messages import (
@@ -75,6 +77,23 @@ def check_new(view: GroupView, new: StatusReply, slots: range) -> None:
         raise CannotJoin(
             f"{new.name} cannot keep writing: free space on its disk, or start it on another disk"
         )
+    _check_key(view, new)
+
+
+def _check_key(view: GroupView, new: StatusReply) -> None:
+    """Refuse a replica that lacks the key with which the group encrypts.
+
+    A release that does not name its keys is trusted to have any, and a server needs none.
+    """
+    if new.settings is None or is_of_server(new.settings):
+        return
+    deciding = view.replicas if view.primary is None else (view.replicas[view.primary.slot],)
+    for one in deciding:
+        if one.key_id and WRONG_KEYS not in one.flags and one.key_id not in new.settings.key_ids:
+            raise CannotJoin(
+                f"{new.name} lacks the encryption key {one.key_id}, which {view.cluster} uses:"
+                f" give it the key file of {one.name}, restart it, and repeat the command"
+            )
 
 
 def check_unique(replicas: Sequence[ReplicaView | StatusReply]) -> None:

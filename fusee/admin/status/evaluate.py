@@ -258,6 +258,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         clock_ms=report.clock_ms if heard is leader else None,
         repaired=report.repaired,
         log_fault=report.log_fault,
+        key_id=report.key_id,
         repaired_ago_ms=_repaired_ago_ms(report),
         refused=report.refused,
         silence_ms=report.silence_ms,

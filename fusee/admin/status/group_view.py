@@ -224,6 +224,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """For a backup, the active members to which it has no connection."""
     log_fault: str = ""
     """Why its next start would rebuild or refuse its log."""
+    key_id: str = ""
+    """The key with which it encrypts as the primary; empty if it would not encrypt."""
 
     @property
     def is_reachable(self) -> bool:

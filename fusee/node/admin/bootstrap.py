@@ -51,6 +51,7 @@ from fusee.wire.member_table import has_room, is_table
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.base.replica_settings import ReplicaSettings
     from fusee.io.host.environment import Environment
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
@@ -69,6 +70,7 @@ class ReplicaIdentity(msgspec.Struct, frozen=True):
     version: str
     replicas: tuple[str, ...] = ()
     """The addresses of all replicas, including this one."""
+    settings: ReplicaSettings | None = None
 
 
 class UninitializedNode:
@@ -158,6 +160,7 @@ class UninitializedNode:
             status=ReplicaCondition.BLANK,
             at_us=self._environment.clock.wall_us(),
             named=me.replicas,
+            settings=me.settings,
             is_full=is_storage_low(self._device),
             readable_level=NEWEST_LEVEL,
             format_level=self._format_level,

@@ -161,6 +161,7 @@ class AdminHandler:
             format_level=status.format_level,
             is_blocked=status.is_blocked,
             key_problem=status.key_problem,
+            key_id=self._node.tracker.key_id,
             lacks_listener=status.lacks_listener,
             missing_code=status.missing_code,
             certificate=None if self._tls is None else self._tls.expiry(status.at_us / 1e6),

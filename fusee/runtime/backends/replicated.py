@@ -21,6 +21,7 @@ from fusee.base.addresses import split_address
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import LOG_KEPT_BYTES
 from fusee.base.logging import logger
+from fusee.base.replica_settings import is_of_server
 from fusee.base.version import __version__
 from fusee.engine.run_table import DamagedTable
 from fusee.io.disk.calibration import calibrate
@@ -46,7 +47,6 @@ from fusee.runtime.backends.standalone import (
     keep_locked_if_buffered,
 )
 from fusee.runtime.service import Service
-from fusee.runtime.shared_settings import is_of_server
 from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.runtime.takeover_check import TakeoverCheckService
 from fusee.store.stores import StoreFiles
@@ -391,7 +391,8 @@ async def await_group(
     if superblock is not None and superblock.is_of_group:
         return superblock
     named = tuple(cluster.replicas.values())
-    me = ReplicaIdentity(cluster.name, cluster.me, cluster.replicas[cluster.me], __version__, named)
+    address = cluster.replicas[cluster.me]
+    me = ReplicaIdentity(cluster.name, cluster.me, address, __version__, named, opening.settings)
     host, port = cluster.listen or split_address(me.address)
     waiting = partial(_report_uninitialized, cluster, opening)
     try:
