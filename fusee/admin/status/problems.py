@@ -56,6 +56,10 @@ ENGINE_CODES = (
 _REPLACE = "fusee cluster replace {name} --with ADDRESS"
 _WATCH = "fusee cluster status --watch 1"
 _RUN_WORKER = f"FUSEE_DIR={SERVER_URL} fusee run MODULE:ATTR"
+_CUT_OFF_PRIMARY = (
+    "Workers connect only to the primary, so check the network path from their hosts to it. If"
+    " they can reach the other servers of a group: fusee cluster failover"
+)
 _KEY_MISSING = "key-missing"
 _REMEDIES = {
     ReasonCode.REPLICA_UNREACHABLE: "Start {name} on its directory. If that is lost: " + _REPLACE,
@@ -125,9 +129,10 @@ _REMEDIES = {
     ReasonCode.TIME_AHEAD: "Sleeps until a date and schedules fire early, and closed runs are kept"
     " longer. If the clocks are behind, repair them. If they are right: fusee cluster correct-time",
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"
-    " start one: " + _RUN_WORKER,
-    ReasonCode.WORKER_LOST: "A lost worker's log says where its code is blocked. Kill its process"
-    " with SIGKILL, because it may not react to SIGTERM, and start another worker: " + _RUN_WORKER,
+    f" start one: {_RUN_WORKER}\n{_CUT_OFF_PRIMARY}",
+    ReasonCode.WORKER_LOST: "A lost worker is either cut off or blocked; its log says which.\n"
+    f"{_CUT_OFF_PRIMARY}\nIf its code is blocked, kill its process with SIGKILL, because it may"
+    f" not react to SIGTERM, and start another worker: {_RUN_WORKER}",
     ReasonCode.SHARDS_RESERVED: "The other workers get the reserved shards when the lost worker's"
     " lease has lapsed. The server's log says why it was lost. To wait for that: " + _WATCH,
     ReasonCode.SHARDS_UNOWNED: "Runs of those shards wait until a worker has released them and"

@@ -44,6 +44,14 @@ def test_a_remedy_ends_with_a_command_that_exists(code):
     assert {word for word in words if word.startswith("--")} <= options
 
 
+@pytest.mark.parametrize("code", [ReasonCode.NO_WORKERS, ReasonCode.WORKER_LOST])
+def test_the_remedy_for_a_missing_worker_covers_a_primary_that_it_cannot_reach(code):
+    before_any_kill = remedy_of(Reason(code, "")).partition("SIGKILL")[0]
+
+    assert "network path" in before_any_kill
+    assert "fusee cluster failover" in before_any_kill
+
+
 @pytest.mark.parametrize("code", sorted(set(ReasonCode) - set(NOT_EXPORTED)))
 def test_each_problem_raises_its_metric(code):
     assert scrape(healthy()).get("fusee_problem", code=code) == 0
