@@ -90,6 +90,20 @@ tests:
           - {labels: '{alertname="FuseeCertificateExpiring"}', value: 1}
           - {labels: '{alertname="FuseeCertificateRejected"}', value: 1}
 
+  - name: an engine ignores a jump of its clock
+    interval: 1m
+    input_series:
+      - {series: 'fusee_problem{cluster="c",instance="a",code="clock_jumped"}', values: 0 0 1x9 0}
+    alert_rule_test:
+      - {alertname: FuseeClockJumped, eval_time: 1m, exp_alerts: []}
+      - alertname: FuseeClockJumped
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c}
+            exp_annotations:
+              summary: 'The clock of c has jumped ahead: if it is wrong, repair it within ten minutes'
+              runbook: docs/monitoring.md#fuseeclockjumped
+
   - name: a failed write has stopped an engine
     interval: 1m
     input_series:

@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.peer }} is wrong: look at its time service'
           runbook: docs/monitoring.md#fuseeclockapart
+      # It fires at once, because the engine follows the jump after ten minutes.
+      - alert: FuseeClockJumped
+        expr: max by (cluster) (fusee_problem{code="clock_jumped"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'The clock of {{ $labels.cluster }} has jumped ahead: if it is wrong, repair it within ten minutes'
+          runbook: docs/monitoring.md#fuseeclockjumped
       - alert: FuseeCertificateExpiring
         expr: fusee_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
@@ -299,7 +306,7 @@ groups:
       - alert: FuseeProblem
         expr: >-
           max by (cluster, code) (max_over_time(fusee_problem{
-          code!~"no_primary|no_quorum|undecided|not_initialised|engine_blocked|clock_apart",
+          code!~"no_primary|no_quorum|undecided|not_initialised|engine_blocked|clock_apart|clock_jumped",
           code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
           code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
           code!~"certificate_expiring|certificate_expired|schedule_cannot_start",

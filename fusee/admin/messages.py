@@ -151,6 +151,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """How long ago it last found that its backup had lost history."""
     time_ahead_us: int = 0
     """How far its time is ahead of its clocks. Only a primary knows that."""
+    ignored_jump_us: int = 0
+    """The size of a jump of its clocks that it does not follow yet."""
     stall_suspects: int = 0
     """How many runs it suspects of stalling their primaries (CL-6)."""
 

@@ -135,6 +135,13 @@ class CommitLog(Protocol):
         """
         ...
 
+    def ignored_jump_us(self) -> int:
+        """Return the size of a jump of the clocks that group time does not follow yet, or 0.
+
+        It changes nothing, so any thread may call it.
+        """
+        ...
+
     def set_offset(self, offset_us: int) -> None:
         """Keep group time this far ahead of the clocks from now on (TM-4)."""
         ...

@@ -8,9 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.clock_corrections import lead_text
+from fusee.base.logging import logger
+
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
 
+LOGGER = logger("fusee")
 JUMP_US = 86_400_000_000
 """Smaller adjustments of the clock are normal, and are followed at once."""
 ACCEPT_AFTER_NS = 600_000_000_000
@@ -34,16 +38,36 @@ class ClockJumps:
         zero_us = self._clock.wall_us() - self._clock.monotonic_ns() // 1000
         self._zero_us = min(self._zero_us, zero_us)
 
+    def ignored_us(self, wall_us: int) -> int:
+        """Return how much `judge` would take from this reading. It changes nothing."""
+        now_ns = self._clock.monotonic_ns()
+        lead_us = wall_us - now_ns // 1000 - self._zero_us
+        has_lasted = self.is_ahead and now_ns - self._since_ns >= ACCEPT_AFTER_NS
+        return 0 if lead_us <= JUMP_US or has_lasted else lead_us
+
     def judge(self, wall_us: int) -> int:
         """Return the time to use, given a reading of the wall clock."""
         now_ns = self._clock.monotonic_ns()
         passed_us = now_ns // 1000
-        if wall_us - passed_us - self._zero_us <= JUMP_US:
+        lead_us = wall_us - passed_us - self._zero_us
+        if lead_us <= JUMP_US:
+            if self.is_ahead:
+                LOGGER.info("the clock is no longer ahead, and the engine follows it again")
             self.is_ahead = False  # A day has really passed, or the clock was set back again.
             return wall_us
         if not self.is_ahead:
             self.is_ahead, self._since_ns = True, now_ns
+            LOGGER.warning(
+                "the clock has jumped ahead by %s, and the engine ignores that for ten minutes. If"
+                " the clock is wrong, repair it now, before timers fire early. If it is right,"
+                " ctx.now() is behind until then, or until the engine is restarted",
+                lead_text(lead_us),
+            )
         if now_ns - self._since_ns < ACCEPT_AFTER_NS:
             return self._zero_us + passed_us
         self.is_ahead, self._zero_us = False, wall_us - passed_us
+        LOGGER.warning(
+            "the clock has stayed %s ahead for ten minutes, and the engine now follows it",
+            lead_text(lead_us),
+        )
         return wall_us

@@ -118,6 +118,13 @@ class CommitLogBase:
             now_us = self._slowed_from_us + passed_ns * 15 // 16_000
         return max(0, now_us - self._clock.wall_us() - self._offset_us)
 
+    def ignored_jump_us(self) -> int:
+        """See `CommitLog.ignored_jump_us`."""
+        wall_us = self._clock.wall_us()
+        if self._jumps.is_ahead or wall_us + self._offset_us - self.recent_us > JUMP_US:
+            return self._jumps.ignored_us(wall_us)
+        return 0
+
     def set_offset(self, offset_us: int) -> None:
         """See `CommitLog.set_offset`."""
         self._offset_us = offset_us

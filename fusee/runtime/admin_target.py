@@ -76,6 +76,7 @@ class OwnerTarget:
             readable_level=NEWEST_LEVEL,
             is_paused=runtime.core.is_paused,
             time_ahead_us=runtime.core.log.ahead_us(),
+            ignored_jump_us=runtime.core.log.ignored_jump_us(),
             stall_suspects=0 if guard is None else guard.stall_suspects,
             is_storage_full=runtime.core.storage_full,
             backup_failing_s=0.0 if archive is None else archive.failing_s,

@@ -71,6 +71,7 @@ class HealthMonitor:
             archive=runtime.archive_measurements,
             is_paused=runtime.core.is_paused,
             time_ahead_us=backend.node.ahead_us(),
+            ignored_jump_us=backend.node.ignored_jump_us(),
             is_storage_full=runtime.core.storage_full,
             leads=controller.leads,
             has_quorum=backend.node.may_act_until_ns > self._clock.monotonic_ns(),

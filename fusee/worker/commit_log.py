@@ -98,6 +98,10 @@ class RemoteCommitLog(CommitLogBase):
         """Return 0: the server compares its time with its clocks."""
         return 0
 
+    def ignored_jump_us(self) -> int:
+        """Return 0: the server judges the jumps of its clocks."""
+        return 0
+
     def set_offset(self, offset_us: int) -> None:
         """Do nothing: the server's time includes the offset."""
 

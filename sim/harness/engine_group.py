@@ -109,6 +109,9 @@ class InMemoryReplica:
     def ahead_us(self) -> int:
         return 0
 
+    def ignored_jump_us(self) -> int:
+        return 0
+
     def weigh(self, arrived_bytes: int = 0) -> None:
         pass
 

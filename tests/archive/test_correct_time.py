@@ -99,6 +99,20 @@ async def test_a_time_that_is_ahead_is_a_problem_until_it_is_corrected(tmp_path)
 
 
 @in_loop
+async def test_a_jump_that_the_engine_ignores_is_a_problem_until_it_is_repaired(tmp_path, caplog):
+    (port,) = free_ports(1)
+    async with opened(health=f"127.0.0.1:{port}") as engine:
+        surfaces = Surfaces(engine, port, "--dir", tmp_path / "data")
+        with clock_ahead(timedelta(days=3)):
+            assert "clock jumped 3.0 days ahead" in await surfaces.agree_on("clock_jumped")
+            read = await engine.run(today, "meanwhile")
+
+        assert read <= now() + timedelta(minutes=1)
+        assert caplog.text.count("the clock has jumped ahead by 3.0 days") == 1
+        await surfaces.agree_on()
+
+
+@in_loop
 async def test_runs_schedules_and_reports_have_the_real_time_after_a_correction():
     await live_a_year_ahead()
     async with opened() as engine:

@@ -51,6 +51,32 @@ def test_a_clock_that_stays_ahead_is_followed():
     assert log.now_us() == clock.wall_us()
 
 
+def test_a_jump_is_reported_exactly_while_it_is_ignored(caplog):
+    clock, log = opened()
+    assert log.ignored_jump_us() == 0
+    clock.ahead_us = YEAR_US
+    assert log.ignored_jump_us() == YEAR_US  # An idle engine has not read the time yet.
+    for _ in range(10):
+        log.now_us()
+        assert log.ignored_jump_us() == YEAR_US
+        clock.wait(60)
+    assert log.ignored_jump_us() == 0
+    assert log.now_us() == clock.wall_us()
+    assert log.ignored_jump_us() == 0
+
+    jumped, followed = caplog.messages
+    assert "jumped ahead by 365.0 days" in jumped
+    assert "now follows it" in followed
+
+
+def test_smaller_jumps_that_add_up_to_days_are_not_reported():
+    clock, log = opened()
+    for _ in range(5):
+        clock.ahead_us += 20 * 3_600_000_000
+        assert log.ignored_jump_us() == 0
+        assert log.now_us() == clock.wall_us()
+
+
 def test_an_hour_more_and_a_month_without_a_question_are_no_jumps():
     clock, log = opened()
     clock.ahead_us = 3_600_000_000

@@ -84,6 +84,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """The engine was restored from a backup, and waits for an operator to resume it."""
     time_ahead_us: int = 0
     """How far the engine's time is ahead of its clocks. Only a primary knows that."""
+    ignored_jump_us: int = 0
+    """The size of a jump of the clocks that the engine does not follow yet."""
     is_storage_full: bool = False
     """The engine refuses starts for lack of disk space."""
     server_trouble: str | None = None

@@ -42,6 +42,7 @@ def _of_engine(vitals: Vitals) -> Iterator[ReasonCode]:
         is_blocked=is_elected and not holds(Check.LOOP, vitals),
         is_paused=vitals.leads and vitals.is_paused,
         time_ahead_us=vitals.time_ahead_us if vitals.leads else 0,
+        ignored_jump_us=vitals.ignored_jump_us if vitals.leads else 0,
         is_storage_full=vitals.status is None and vitals.is_storage_full,
         held_runs=sum((vitals.measurements.held_runs or {}).values()),
         failing_schedules=vitals.measurements.failing_schedules,

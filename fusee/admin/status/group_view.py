@@ -125,6 +125,8 @@ class ReasonCode(StrEnum):
     BACKUP_FAILING = "backup_failing"
     BACKUP_HISTORY_LOST = "backup_history_lost"
     TIME_AHEAD = "time_ahead"
+    CLOCK_JUMPED = "clock_jumped"
+    """The clock has jumped ahead by more than a day, and the engine does not follow it yet."""
     RUNS_HELD = "runs_held"
     """Some runs cannot continue without an operator. This says nothing about the quorum."""
     NOT_INITIALISED = "not_initialised"

@@ -41,6 +41,7 @@ ENGINE_CODES = (
     ReasonCode.LOG_DAMAGED,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.TIME_AHEAD,
+    ReasonCode.CLOCK_JUMPED,
     ReasonCode.STEP_STALLS_PRIMARY,
     ReasonCode.RUNS_HELD,
     ReasonCode.SCHEDULE_CANNOT_START,
@@ -128,6 +129,9 @@ _REMEDIES = {
     " resumed them: fusee backup resume",
     ReasonCode.TIME_AHEAD: "Sleeps until a date and schedules fire early, and closed runs are kept"
     " longer. If the clocks are behind, repair them. If they are right: fusee cluster correct-time",
+    ReasonCode.CLOCK_JUMPED: "The engine follows the jump after ten minutes, or when it restarts,"
+    " and then fires the timers that are due. If the clock is wrong, repair it before that. If it"
+    " is right, ctx.now() is behind until then. To wait for that: " + _WATCH,
     ReasonCode.NO_WORKERS: "No run makes progress without a worker. Check the workers' logs, or"
     f" start one: {_RUN_WORKER}\n{_CUT_OFF_PRIMARY}",
     ReasonCode.WORKER_LOST: "A lost worker is either cut off or blocked; its log says which.\n"
@@ -158,6 +162,8 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Only for a standalone engine. In a group, a full disk is a problem of its replica."""
     time_ahead_us: int = 0
     """How far the engine's time is ahead of its clocks."""
+    ignored_jump_us: int = 0
+    """The size of a jump of the clocks that the engine does not follow yet."""
     stall_suspects: int = 0
     held_runs: int = 0
     held_reasons: Sequence[str] = ()
@@ -184,6 +190,9 @@ def remedy_of(reason: Reason) -> str:
 def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if facts.is_blocked:
         yield Reason(ReasonCode.ENGINE_BLOCKED, "the primary's event loop does not answer")
+    if facts.ignored_jump_us:
+        text = f"clock jumped {lead_text(facts.ignored_jump_us)} ahead"
+        yield Reason(ReasonCode.CLOCK_JUMPED, text)
     if facts.is_paused:
         yield Reason(ReasonCode.RESTORE_PAUSED, "paused after a restore")
     if facts.is_storage_full:

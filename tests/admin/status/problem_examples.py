@@ -91,6 +91,7 @@ EXAMPLES = {
     ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
+    ReasonCode.CLOCK_JUMPED: engine(ignored_jump_us=3 * 86_400_000_000),
     ReasonCode.TIME_AHEAD: engine(time_ahead_us=60_000_000),
     ReasonCode.STEP_STALLS_PRIMARY: measured(stall_suspects=1),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
