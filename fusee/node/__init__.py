@@ -10,8 +10,8 @@ The engine appends records to a `fusee.engine.commit_log.CommitLog`, which has t
 
 The other modules serve `GroupNode` and its thread: timing (`alarm`, `lag`, `group_clock`), the disk
 (`replica_log_driver`, `log_maintenance`, `batch_cache`, `checkpoint_worker`), handovers
-(`handover_policy`, `quiescence`) and operators (`status`, `change_reporter`, `history_file`,
-`admin`).
+(`handover_policy`, `quiescence`), connections (`addresses`, `stalled_connections`) and operators
+(`status`, `change_reporter`, `history_file`, `admin`).
 
 A "reign" is the period in which this process is the primary of one view. A "ticket" numbers an
 append within a reign. In identifiers, "decided" means committed. `fusee.vr` defines the protocol's

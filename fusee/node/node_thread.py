@@ -38,6 +38,7 @@ from fusee.node.engine_monitor import EngineMonitor
 from fusee.node.group_clock import ClockSkewMonitor
 from fusee.node.group_node import GroupNode
 from fusee.node.lag import LagProbe
+from fusee.node.stalled_connections import StallDetector
 from fusee.vr.status import Cause
 
 if TYPE_CHECKING:
@@ -168,6 +169,7 @@ class NodeThread:
         self._log: OpenedLog
         self._checkpoint_jobs: SerialExecutor
         self._peers: Peers
+        self._stalls: StallDetector
         self._clocks: ClockSkewMonitor
         self._reporter: ChangeReporter
         self._history_writer = SerialExecutor(
@@ -373,6 +375,7 @@ class NodeThread:
                 rpc=self.calls,
             )
             self.node.tracker.refused = self._peers.refused
+            self._stalls = StallDetector(opened.state, self.node.tracker.heard_ns, self._peers)
             try:
                 bound = await self.addresses.listen(self._peers, host, port)
                 self.node.tracker.unbound_address = self._peers.unbound_address
@@ -439,9 +442,11 @@ class NodeThread:
     def _do_chores(self) -> None:
         """Do the periodic work that can wait for a tick."""
         clock = self._environment.clock
-        self._clocks.tick(clock.monotonic_ns())
+        now_ns = clock.monotonic_ns()
+        self._clocks.tick(now_ns)
         self._report_views()
-        self._reporter.check_quorum(clock.monotonic_ns())
+        self._reporter.check_quorum(now_ns)
+        self._stalls.tick(now_ns)
         if self._tls is not None:
             self._tls.tick(clock.wall_us() / 1e6)
             self._peers.tick()

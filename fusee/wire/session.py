@@ -106,6 +106,11 @@ class Session:
         """Whether the driver should close the connection after it has sent the output."""
         return self.ended is not None
 
+    @property
+    def partial_bytes(self) -> int:
+        """How many bytes of an incomplete frame have arrived."""
+        return len(self._decoder.buffer)
+
     def may_be(self, number: int) -> bool:
         """Return whether the peer's certificate is valid for `number` in the current table."""
         return check_certificate(self.me, number, self._names) is None

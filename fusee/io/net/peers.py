@@ -245,6 +245,22 @@ class Peers:
         if self._cert_rotation is not None:
             self._cert_rotation.tick(self._all, self._admin_connections)
 
+    def partial_bytes(self, slot: int) -> int | None:
+        """Return how much of a member's next message has arrived, or None without a connection."""
+        connection = self._up.get(slot)
+        return None if connection is None else connection.session.partial_bytes
+
+    def close_stalled(self, slot: int, silent_s: float) -> None:
+        """Close the connections to a silent member, so that new ones are opened (GN-22).
+
+        The connection for calls takes the same path, and its own silence proves nothing.
+        """
+        text = f"nothing has arrived for {silent_s:.0f} s, so this replica reconnects"
+        self.refused.note(self._up[slot].address, "stalled", text)
+        for connection in list(self._all):
+            if (peer := connection.session.peer) is not None and peer.slot == slot:
+                connection.abort()
+
     async def close(self) -> None:
         """Close all connections and stop listening. Idempotent."""
         for listener in self._listeners:

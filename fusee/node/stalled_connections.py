@@ -1,0 +1,97 @@
+"""Replace the connections to a member that should be sending and has long been silent (GN-22).
+
+The kernel closes a connection whose packets are lost. It cannot notice a proxy that acknowledges
+everything and forwards nothing. So the node closes such a connection itself, and `Peers` opens a
+new one as after any other loss.
+
+A closed connection makes a backup suspect its primary at once (N-11), and cancels the back-off
+(N-14). The node therefore waits until the protocol's own timeouts have long passed.
+
+The detector samples what the node records anyway, so it adds no work to a message.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from fusee.vr import backoff
+from fusee.vr.exit_view import asks, view_wait_ns
+from fusee.vr.state import ReplicaStatus
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from fusee.io.net.peers import Peers
+    from fusee.vr.state import ReplicaState
+
+CHECK_NS: Final = 500_000_000
+"""The shortest interval between two checks."""
+COUNTED_NS_MAX: Final = 2 * CHECK_NS
+"""The most silence that one check adds. A longer interval was a pause of this process."""
+STALL_NS_MIN: Final = 5_000_000_000
+TIMEOUT_FACTOR: Final = 3
+
+
+class _Silence(msgspec.Struct, frozen=True):
+    """What had arrived from a member at the last check, and for how long that had not changed."""
+
+    heard_ns: int | None
+    partial_bytes: int
+    length_ns: int = 0
+
+
+class StallDetector:
+    """Measures the silence of the members that this replica waits for."""
+
+    def __init__(self, state: ReplicaState, heard_ns: Mapping[int, int], peers: Peers) -> None:
+        """`heard_ns` has the time of each member's last message. The node keeps it current."""
+        self._state = state
+        self._heard_ns = heard_ns
+        self._peers = peers
+        self._checked_ns = 0
+        self._view = state.epoch, state.view
+        self._silences: dict[int, _Silence] = {}
+
+    def tick(self, now_ns: int) -> None:
+        """Close the connections that have stalled. Call on every tick, after reading (GN-6)."""
+        passed_ns = now_ns - self._checked_ns
+        if passed_ns < CHECK_NS:
+            return
+        state, self._checked_ns = self._state, now_ns
+        view = state.epoch, state.view
+        earlier = self._silences if view == self._view else {}
+        self._view, self._silences = view, {}
+        for slot in _awaited(state, now_ns):
+            partial_bytes = self._peers.partial_bytes(slot)
+            if partial_bytes is None:
+                continue
+            heard_ns, last = self._heard_ns.get(slot), earlier.get(slot)
+            length_ns = 0
+            if last and last.heard_ns == heard_ns and last.partial_bytes == partial_bytes:
+                length_ns = last.length_ns + min(passed_ns, COUNTED_NS_MAX)
+            if length_ns and length_ns >= _limit_ns(state):
+                self._peers.close_stalled(slot, length_ns / 1e9)
+            else:
+                self._silences[slot] = _Silence(heard_ns, partial_bytes, length_ns)
+
+
+def _awaited(state: ReplicaState, now_ns: int) -> list[int]:
+    """Return the members whose messages this replica needs now.
+
+    Backups that follow their primary send each other nothing, and a guest may be silent for good.
+    """
+    if not state.has_vote or state.status not in (ReplicaStatus.NORMAL, ReplicaStatus.VIEW_CHANGE):
+        return []
+    if state.is_primary or asks(state, state.slot, now_ns):
+        return state.others
+    return [state.primary]
+
+
+def _limit_ns(state: ReplicaState) -> int:
+    """Return the silence after which a connection counts as stalled."""
+    timeout_ns = max(state.silence_ns, backoff.timeout_ns(state))
+    # A view whose primary is not connected gets less time to begin (V-5).
+    view_ns = 0 if state.is_normal else 2 * view_wait_ns(state)
+    return max(STALL_NS_MIN, TIMEOUT_FACTOR * timeout_ns, view_ns)
