@@ -20,7 +20,6 @@ from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
     ConfigError,
-    DirectoryLocked,
     EncodeError,
     EngineError,
     OutcomeUnknown,
@@ -30,7 +29,7 @@ from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_
 from fusee.base.names import check_id
 from fusee.client.updates import with_message
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
-from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
+from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge, is_in_use
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import OpenableEngine, SyncEngine
@@ -333,19 +332,19 @@ class Engine(OpenableEngine):
         )
         if self._has_health_app or self.config.health is not False:
             self._state.runtime.enable_metrics()
-        self._serve_health()
         if self.config.systemd_notify:
             from fusee.runtime.systemd import SystemdNotifier  # Few applications need it.
 
             self._state.systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
             self._state.systemd.report_opening()
         try:
+            self._serve_health()
             if self.config.ui is not False or self.config.api is not False:
                 self.frontend.open()
             await self._open(self._state.runtime)
         except BaseException as error:
             self._stop_health_reports()
-            if isinstance(error, DirectoryLocked):  # Nothing was opened, so it may be tried again.
+            if is_in_use(error):  # Nothing is left open, so it may be tried again.
                 self._state.runtime = self._state.pending_open = None
                 self._state.bridge.attach(None)
             await self._close_frontend()

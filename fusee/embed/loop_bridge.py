@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import concurrent.futures
+import errno
 import functools
 import importlib
 import sys
@@ -50,6 +51,12 @@ class Openable(Protocol):
     async def close(self, drain: float | None = None) -> None:
         """Close the engine."""
         ...
+
+
+def is_in_use(error: BaseException) -> bool:
+    """Return whether opening failed because the directory or a port is still in use."""
+    is_port_taken = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
+    return is_port_taken or isinstance(error, DirectoryLocked)
 
 
 class LoopBridge:
@@ -226,8 +233,8 @@ class EngineThread:
             try:
                 await self._engine.__aenter__()
                 return
-            except DirectoryLocked:
-                if self._loop.time() >= deadline:
+            except Exception as error:
+                if not is_in_use(error) or self._loop.time() >= deadline:
                     raise
             await asyncio.sleep(LOCK_RETRY_S)
 

@@ -73,11 +73,12 @@ class SyncEngine:
         The engine stays open until `close` is called or the last non-daemon thread ends.
 
         Args:
-            lock_timeout: How long to wait if another process has the directory open, as the
-                previous web server process does during a reload.
+            lock_timeout: How long to wait if another process has the directory open or listens at
+                one of the engine's ports, as the previous web server process does during a reload.
 
         Raises:
             DirectoryLocked: The directory is still locked after `lock_timeout`.
+            OSError: A port is still in use after `lock_timeout`, or cannot be bound at all.
         """
         self._bridge.open(self._engine, seconds(lock_timeout))
 
