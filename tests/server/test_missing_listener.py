@@ -48,6 +48,7 @@ async def test_the_status_names_the_server_and_no_handover_goes_to_it(tmp_path):
         await group.sites.pop(odd).server.close()
         await group.open(odd)
         state = group.sites[old].server.runtime.backend.inner.thread.node.replica.state
+        await until(status, lambda view: view and "not_listening" in view.named(odd).flags)
         await until(lambda: state.unfit == {slot})
 
         view = await until(status, lambda view: view and len(view.reasons) == 1)
