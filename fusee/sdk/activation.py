@@ -14,6 +14,7 @@ from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
+from fusee.base.clock_corrections import lead_text
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import (
     CodeError,
@@ -50,6 +51,7 @@ from fusee.record.kinds import (
     Status,
 )
 from fusee.record.main_module import replayed_module
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.cleanup import Cleanup, describe
 from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.op import NO_DEFAULT, DateSleep, Op, StepOp, TimerOp
@@ -515,6 +517,18 @@ class Activation:
         """Add a line that the engine logs once the current turn is durable."""
         self.said = self.said or []
         self.said.append((level, text))
+
+    def warn_of_old_clock(self, ahead_us: int) -> None:
+        """See `ValueRecorder.warn_of_old_clock`. A schedule plans in real time anyway (TM-8)."""
+        run = self.run_state
+        if run.is_open and not run.viewing and self.machine.facts.workflow != SCHEDULE_WORKFLOW:
+            self.say(
+                WARNING,
+                f"{run.key} keeps its old clock, which is {lead_text(ahead_us)} ahead, because it"
+                " read that clock before the time was corrected. Its ctx.now() is wrong, and its"
+                " ctx.sleep_until ends early. To give it the real time, continue it as a new run,"
+                " or end it and start it again",
+            )
 
     def take_log_lines(self) -> list[tuple[int, str]]:
         """Return the collected log lines, and clear the list."""

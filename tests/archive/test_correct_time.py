@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 import threading
 import time
 from contextlib import contextmanager
@@ -137,6 +139,23 @@ async def test_runs_schedules_and_reports_have_the_real_time_after_a_correction(
 
     [offline] = document("runs", "list", "--dir", "data", "--query", query)["runs"]
     assert datetime.fromisoformat(offline["started_at"]) == row.started_at
+
+
+@in_loop
+async def test_the_operator_learns_which_runs_keep_their_old_clock(caplog):
+    await live_a_year_ahead()
+    async with opened() as engine:
+        await engine.start(remind, "unaffected", now() + 2 * YEAR)
+        note = (await beside(fusee, *CORRECT, "--yes")).stderr
+        listed = await beside(document, *shlex.split(re.search(r": fusee (runs list .*)", note)[1]))
+        assert {row["id"] for row in listed["runs"]} == {"open", "unaffected"}
+
+        await engine.run(today, "after")
+        await engine.get(twice, "open").signal("go")
+        await engine.get(twice, "open").result()
+
+    [line] = [one for one in caplog.messages if "keeps its old clock" in one]
+    assert line.startswith("open/1 keeps its old clock, which is 365.0 days ahead")
 
 
 @in_loop

@@ -15,7 +15,8 @@ from fusee.base.errors import FuseeError
 from fusee.cli.backup.output import no_engine_text, print_fields
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
-from fusee.cli.output import print_warning, timestamp
+from fusee.cli.output import print_note, print_warning, timestamp
+from fusee.cli.suggestions import with_target
 from fusee.cli.target.caller import Target, target_options
 
 if TYPE_CHECKING:
@@ -53,6 +54,8 @@ def correct_time(yes: bool, target: Target, output: str) -> None:
     fields = {"ahead_seconds": report.ahead_us / 1e6, "corrected": is_ahead}
     text = f"the engine's time agrees with its clocks, which show {now}"
     print_fields(output, fields, f"set the time back by {lead}, to {now}" if is_ahead else text)
+    if is_ahead:
+        print_note(with_target(_old_clock_note(report)))
     if failed:
         for line in failed:
             print_warning(line)
@@ -70,6 +73,18 @@ def _check_clocks(report: ClockReport) -> None:
             f" shows {timestamp(instant(own_us))}. Repair those that are wrong, and then repeat"
             " this command",
         )
+
+
+def _old_clock_note(report: ClockReport) -> str:
+    """Say how to find the runs that the correction does not reach (TM-5)."""
+    # The correction was made after the report, on a clock that may be ahead of this machine's.
+    after_us = max(report.clock_us, time.time_ns() // 1000) + 2_000_000
+    query = f"status = 'running' AND started < '{timestamp(instant(after_us))}'"
+    return (
+        "an open run that has read the wrong time keeps its old clock. When such a run next uses"
+        " its clock, its engine or worker logs the run's ID with 'keeps its old clock'. To list"
+        f' the runs that may be affected: fusee runs list --query "{query}"'
+    )
 
 
 def _replan_schedules(target: Target) -> list[str]:

@@ -24,6 +24,10 @@ class ValueRecorder(Protocol):
         """Raise unless the run's code is executing. Return False if the call must do nothing."""
         ...
 
+    def warn_of_old_clock(self, ahead_us: int) -> None:
+        """Tell the operator that the run's clock stays ahead of the real time."""
+        ...
+
 
 class GroupTime(Protocol):
     """The engine's clock."""
@@ -64,7 +68,7 @@ class RunRandom(Random):
 class ValueSource:
     """The source of `ctx.now`, `ctx.random`, `ctx.rng` and `ctx.uuid4` for one run."""
 
-    __slots__ = ("_clock", "_entropy", "_offset_us", "_read_us", "_rng", "_run")
+    __slots__ = ("_clock", "_entropy", "_has_warned", "_offset_us", "_read_us", "_rng", "_run")
 
     def __init__(
         self, run: ValueRecorder, entropy: Callable[[int], bytes], clock: GroupTime
@@ -74,6 +78,7 @@ class ValueSource:
         self._clock = clock
         self._read_us = self._offset_us = 0
         """The last time that the code has read, and by how much group time was ahead of it."""
+        self._has_warned = False
         self._rng: RunRandom | None = None
 
     def close(self) -> None:
@@ -93,6 +98,9 @@ class ValueSource:
         """
         offset_us = self._clock.offset_us()
         if offset_us != self._offset_us and self._clock.now_us() - offset_us < self._read_us:
+            if not self._has_warned and self._run is not None:
+                self._has_warned = True
+                self._run.warn_of_old_clock(offset_us - self._offset_us)
             return self._offset_us
         return offset_us
 
