@@ -7,13 +7,11 @@ import contextlib
 import errno
 import socket
 import sys
-from typing import Any, cast
 
 import pytest
 
 from fusee import Context, Engine, workflow
-from fusee.runtime.store_sync.marks import MarkScheduler
-from tests.runtime.test_mark_scheduler import Node, NothingOver
+from tests.runtime.test_mark_scheduler import Node, marking
 from tests.support.aio import run_on
 from tests.support.processes import start_python
 
@@ -51,8 +49,8 @@ def test_runs_can_be_counted_while_others_run(library, tmp_path):
 
 def test_a_mark_can_be_requested_before_the_first_retention_timer_has_run(library):
     async def test():
-        node, loop = Node(), asyncio.get_running_loop()
-        marks = MarkScheduler(cast("Any", node), cast("Any", NothingOver()), loop, mark_bytes=100)
+        node = Node()
+        marks = marking(node)
         marks.on_store_changed(100, 0)
         marks.close()
         assert node.marks == 1

@@ -198,5 +198,5 @@ def test_a_store_that_was_taken_and_is_lost_is_not_built_of_a_log_with_gaps(
     tmp_path: Path,
 ) -> None:
     taken = Superblock(GROUP_ID, bytes(16), LogBase(1, 0), store_op=7)
-    with pytest.raises(DirectoryRefused, match="replace this member"):
+    with pytest.raises(DirectoryRefused, match="run `fusee cluster replace`"):
         ReplicaStore(StoreFiles(tmp_path), taken, now).open()
