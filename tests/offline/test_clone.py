@@ -102,7 +102,9 @@ def test_without_a_sound_store_nothing_is_made(source, tmp_path, how):
             connection.execute("DELETE FROM runs WHERE id = 'echo-1'")
             connection.close()
 
-    with pytest.raises(DirectoryRefused, match="directory of another replica|fusee cluster replace"):
+    with pytest.raises(
+        DirectoryRefused, match="directory of another replica|fusee cluster replace"
+    ):
         copy(source, tmp_path / "copy")
 
     assert os.listdir(tmp_path) == ["source"]

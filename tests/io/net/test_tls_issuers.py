@@ -129,13 +129,13 @@ def test_a_mounted_secret_of_cert_manager_is_found_and_renewed(tmp_path):
     tls = cluster_with(tmp_path).tls()
     first_end_s = tls.expires_at_s
 
-    write_secret(tmp_path / "..2", [Issued(by=LOWER, days=180)], [LOWER])
+    write_secret(tmp_path / "..2", [Issued(by=LOWER, days=30)], [LOWER])
     (tmp_path / "..data_tmp").symlink_to("..2")
     (tmp_path / "..data_tmp").replace(tmp_path / "..data")
     tls.refresh()
 
     assert tls.names == NAMES
-    assert tls.expires_at_s > first_end_s
+    assert tls.expires_at_s < first_end_s  # A later end would be hidden by that of the issuer.
 
 
 def test_a_named_file_wins_over_fusees_name_and_that_over_cert_managers(tmp_path):
