@@ -231,7 +231,8 @@ def _read_items(table: RunTable, request: requests.ReadItemsRequest) -> ItemPage
 
 def _describe(table: RunTable, request: requests.ShowRequest) -> tuple[RunInfo, list[JournalEntry]]:
     run = _find(table, request.workflow_id, request.ordinal)
-    corrections, entries = read_corrections(table), list[JournalEntry]()
+    corrections = read_corrections(table)
+    entries: list[JournalEntry] = []
     if request.with_journal:
         entries = journal(run, full_inputs=request.full_inputs, corrections=corrections)
     return describe(run, table=table, corrections=corrections), entries
