@@ -14,6 +14,7 @@ from fusee import Engine
 from fusee.base.errors import DirectoryRefused
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BLOCK_SIZE, MIB, SEGMENT_SIZE_FIRST, SHARD_COUNT
+from fusee.engine.projection.retention import NOTHING_EXPIRED
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.read_only import WholeLog, read_replica_log, read_whole
@@ -145,7 +146,8 @@ def test_damage_in_a_log_that_its_run_store_makes_up_for_costs_nothing(source, t
     marks: list[Batch] = []
     for _ in range(3):
         op, prev = log.log.head.op, log.log.head.hash
-        content, kind = [(0, bytes(5_000))], BatchKind.CHECKPOINT_MARK
+        content = [(0, NOTHING_EXPIRED.encode()), (1, bytes(5_000))]
+        kind = BatchKind.CHECKPOINT_MARK
         marks.append(build_batch(group_id, 1, 3, OpNumber(op + 1), prev, op, 9, content, kind))
         log.do(Write((marks[-1],), 0, op))
     log.seal()

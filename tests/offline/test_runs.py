@@ -104,7 +104,7 @@ def test_a_store_of_another_moment_is_refused(tmp_path):
     trim(tmp_path)
     (old / FILE).replace(tmp_path / FILE)
 
-    with pytest.raises(DirectoryRefused, match="older than the log.*a backup made together"):
+    with pytest.raises(DirectoryRefused, match="older than the log.*directory from a backup"):
         read_runs(tmp_path)
 
 
