@@ -241,6 +241,7 @@ async def until_metric(address: str, name: str, value: float, **labels: str) -> 
 async def test_metrics_follow_a_loss_and_the_renewal_of_a_certificate(tmp_path):
     health, place = free_addresses(), tmp_path / "tls"
     place.mkdir()
+    Authority.at(place, "fusee", days=90)  # The metric would show an earlier end of the authority.
     authority = Authority.at(place, "fusee", days=2)
     for name in NAMES:
         authority.issue(place, name)
