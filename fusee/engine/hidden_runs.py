@@ -9,9 +9,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypeVar
 
+from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.engine.run_state import records_of
+from fusee.engine.run_table import CLOCK_ID
 from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
-from fusee.record.kinds import Closed, Started, Status
+from fusee.record.kinds import ClockCorrected, Closed, Started, Status
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -130,3 +132,9 @@ def _journal(record: HiddenRecord, level: int, retention_s: int = 0) -> bytes:
     return encode_records(
         [_started(record, level, retention_s), record, Closed(Status.COMPLETED, record.at_us)]
     )
+
+
+def read_corrections(table: RunTable) -> ClockCorrections:
+    """Return the recorded corrections. Raises `RunStoreDamaged`."""
+    record = record_in(table.latest(CLOCK_ID), ClockCorrected)
+    return NO_CORRECTIONS if record is None else record.corrections

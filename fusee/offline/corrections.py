@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.commands.clock import read_corrections
+from fusee.engine.hidden_runs import read_corrections
 from fusee.engine.run_table import CLOCK_ID
 from fusee.log.batch import DATA, sections
 from fusee.offline.runs import OfflineRuns

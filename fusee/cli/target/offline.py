@@ -12,7 +12,7 @@ from msgspec.structs import astuple, replace
 from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
 from fusee.base.errors import FuseeError, RunNotFound
-from fusee.engine.commands.clock import read_corrections
+from fusee.engine.hidden_runs import read_corrections
 from fusee.engine.lookup import not_found
 from fusee.engine.reports.describe import RunStatus, describe
 from fusee.engine.reports.journal_entries import journal

@@ -12,22 +12,15 @@ from fusee.base.clock_corrections import (
     ClockCorrections,
 )
 from fusee.base.errors import ConfigError, RunStoreDamaged
-from fusee.engine.hidden_runs import record_in
+from fusee.engine.hidden_runs import read_corrections
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_table import CLOCK_ID
 from fusee.record.kinds import ClockCorrected
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_table import RunTable
 
 CORRECTIONS_MAX = 1_000
-
-
-def read_corrections(table: RunTable) -> ClockCorrections:
-    """Return the recorded corrections. Raises `RunStoreDamaged`."""
-    record = record_in(table.latest(CLOCK_ID), ClockCorrected)
-    return NO_CORRECTIONS if record is None else record.corrections
 
 
 def load_corrections(core: Core) -> None:

@@ -24,8 +24,8 @@ from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.engine.commands.clock import read_corrections
 from fusee.engine.commands.restore_pause import RESTORED
+from fusee.engine.hidden_runs import read_corrections
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
