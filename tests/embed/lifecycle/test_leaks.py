@@ -117,6 +117,15 @@ def _grown() -> int:
     return sum(trace.size for trace in traces)
 
 
+def _repeatable(measure) -> float:
+    """Return the lower of two measurements.
+
+    What runs leave behind is in both. A table that the whole process shares grows only once, at a
+    moment that depends on the earlier tests.
+    """
+    return min(asyncio.run(measure()) for _ in range(2))
+
+
 @pytest.mark.slow
 def test_a_finished_run_costs_no_memory():
     async def main() -> float:
@@ -138,7 +147,7 @@ def test_a_finished_run_costs_no_memory():
             finally:
                 tracemalloc.stop()
 
-    assert asyncio.run(main()) <= FINISHED_BYTES_MAX
+    assert _repeatable(main) <= FINISHED_BYTES_MAX
 
 
 @pytest.mark.slow
@@ -160,7 +169,7 @@ def test_a_finished_run_found_in_the_log_costs_no_memory():
             tracemalloc.stop()
 
     # The engine itself is in this figure too.
-    assert asyncio.run(main()) <= 150
+    assert _repeatable(main) <= 150
 
 
 @dataclass
