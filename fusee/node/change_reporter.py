@@ -46,7 +46,7 @@ class ChangeReporter:
             change.name or self._name(change.primary),
             change.view,
             change.cause.value,
-            _REASONS[change.cause],
+            f"fusee cluster {change.command}" if change.command else _REASONS[change.cause],
             change.took_ms,
         )
 

@@ -17,7 +17,7 @@ from fusee.vr import backoff
 from fusee.vr.clocks import ahead_us
 from fusee.vr.exit_view import asks
 from fusee.vr.reconfig.learners import late_members
-from fusee.vr.reconfig.members import GUESTS_FROM
+from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
 from fusee.vr.repair import is_missing
 from fusee.vr.state import ReplicaStatus
 from fusee.vr.status import Cause, Condition, NodeStatus, PeerStatus, ViewChange
@@ -31,6 +31,15 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee.node")
 MS = 1_000_000
 _ASKED_FOR = Cause.HANDOVER, Cause.OPERATOR, Cause.DECISION
+
+
+def command_of(before: tuple[Member, ...], after: tuple[Member, ...]) -> str:
+    """Return the subcommand of `fusee cluster` that ends an epoch with this change of members."""
+    if len(before) != len(after):
+        return "grow" if len(before) < len(after) else "shrink"
+    if {one.incarnation for one in before} != {one.incarnation for one in after}:
+        return "replace"
+    return "upgrade" if before == after else "set-address"
 
 
 class StatusTracker:
@@ -63,6 +72,10 @@ class StatusTracker:
         self._views: deque[ViewChange] = deque(maxlen=VIEW_CHANGES_KEPT_MAX)
         self._views_begun = dict.fromkeys(Cause, 0)
         self._begun_view: int = -1
+        self._begun_table = state.table
+        """The member table of the last view that began."""
+        self._noted = (0, "", "")
+        """The epoch, the command and the operator of the last request to end an epoch."""
         self._left_view: int = state.log_view
         self._left_ns = clock.monotonic_ns()
         self._why: Cause | None = Cause.STARTED
@@ -101,8 +114,20 @@ class StatusTracker:
         """Record that an operator gave up an unreadable batch, as the cause of the next view."""
         self._why = Cause.DECISION
 
+    def note_operator(self, epoch: int, command: str, by: str) -> None:
+        """Record who asks to end an epoch, for the first view of the next one."""
+        self._noted = epoch, command, by
+
     def _begin(self, state: ReplicaState, cause: Cause) -> None:
-        cause = self._why or cause
+        cause, command = self._why or cause, ""
+        before, self._begun_table = self._begun_table, state.table
+        epoch, noted_command, operator = self._noted
+        was_epoch = before.epoch or FIRST_EPOCH
+        if state.epoch == was_epoch + 1 and cause in (Cause.OTHERS, Cause.OPERATOR):
+            cause, command = Cause.OPERATOR, command_of(before.members, state.table.members)
+            self.asked_by = operator if (epoch, noted_command) == (was_epoch, command) else ""
+        elif cause is Cause.OPERATOR and epoch == state.epoch:  # The change has lapsed (HO-7).
+            self.asked_by = self.asked_by or operator
         self._views_begun[cause] += 1
         took_ns = self._clock.monotonic_ns() - self._left_ns
         self._views.append(
@@ -117,6 +142,7 @@ class StatusTracker:
                 name=next(
                     (one.name for one in state.table.members if one.slot == state.primary), ""
                 ),
+                command=command,
             )
         )
         self.unreported_views.append(self._views[-1])

@@ -42,7 +42,7 @@ class Cause(StrEnum):
     HANDOVER = "handover"
     """This replica was the primary, and handed over to another."""
     OPERATOR = "operator"
-    """An operator made this replica ask to leave the view."""
+    """An operator made this replica ask to leave the view, or ended the epoch."""
     DECISION = "decision"
     """An operator abandoned a batch that blocked the view change."""
     OTHERS = "others"
@@ -176,3 +176,8 @@ class ViewChange(msgspec.Struct, frozen=True):
     """The operator who requested the view change from this replica, if any."""
     name: str = ""
     """The primary's name. Earlier releases did not record it."""
+    command: str = ""
+    """The subcommand of `fusee cluster` that ended the epoch, if this view began the next one.
+
+    It is no `Cause`, because an earlier release discards a saved history with an unknown cause.
+    """

@@ -113,6 +113,8 @@ class Replace(AdminMessage, frozen=True, tag="replace"):
     """
     grace_ms: GraceMs = GRACE_MS
     """How long running step functions may take to finish before the epoch ends (HO-6)."""
+    by: Text = ""
+    """The operator, for the view history."""
 
 
 class Grow(AdminMessage, frozen=True, tag="grow"):
@@ -123,6 +125,7 @@ class Grow(AdminMessage, frozen=True, tag="grow"):
     members: tuple[Member, ...]
     within_ms: TimeoutMs = 60_000
     grace_ms: GraceMs = GRACE_MS
+    by: Text = ""
 
 
 class RaiseLevel(AdminMessage, frozen=True, tag="raise_level"):
@@ -133,6 +136,7 @@ class RaiseLevel(AdminMessage, frozen=True, tag="raise_level"):
     format_level: Level
     within_ms: TimeoutMs = 60_000
     grace_ms: GraceMs = GRACE_MS
+    by: Text = ""
 
 
 class Shrink(AdminMessage, frozen=True, tag="shrink"):
@@ -144,6 +148,7 @@ class Shrink(AdminMessage, frozen=True, tag="shrink"):
     """The incarnations of those members."""
     within_ms: TimeoutMs = 60_000
     grace_ms: GraceMs = GRACE_MS
+    by: Text = ""
 
 
 class SetAddresses(AdminMessage, frozen=True, tag="set_addresses"):
@@ -155,6 +160,17 @@ class SetAddresses(AdminMessage, frozen=True, tag="set_addresses"):
     """The rows that change. They differ from the current ones only in their addresses."""
     within_ms: TimeoutMs = 60_000
     grace_ms: GraceMs = GRACE_MS
+    by: Text = ""
+
+
+class NoteOperator(AdminMessage, frozen=True, tag="note_operator"):
+    """Tell a backup who asks for a change that removes the primary, whose history leaves too."""
+
+    group_id: Identity
+    epoch: Number
+    command: Text
+    """The subcommand of `fusee cluster`."""
+    by: Text
 
 
 class Redirect(AdminMessage, frozen=True, tag="redirect"):
@@ -237,6 +253,7 @@ Question = (
     | Grow
     | Shrink
     | SetAddresses
+    | NoteOperator
     | Redirect
     | RaiseLevel
     | Release

@@ -202,7 +202,7 @@ class Operator:
         self._is_recording = False
 
     def _grace(self) -> StepGrace:
-        return StepGrace(self._random.choice(GRACES_S), say=lambda line: None)
+        return StepGrace(self._random.choice(GRACES_S), say=lambda line: None, by="")
 
     def _target(self) -> GroupTarget:
         return GroupTarget(tuple(one.address for one in self._machines), None, group_id=GROUP)

@@ -36,7 +36,7 @@ class EpochChangeHarness(ClusterHarness):
 
     def finalize(self, grace_s: float) -> tuple[asyncio.Task[Any], StepGrace]:
         """Begin to finalize the upgrade. Return the command, and what collects its report."""
-        grace = StepGrace(grace_s, say=lambda line: None)
+        grace = StepGrace(grace_s, say=lambda line: None, by="")
         run = self.group.operator.run
         return run(lambda target, view: _finalize(target, view, TIMEOUT_S, grace)), grace
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from fusee.cli.cluster.handover import operator_name
 from tests.support.order_group import order_group
 from tests.support.order_replica import STEPS
 from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
@@ -60,7 +61,9 @@ def test_the_primary_and_another_replica_leave_without_a_lost_run(group):
     assert (shrunk["replicas"], shrunk["cut_off"]) == (["d", "e", "c"], [])
     until_more_results(group)
     group.until_healthy()
-    assert "a" in [one["to"] for one in group.document("history")]
+    history = group.document("history")
+    assert "a" in [one["to"] for one in history]
+    assert ("shrink", operator_name()) in [(one["reason"], one["by"]) for one in history]
     again = group.command("shrink", "--remove", "a", "--remove", "b")
     assert (again.exit_code, "nothing was changed" in again.stderr) == (0, True)
 

@@ -54,6 +54,8 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[ViewHistoryEntr
         if not movers:
             movers = [begun for begun in tellers.values() if _started_before(begun, first.at_us)]
         mover = min(movers, key=lambda begun: begun.at_us) if movers else began
+        # Every replica sees which command has ended an epoch, but not all know its operator.
+        operators = (one.by for one in (mover, *tellers.values()) if one.cause == mover.cause)
         began = msgspec.structs.replace(began, name=max(one.name for one in tellers.values()))
         found.append(
             ViewHistoryEntry(
@@ -63,7 +65,7 @@ def changes_of(told: Mapping[int, Iterable[ViewBegun]]) -> tuple[ViewHistoryEntr
                 before,
                 mover.cause,
                 began.took_ms,
-                mover.by,
+                next(filter(None, operators), ""),
                 began.name,
             )
         )

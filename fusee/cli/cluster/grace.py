@@ -2,32 +2,43 @@
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.status.poll import MEMBER_S, ask
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
 from fusee.base.limits import HANDOVER_SETTLE_S
-from fusee.cli.cluster.handover import cut_off_rows, interruption_lines, note
-from fusee.wire.admin_messages import Replaced, RequestRefusal
+from fusee.cli.cluster.handover import cut_off_rows, interruption_lines, note, operator_name
+from fusee.wire.admin_messages import NoteOperator, Replace, Replaced, RequestRefusal, Shrink
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.admin.status.group_view import GroupView
+    from fusee.admin.status.group_view import GroupView, ReplicaView
     from fusee.cli.target.group import GroupTarget
     from fusee.wire.admin_messages import Answer, EpochChange, InterruptedStep
 
 FIRST_LEVEL_WITH_GRACE = 6
-"""A release that reads only earlier format levels ends an epoch at once, and reports no step."""
+"""A release that reads only earlier format levels ends an epoch at once, and reports no step.
+
+It does not know `NoteOperator` either.
+"""
 
 
 class StepGrace:
     """Sends one command's requests to change the epoch, and reports the steps that they cut off."""
 
-    def __init__(self, grace_s: float, say: Callable[[str], object] = note) -> None:
-        """`say` gets each line of the report, at once, because the command may still fail."""
+    def __init__(
+        self, grace_s: float, say: Callable[[str], object] = note, by: str | None = None
+    ) -> None:
+        """`say` gets each line of the report, at once, because the command may still fail.
+
+        `by` is the operator in the view history. The default is the user of this process.
+        """
         self._say = say
+        self._by = operator_name() if by is None else by
         self._grace_s = grace_s
         self._cut_off: list[InterruptedStep] = []
 
@@ -43,7 +54,11 @@ class StepGrace:
         """
         assert view.primary is not None
         primary = view.replicas[view.primary.slot]
-        question = replace(question, grace_ms=round(self._grace_s * 1000))
+        question = replace(question, grace_ms=round(self._grace_s * 1000), by=self._by)
+        if self._by and (command := _removing_command(question, primary)):
+            await _tell_backups(
+                target, view, NoteOperator(view.group_id, question.epoch, command, self._by)
+            )
         answer_s = question.within_ms / 1000 + self.extra_s + MEMBER_S
         answer = await ask(primary.address, question, target.tls, answer_s)
         if isinstance(answer, Replaced | RequestRefusal):
@@ -57,3 +72,25 @@ class StepGrace:
     def rows(self) -> list[dict[str, str]]:
         """Return the field `cut_off` of the command's JSON."""
         return cut_off_rows(self._cut_off)
+
+
+def _removing_command(question: EpochChange, primary: ReplicaView) -> str:
+    """Return the command of a request that removes the primary, and else an empty string."""
+    if isinstance(question, Shrink) and primary.incarnation in question.removed:
+        return "shrink"
+    is_replaced = isinstance(question, Replace) and question.member.slot == primary.slot
+    return "replace" if is_replaced else ""
+
+
+async def _tell_backups(target: GroupTarget, view: GroupView, noted: NoteOperator) -> None:
+    """Name the operator to the backups that answer. The change does not depend on it."""
+
+    async def tell(backup: ReplicaView) -> None:
+        with suppress(NoAnswer):
+            await ask(backup.address, noted, target.tls)
+
+    assert view.primary is not None
+    backups = (one for one in view.replicas if one.slot != view.primary.slot)
+    await asyncio.gather(
+        *(tell(one) for one in backups if (one.readable_level or 0) >= FIRST_LEVEL_WITH_GRACE)
+    )

@@ -26,6 +26,7 @@ from fusee.wire.admin_messages import (
     HandOver,
     LeaveView,
     MemberBatchState,
+    NoteOperator,
     OperationStarted,
     PeerReport,
     Question,
@@ -87,6 +88,8 @@ class AdminHandler:
                 return self._leave_view(question)
             case Replace() | Grow() | Shrink() | SetAddresses():
                 return await self._changes.carry_out(question)
+            case NoteOperator():
+                return self._note_operator(question)
             case Redirect():
                 return self.addresses.redirect(question)
             case RaiseLevel():
@@ -176,7 +179,7 @@ class AdminHandler:
                 one.view,
                 one.primary,
                 one.at_us,
-                one.cause,
+                one.command or one.cause,
                 round(one.took_ms),
                 one.views_failed,
                 one.by,
@@ -209,6 +212,12 @@ class AdminHandler:
                 RequestRefusalReason.OTHER_GROUP, f"{self._name} does not belong to this group"
             )
         self._node.replica.state.is_drained = asked.is_drained
+        return OperationStarted()
+
+    def _note_operator(self, asked: NoteOperator) -> OperationStarted | RequestRefusal:
+        if asked.group_id != self._me.group_id:
+            return self._no_group()
+        self._node.tracker.note_operator(asked.epoch, asked.command, asked.by)
         return OperationStarted()
 
     def _leave_view(self, asked: LeaveView) -> OperationStarted | RequestRefusal:

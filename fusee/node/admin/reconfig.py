@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import HANDOVER_SETTLE_S, MEMBERS_MAX
+from fusee.node.status import command_of
 from fusee.vr.announcements import readable_level, slots_unready_for
 from fusee.vr.reconfig.members import after_removing
 from fusee.wire.admin_messages import (
@@ -158,7 +159,10 @@ class ReconfigRequests:
         self, asked: EpochChange, members: tuple[Member, ...], level: int = 0
     ) -> Replaced | RequestRefusal:
         """Request a valid change, and return its outcome with the steps that it has interrupted."""
-        quiescence, view = self._node.quiescence, self._node.replica.state.view
+        state = self._node.replica.state
+        quiescence, view = self._node.quiescence, state.view
+        command = command_of(state.table.members, members)
+        self._node.tracker.note_operator(asked.epoch, command, asked.by)
         quiescence.set_grace(asked.grace_ms / 1000)
         answer = await self._commit(asked, members, level)
         report = quiescence.report_of(view)

@@ -9,8 +9,9 @@ import pytest
 
 from fusee import Context, workflow
 from fusee.admin.status.poll import ask
+from fusee.admin.status.view_history import changes_of
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.wire.admin_messages import RaiseLevel, Replaced
+from fusee.wire.admin_messages import GetViewHistory, RaiseLevel, Replaced
 from tests.embed.group.test_format_levels import group_at_level_1
 from tests.support.aio import in_loop, until
 from tests.support.replica_statuses import GROUP
@@ -44,7 +45,7 @@ class Site:
         await until(lambda: self.calls)
 
     def finalize(self, grace_ms: int) -> asyncio.Task:
-        question = RaiseLevel(GROUP, 1, NEWEST_LEVEL, LONG_MS, grace_ms)
+        question = RaiseLevel(GROUP, 1, NEWEST_LEVEL, LONG_MS, grace_ms, "anna")
         return asyncio.create_task(ask(self.group.addresses[self.primary], question, timeout_s=300))
 
 
@@ -72,6 +73,22 @@ async def test_a_step_that_ends_within_the_grace_period_is_called_once(tmp_path,
         assert await command == Replaced(2)
         await site.run.result()
         assert site.calls == 1
+
+
+@pytest.mark.parametrize("names", ["a", "abc"])
+@in_loop
+async def test_the_history_names_the_command_and_its_operator(tmp_path, names):
+    async with running_step(tmp_path, names) as site:
+        site.may_end.set()
+
+        async def changes():
+            addresses = (site.group.addresses[name] for name in names)
+            told = [(await ask(one, GetViewHistory(), timeout_s=300)).views for one in addresses]
+            return [(one.cause, one.by) for one in changes_of(dict(enumerate(told)))]
+
+        await site.finalize(LONG_MS)
+
+        await until(changes, lambda found: ("upgrade", "anna") in found, every_s=0.01)
 
 
 @in_loop

@@ -7,14 +7,17 @@ import logging
 import re
 
 import pytest
+from msgspec.structs import replace
 
 from fusee.admin.status.poll import ask
 from fusee.admin.status.view_history import changes_of
 from fusee.node.history_file import HISTORY_FILE, HistoryFile
+from fusee.node.status import command_of
 from fusee.vr.status import Cause, ViewChange
 from fusee.wire.admin_messages import GetViewHistory, ViewBegun
 from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, replicas
+from tests.wire.groups import members
 
 VIEWS = (ViewChange(1_000, 4, 1, Cause.HANDOVER, 12.5, 0, "operator@host"),)
 
@@ -127,6 +130,22 @@ def test_a_replica_that_started_before_a_view_began_is_its_reason_if_there_is_no
 
     assert changes_of(started | followed)[0].cause == "started"
     assert changes_of(started | followed | suspected)[0].cause == "silence"
+
+
+def test_a_change_of_members_has_the_operator_that_any_replica_knows():
+    told = {0: [ViewBegun(4, 1, 100, "grow", 5)], 1: [ViewBegun(4, 1, 101, "grow", 6, by="anna")]}
+
+    assert [(one.cause, one.by) for one in changes_of(told)] == [("grow", "anna")]
+
+
+def test_two_member_tables_reveal_the_command_between_them():
+    a, b, c = three = members()
+
+    assert command_of(three, three) == "upgrade"
+    assert command_of((a,), three) == "grow"
+    assert command_of(three, (a,)) == "shrink"
+    assert command_of(three, members(b=1)) == "replace"
+    assert command_of(three, (a, replace(b, address="127.0.0.1:1"), c)) == "set-address"
 
 
 def test_the_history_of_another_group_is_ignored(tmp_path):
