@@ -6,16 +6,20 @@ The logic is written once, as coroutines. Those of a synchronous library never s
 
 from __future__ import annotations
 
+from contextlib import asynccontextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 
 from fusee.base.errors import ConfigError, DecodeError
 from fusee.base.limits import ERROR_CHAIN_MAX
+from fusee.integrations.settings import prepare
+from fusee.integrations.watchdog import Watch, watching
 from fusee.record.encryption.cipher import BadCiphertext, decrypt
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterator, Sequence
+    from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator, Sequence
     from contextlib import AbstractAsyncContextManager
 
+    from fusee.integrations.settings import Settings
     from fusee.record.encryption.cipher import Cipher
 
 T = TypeVar("T")
@@ -24,6 +28,8 @@ SUMMARY_CHARS_MAX = 500
 _TRANSIENT_CODES = (
     "08",  # the connection has failed
     "25006",  # the server is a standby, as during a failover
+    "25P03",  # the server has ended a session that was idle in its transaction
+    "25P04",  # or one whose transaction took too long
     "40001",  # a serialization failure
     "40P01",  # a deadlock
     "53300",  # too many connections
@@ -32,8 +38,17 @@ _TRANSIENT_CODES = (
     "SQLITE_LOCKED",
 )
 """Prefixes of PostgreSQL's SQLSTATE codes and of SQLite's error names."""
+_SESSION_CODES = ("25006", "42501", "42P01")
+"""A read-only server, a missing privilege and a missing table. A new connection may reach the new
+primary, and has no role or search path that an earlier user has left behind."""
 _CLEAR = b"\0"
 """The first byte of a stored value that is not encrypted. No ciphertext begins with it."""
+
+
+class NoAnswer(Exception):
+    """The watchdog has given up a connection. The database may have executed the statement."""
+
+    sqlstate = "08006"
 
 
 class Result(NamedTuple):
@@ -47,16 +62,28 @@ class Connection:
     """A connection inside a transaction. Each library has a subclass."""
 
     how_to_create_tables: str
+    watch: Watch | None = None
+    """Set if the transaction is Fusee's own, and not the application's."""
+    settings: Settings | None = None
+    """Set if it is Fusee's own, and on PostgreSQL."""
+    after_commit: Callable[[], Iterator[Exception]] | None = None
+    """Set by `call`. It calls what the function has left for after the commit, and yields the
+    errors."""
 
     async def execute(self, sql: str, /, **values: object) -> Result:
         """Execute a statement on Fusee's tables. Its parameters are written as `:name`."""
+        if self.watch is not None:
+            self.watch.expect("a statement")
         try:
             return await self._execute(sql, values)
         except Exception as error:
-            if _code_of(error) == "42P01" or "no such table: fusee_" in str(error):
+            if code_of(error) == "42P01" or "no such table: fusee_" in str(error):
                 text = "the database lacks the tables fusee_results and fusee_outbox"
                 raise ConfigError(f"{text}; {self.how_to_create_tables}") from error
             raise
+        finally:
+            if self.watch is not None:
+                self.watch.expect("")
 
     async def _execute(self, sql: str, values: dict[str, object]) -> Result:
         raise NotImplementedError
@@ -77,8 +104,53 @@ class Driver:
     is_known_to_roll_back = False
     """Whether it is known that the connections are not in autocommit mode."""
 
-    def begin(self) -> AbstractAsyncContextManager[Connection]:
-        """Return a transaction, which commits at the end of its block unless that raises."""
+    @asynccontextmanager
+    async def begin(
+        self,
+        *,
+        durable: bool = False,
+        isolation_level: str | None = None,
+        watch: Watch | None = None,
+    ) -> AsyncGenerator[Connection]:
+        """Return a transaction, which commits at the end of its block unless that raises.
+
+        A connection that is read-only or stops answering is discarded, so the next transaction
+        gets another one (DB-14).
+
+        Args:
+            durable: The commit waits for the disk, whatever the application has configured. If
+                the transaction has changed a row, all that it has read is then durable too (DB-12).
+            isolation_level: The level in PostgreSQL's words. SQLite is always serializable.
+            watch: Sets how long an answer may take, and lets another thread end the transaction.
+
+        Raises:
+            NoAnswer: The database has not answered in time.
+        """
+        watch, is_postgresql = watch or Watch(), self.is_postgresql
+        try:
+            with watching(watch) if is_postgresql else nullcontext():
+                level = isolation_level if is_postgresql else None
+                async with self._begin(watch, level, durable and not is_postgresql) as connection:
+                    connection.watch = watch
+                    try:
+                        if is_postgresql:
+                            connection.settings = await prepare(connection, durable=durable)
+                        yield connection
+                    except BaseException:
+                        watch.expect("the rollback")
+                        raise
+                    watch.expect("the commit")
+        except Exception as error:
+            if not watch.unanswered:
+                raise
+            text = f"the database has not answered {watch.unanswered} for {watch.silence_s:g} s"
+            raise NoAnswer(text) from error
+
+    def _begin(
+        self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool
+    ) -> AbstractAsyncContextManager[Connection]:
+        """Return the library's transaction. Attach its connection to `watch`, and discard that
+        afterwards if `must_discard` says so."""
         raise NotImplementedError
 
     async def connect(self) -> Any:
@@ -104,20 +176,46 @@ def run_inline(coroutine: Coroutine[Any, Any, T]) -> T:
 
 def is_transient(error: BaseException, connection_errors: tuple[type[Exception], ...]) -> bool:
     """Return whether a new transaction may succeed. `connection_errors` count without a code."""
-    code = _code_of(error)
+    code = code_of(error)
     if code is not None:
         return code.startswith(_TRANSIENT_CODES)
-    return any(
-        isinstance(cause, connection_errors) or getattr(cause, "connection_invalidated", False)
-        for cause in _causes(error)
+    return is_from_database(error, connection_errors)
+
+
+def is_from_database(error: BaseException, connection_errors: tuple[type[Exception], ...]) -> bool:
+    """Return whether the database or the way to it has failed, rather than Python code.
+
+    This includes timeouts and missing privileges, but not the `ConfigError` for missing tables.
+    """
+    return not isinstance(error, ConfigError) and (
+        code_of(error) is not None
+        or any(
+            isinstance(cause, connection_errors) or getattr(cause, "connection_invalidated", False)
+            for cause in _causes(error)
+        )
     )
 
 
-def _code_of(error: BaseException) -> str | None:
+def must_discard(watch: Watch, error: BaseException | None) -> bool:
+    """Return whether the connection of a transaction that has ended must not be used again."""
+    return watch.is_broken or (error is not None and code_of(error) in _SESSION_CODES)
+
+
+def code_of(error: BaseException) -> str | None:
     """Return the code that the driver has reported, under the name that this driver uses."""
-    names = ("sqlstate", "pgcode", "sqlite_errorname")
-    codes = (getattr(cause, name, None) for cause in _causes(error) for name in names)
-    return next((code for code in codes if isinstance(code, str)), None)
+    for cause in _causes(error):
+        codes = [getattr(cause, name, None) for name in ("sqlstate", "pgcode", "sqlite_errorname")]
+        for code in (*codes, _fields_of(cause).get("C")):
+            if isinstance(code, str):
+                return code
+    return None
+
+
+def _fields_of(error: BaseException) -> dict[str, str]:
+    """Return the fields of the server's message in an error of pg8000, which has no attributes."""
+    is_of_pg8000 = type(error).__module__.startswith("pg8000.")
+    fields: Any = error.args[0] if is_of_pg8000 and error.args else None
+    return cast("dict[str, str]", fields) if isinstance(fields, dict) else {}
 
 
 def _causes(error: BaseException | None) -> Iterator[BaseException]:
@@ -129,7 +227,8 @@ def _causes(error: BaseException | None) -> Iterator[BaseException]:
 
 def summary_of(error: BaseException) -> str:
     """Describe an error in one line that a text column takes. Later lines may quote values."""
-    line = str(error).partition("\n")[0][:SUMMARY_CHARS_MAX]
+    messages = (_fields_of(cause).get("M") for cause in _causes(error))
+    line = (next(filter(None, messages), None) or str(error)).partition("\n")[0][:SUMMARY_CHARS_MAX]
     printable = "".join(one if one.isprintable() else "?" for one in line)
     return f"{type(error).__name__}: {printable}".removesuffix(": ")
 

@@ -7,16 +7,26 @@ import inspect
 import sqlite3
 import threading
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
 
 import sqlalchemy as sa
 from sqlalchemy import event, exc
 from sqlalchemy.orm import Session
 
 from fusee.base.errors import ConfigError
-from fusee.integrations.connection import Connection, Driver, Result, check_dialect, run_inline
+from fusee.integrations.connection import (
+    Connection,
+    Driver,
+    Result,
+    check_dialect,
+    must_discard,
+    run_inline,
+)
 from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
+from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
+from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
@@ -24,6 +34,7 @@ if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
 
     from fusee.integrations.outbox import OutboxRequest
+    from fusee.integrations.watchdog import Watch
     from fusee.io.encryption.keys import KeySource
     from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.messages import SignalSender
@@ -256,6 +267,53 @@ def _begin_before_savepoint(connection: sa.Connection, _name: str | None) -> Non
         connection.exec_driver_sql(f"BEGIN {raw.isolation_level}")
 
 
+def _set_synchronous(connection: sa.Connection, level: int) -> int:
+    """Use the driver's own cursor, because SQLAlchemy would begin a transaction first."""
+    pooled: Any = connection.connection
+    return set_synchronous(pooled, level, in_transaction=pooled.driver_connection.in_transaction)
+
+
+def _begin_at(connection: sa.Connection, isolation_level: str | None) -> None:
+    """Begin a transaction. SQLAlchemy would set the level of pg8000's whole session (DB-16)."""
+    is_pg8000 = connection.dialect.driver == "pg8000"
+    if isolation_level is not None and not is_pg8000:
+        connection.execution_options(isolation_level=cast("Any", isolation_level))
+    connection.begin()
+    if isolation_level is not None and is_pg8000:
+        connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {isolation_level}")
+
+
+async def _run_sync(connection: Any, function: Callable[..., T], *args: Any) -> T:
+    """Call a function with the synchronous form of a connection."""
+    if isinstance(connection, sa.Connection):
+        return function(connection, *args)
+    result: T = await connection.run_sync(function, *args)
+    return result
+
+
+_CONNECTING: ContextVar[Watch | None] = ContextVar("fusee_connecting", default=None)
+
+
+class _WatchedPing:
+    """Watches the test of `pool_pre_ping`, which comes before every event of a checkout.
+
+    It changes nothing for the application's own checkouts.
+    """
+
+    def __init__(self, dialect: Any) -> None:
+        self._dialect, self._ping = dialect, dialect.do_ping
+
+    def __call__(self, connection: Any) -> Any:
+        if (watch := _CONNECTING.get()) is None:
+            return self._ping(connection)
+        watch.expect("a connection")
+        watch.attach(self._dialect.get_driver_connection(connection))
+        try:
+            return self._ping(connection)
+        finally:
+            watch.detach()
+
+
 class _Driver(Driver):
     connection_errors = (exc.OperationalError, exc.InterfaceError, exc.TimeoutError)
 
@@ -276,6 +334,8 @@ class _Driver(Driver):
             target = getattr(engine, "sync_engine", engine)
             if not event.contains(target, "savepoint", _begin_before_savepoint):
                 event.listen(target, "savepoint", _begin_before_savepoint)
+        elif not isinstance(engine.dialect.do_ping, _WatchedPing):
+            engine.dialect.do_ping = _WatchedPing(engine.dialect)
 
     def _check_pool(self) -> None:
         """Refuse a pool that cannot isolate transactions. In the simulator, none overlap."""
@@ -289,20 +349,44 @@ class _Driver(Driver):
             )
 
     @asynccontextmanager
-    async def begin(self) -> AsyncGenerator[Connection]:
+    async def _begin(
+        self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool
+    ) -> AsyncGenerator[Connection]:
         self._check_pool()
-        connection = await _result(self._engine.connect())
+        _CONNECTING.set(watch)
         try:
-            await _result(connection.begin())
-            yield _Connection(connection, self._sessions)
-            try:
-                await _result(connection.commit())
-            except BaseException:
-                # SQLite's transaction may still be open, and the pool would not roll it back.
-                await _result(connection.invalidate())
-                raise
+            connection = await _result(self._engine.connect())
         finally:
-            await _result(connection.close())
+            _CONNECTING.set(None)
+        own: Any = getattr(connection, "sync_connection", connection)
+        failure: BaseException | None = None
+        synchronous, may_be_open = SQLITE_DURABLE, True
+        try:
+            watch.expect("a statement")
+            watch.attach(own.connection.driver_connection)
+            if flushes_sqlite and not is_simulated():
+                synchronous = await _run_sync(connection, _set_synchronous, SQLITE_DURABLE)
+            try:
+                await _run_sync(connection, _begin_at, isolation_level)
+                yield _Connection(connection, self._sessions)
+            except BaseException as error:
+                failure = error
+                if not (watch.is_broken or isinstance(error, GeneratorExit)):
+                    await _result(connection.rollback())
+                    may_be_open = False
+                raise
+            # If this fails, SQLite's transaction may stay open, and the pool would not end it.
+            await _result(connection.commit())
+            may_be_open = False
+        finally:
+            watch.detach()
+            try:
+                if may_be_open or must_discard(watch, failure):
+                    await _result(connection.invalidate())
+                elif synchronous != SQLITE_DURABLE and not own.invalidated:
+                    await _run_sync(connection, _set_synchronous, synchronous)
+            finally:
+                await _result(connection.close())
 
     async def connect(self) -> Any:
         pooled = await _result(self._engine.raw_connection())

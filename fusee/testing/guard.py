@@ -23,6 +23,7 @@ from contextlib import contextmanager
 from threading import Thread, current_thread, get_ident, main_thread
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from fusee.io.host import simulated
 from fusee.loop.illegal import user_line
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
@@ -104,11 +105,13 @@ class Guard:
         _install_hook()
         self._thread = get_ident()
         _guards.append(self)
+        simulated.THREADS.add(self._thread)
         try:
             with _replaced(), datetime_guard.watched(_on_read), _alarm_heard(interrupt):
                 yield
         finally:
             _guards.remove(self)
+            simulated.THREADS.discard(self._thread)
 
     @contextmanager
     def pause(self) -> Generator[None, None, None]:

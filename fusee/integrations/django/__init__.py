@@ -6,20 +6,30 @@ Add "fusee.integrations.django" to `INSTALLED_APPS`, and run `manage.py migrate`
 from __future__ import annotations
 
 import re
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack, overload
 
 from django.db import DEFAULT_DB_ALIAS, InterfaceError, OperationalError, connections, transaction
 
 from fusee.base.errors import ConfigError
-from fusee.integrations.connection import Connection, Driver, Result, check_dialect, run_inline
+from fusee.integrations.connection import (
+    Connection,
+    Driver,
+    Result,
+    check_dialect,
+    must_discard,
+    run_inline,
+)
 from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
+from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
+from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Iterable
 
     from fusee.integrations.outbox import OutboxRequest
+    from fusee.integrations.watchdog import Watch
     from fusee.io.encryption.keys import KeySource
     from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.messages import SignalSender
@@ -140,24 +150,67 @@ class _Driver(Driver):
         return check_dialect(connections[self._using].vendor) == "postgresql"
 
     @asynccontextmanager
-    async def begin(self) -> AsyncGenerator[Connection]:
-        wrapper = connections[self._using]
-        check_dialect(wrapper.vendor)
+    async def _begin(
+        self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool
+    ) -> AsyncGenerator[Connection]:
+        wrapper: Any = connections[self._using]
         if not wrapper.settings_dict["AUTOCOMMIT"]:
             raise ConfigError("Fusee needs AUTOCOMMIT, because `atomic` does not commit without it")
-        is_nested = wrapper.in_atomic_block  # As under the simulator in a `TestCase`.
+        atomic: Any = transaction.atomic(self._using)
+        atomic._from_testcase = True  # Django then allows `atomic(durable=True)` inside it.
+        if wrapper.in_atomic_block:  # As under the simulator in a `TestCase`.
+            with atomic:
+                yield _Connection(self._using, is_nested=True)
+            return
+        failure: BaseException | None = None
+        synchronous = SQLITE_DURABLE
         try:
-            if not is_nested:
-                wrapper.close_if_unusable_or_obsolete()
-            with transaction.atomic(self._using):
-                yield _Connection(self._using)
+            _renew(wrapper, watch)
+            if flushes_sqlite and not is_simulated():
+                synchronous = _set_synchronous(wrapper, SQLITE_DURABLE)
+            with atomic:
+                connection = _Connection(self._using)
+                if isolation_level is not None:
+                    await connection.execute(f"SET TRANSACTION ISOLATION LEVEL {isolation_level}")
+                yield connection
+        except BaseException as error:
+            failure = error
+            raise
         finally:
-            if not is_nested:
-                wrapper.close_if_unusable_or_obsolete()
+            watch.detach()
+            if must_discard(watch, failure):
+                _discard(wrapper)
+            elif synchronous != SQLITE_DURABLE and wrapper.connection is not None:
+                _set_synchronous(wrapper, synchronous)
+            wrapper.close_if_unusable_or_obsolete()
 
     async def connect(self) -> Any:
         wrapper: Any = connections[self._using]
         return wrapper.Database.connect(**wrapper.get_connection_params())
+
+
+def _renew(wrapper: Any, watch: Watch) -> None:
+    """Replace the thread's connection as Django does before a request, and watch the result."""
+    if wrapper.connection is not None:
+        watch.attach(wrapper.connection)
+        wrapper.close_if_unusable_or_obsolete()
+        wrapper.close_if_health_check_failed()
+        watch.detach()
+    wrapper.ensure_connection()
+    watch.expect("a statement")
+    watch.attach(wrapper.connection)
+
+
+def _discard(wrapper: Any) -> None:
+    with suppress(Exception):
+        if wrapper.vendor == "postgresql":
+            wrapper.connection.close()  # A pool would keep a connection that is still open.
+    wrapper.close()
+
+
+def _set_synchronous(wrapper: Any, level: int) -> int:
+    with wrapper.wrap_database_errors:
+        return set_synchronous(wrapper.connection, level, in_transaction=False)
 
 
 class _Connection(Connection):
@@ -165,8 +218,9 @@ class _Connection(Connection):
         "add 'fusee.integrations.django' to INSTALLED_APPS, and run `manage.py migrate`"
     )
 
-    def __init__(self, using: str) -> None:
+    def __init__(self, using: str, *, is_nested: bool = False) -> None:
         self._using = using
+        self._is_nested = is_nested
 
     async def _execute(self, sql: str, values: dict[str, Any]) -> Result:
         with connections[self._using].cursor() as cursor:
