@@ -80,7 +80,7 @@ class SimEngine(EngineCalls):
 
     @property
     def sync(self) -> SyncEngine:
-        """The same calls in blocking form, for synchronous steps."""
+        """The same calls in blocking form, for synchronous steps and views."""
         return SyncEngine(cast("Any", self), cast("Any", SimBridge(self._world)))
 
     async def _start(
@@ -143,6 +143,7 @@ def _handle_for(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) ->
         workflow.signature.result_codec,
         started_by_me=run.started_by_me,
         input_differs=run.input_differs,
+        after=run._after,  # pyright: ignore[reportPrivateUsage]
     )
 
 
