@@ -3,6 +3,8 @@
 While the step waits for its answer, the simulation goes on inside the call. Steps that wait at the
 same time are thus nested on the stack, and the outer one cannot return before the inner one. A long
 wait could therefore cause a deadlock that real threads do not have, so each wait is bounded.
+
+A function that the scenario runs with `asyncio.to_thread`, such as a view, may call it too.
 """
 
 from __future__ import annotations
@@ -40,8 +42,14 @@ class SimBridge:
     close = open
 
     def call(self, function: Callable[[], Awaitable[T]]) -> T:
-        """Call and await a function on the loop of the current process, and return its result."""
+        """Call and await a function on the caller's own loop, and return its result."""
         world, process = self._world, self._world.process
+
+        async def run() -> T:
+            return await function()
+
+        if _get_running_loop() is None and world.outside.is_in_job:
+            return world.outside.block_on(run()).result()
         if _get_running_loop() is not None or CURRENT.get(None) is None:
             raise RuntimeError(
                 "sim.engine.sync is for synchronous steps; in a scenario or an async step, await "
@@ -49,9 +57,6 @@ class SimBridge:
             )
         if process is None or not process.is_alive:
             raise PowerLost
-
-        async def run() -> T:
-            return await function()
 
         task = process.loop.create_task(run())
         limit = world.scheduler.after(WAIT_S_MAX * 1_000_000, lambda: None)

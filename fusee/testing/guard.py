@@ -9,7 +9,8 @@ rejected there (`fusee.testing.world.host_loop`). This module catches the rest:
   outside the standard library, Fusee and installed packages. A function that was imported by name
   earlier (`from time import time`) is not replaced.
 
-Only the simulation's own thread is guarded, because test timeouts run in other threads.
+Only the simulation's own thread is guarded, because test timeouts run in other threads. Django may
+connect to its test database.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ import sys
 import time
 from contextlib import contextmanager
 from threading import Thread, current_thread, get_ident, main_thread
+from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from fusee.io.host import simulated
@@ -61,6 +63,7 @@ _EVENTS = {
     "os.forkpty": "a subprocess",
     "pty.spawn": "a subprocess",
 }
+_DJANGO_BACKEND = "django.db.backends.postgresql.base"
 _STDLIB = os.path.dirname(os.__file__) + os.sep
 _FUSEE = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 _INSTALLED = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{os.sep}")
@@ -215,8 +218,14 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
     if not _guards:
         return
     what = "a socket" if event.startswith("socket.") else _EVENTS.get(event)
-    if what is not None and _guards[0].watches:
+    if what is not None and _guards[0].watches and not _is_django_connecting():
         not_simulated(what)
+
+
+def _is_django_connecting() -> bool:
+    """Whether Django's database backend is the caller. It may resolve a name, or start a pool."""
+    frames = walk_stack(sys._getframe())  # pyright: ignore[reportPrivateUsage]
+    return any(frame.f_globals.get("__name__") == _DJANGO_BACKEND for frame, _ in frames)
 
 
 @functools.lru_cache(maxsize=64)  # Every seed needs the same wrappers.
@@ -242,7 +251,7 @@ def _on_read(clock: str, path: str) -> None:
 def _refusing(what: str, real: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(real)
     def refusing(*args: Any, **kwargs: Any) -> Any:
-        if _guards and _guards[0].watches:
+        if _guards and _guards[0].watches and not _is_django_connecting():
             not_simulated(what)
         return real(*args, **kwargs)
 

@@ -24,8 +24,8 @@ from fusee.testing.world.coverage import Marks
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import Disk
 from fusee.testing.world.fault_plan import FaultPlan, NoFaults
-from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.outcome import Endless, Stuck
+from fusee.testing.world.outside_loop import OutsideLoop
 from fusee.testing.world.process import Process
 from fusee.testing.world.scheduler import START_US, Scheduler
 from fusee.testing.world.seeds import stream
@@ -145,7 +145,7 @@ class World:
         self.bugs: list[BaseException | str] = [] if beside is None else beside.bugs
         """Unexpected exceptions from Fusee or the simulator."""
         if beside is None:
-            self.outside = HostLoop(self.scheduler, self._on_outside_error, _nothing)
+            self.outside = OutsideLoop(self.scheduler, self._on_outside_error, self._run_until_done)
         else:
             self.outside = beside.outside
         self._make_registry = make_registry
@@ -173,9 +173,12 @@ class World:
         if self.process is None and not self._is_shut:
             self._boot()
         with self._logged():
-            while not task.done():
-                self._step(task)
+            self._run_until_done(task)
         return task.result()
+
+    def _run_until_done(self, task: asyncio.Task[Any]) -> None:
+        while not task.done():
+            self._step(task)
 
     @contextmanager
     def _logged(self) -> Generator[None, None, None]:
@@ -390,10 +393,6 @@ def _settle(future: asyncio.Future[Any], value: Any) -> None:
 
 def _its_own(process: Process, spec: StepSpec) -> Callable[..., Any]:
     return spec.fn
-
-
-def _nothing() -> None:
-    """Do nothing: iterations of the outside loop are not observed."""
 
 
 def _unseen(process: Process, value: object, error: BaseException | None) -> None:
