@@ -1,0 +1,1 @@
+"""A shop, whose own tests `test_django_runners.py` runs with each test runner."""
