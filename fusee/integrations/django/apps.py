@@ -15,4 +15,4 @@ class FuseeConfig(AppConfig):
 
     def ready(self) -> None:
         """Let the threads of steps and relays close their connections as they end."""
-        connection_created.connect(close_with_thread)
+        connection_created.connect(close_with_thread)  # pyright: ignore[reportUnknownMemberType]

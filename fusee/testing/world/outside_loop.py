@@ -46,7 +46,7 @@ class OutsideLoop(HostLoop):
         """Whether the caller, who has no running loop, is a function of `run_in_executor`."""
         return self._jobs > 0 and CURRENT.get(None) is None
 
-    def run_in_executor(
+    def run_in_executor(  # type: ignore[override]
         self, executor: Executor | None, func: Callable[..., T], *args: Any
     ) -> asyncio.Future[T]:
         """Call a function soon, as a thread would. The executor is not used."""
