@@ -193,6 +193,9 @@ TIME_SLICE_NS = 3_000_000
 TURNS_PER_ITERATION_MAX = 64
 ASYNC_STEPS_MAX = 1_000
 SYNC_THREADS_MAX = 32
+STEP_THREADS_PER_SLOT_MAX = 4
+"""A step that waits for its database keeps its thread but lends its slot, so there may be this many
+threads for each of `sync_threads`. That is enough for three databases that fail at once."""
 SYNC_STEPS_WAITING_MAX = 10_000
 
 MEMORY_BYTES = 512 * MIB

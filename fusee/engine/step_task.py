@@ -55,6 +55,9 @@ class StepCall(Protocol):
     """The longest allowed time between two heartbeats of an attempt."""
     limits: tuple[LimitUse, ...]
     """The limits whose permits each attempt needs."""
+    may_have_committed: bool
+    """Whether an earlier call of a transactional step may have committed. A replay sets it, and the
+    step keeps it current."""
     finish: Callable[..., None] | None
     """Set if the function is only a part of its operation. It then records each attempt's end."""
 
@@ -88,6 +91,8 @@ class StepTask(msgspec.Struct, eq=False):
     """Set by the executor if a step worker of this pool is to run the function."""
     awaits_pool: bool = False
     """Set by the executor while no step worker runs that attempt."""
+    waits_for: str = ""
+    """Set by the executor while a transactional step waits for its database: the reason."""
     is_restart: bool = False
     """An earlier call of the step has written to a stream; see `streams.writes.restart_step`."""
     writer: str = ""

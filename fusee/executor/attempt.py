@@ -116,6 +116,10 @@ class AttemptHost(Protocol):
         """Begin to watch the heartbeats of an attempt."""
         ...
 
+    def review_wait_soon(self, attempt: Attempt) -> None:
+        """Note that an attempt has begun or ceased to wait for its database."""
+        ...
+
     def open_items(self, attempt: Attempt) -> Items:
         """Return the items of an attempt, and create them at its first write."""
         ...
@@ -135,6 +139,12 @@ class Attempt(ObservedStep):
     """The engine's namespace. Only the attempt of a transactional step gets it."""
     cipher: Cipher | None = None
     """With a namespace: the engine's key ring, if it encrypts."""
+    is_in_doubt = False
+    """Set by a transactional step while its writes may have committed, and once they have."""
+    overdue: Exception | None = None
+    """The error of a timeout that has passed. A transactional step raises it after the doubt."""
+    on_stop: Callable[[], None] | None = None
+    """Called at each request to stop. It must not block."""
 
     def __init__(self, task: StepTask, host: AttemptHost) -> None:
         self.task = task
@@ -206,6 +216,14 @@ class Attempt(ObservedStep):
         if self.asyncio_task is not None:
             self.saw_stop = True
             self.asyncio_task.cancel()
+        if (on_stop := self.on_stop) is not None:
+            on_stop()
+
+    def wait_for_database(self, reason: str) -> None:
+        """Show why a transactional step waits, or with "" that it no longer does. Thread-safe."""
+        former, self.task.waits_for = self.task.waits_for, reason
+        if bool(former) != bool(reason):
+            self._host.review_wait_soon(self)
 
     def renewed(self) -> Attempt:
         """Return the state for another call of the function, because this one had no outcome."""

@@ -38,6 +38,7 @@ from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
 from fusee.executor.reporter import Reporter
 from fusee.executor.timeouts import TimeoutMonitor
+from fusee.io.host.wakeup import wake_loop
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Items
+    from fusee.executor.database_slots import DatabaseSlots, Slots
     from fusee.executor.items import ItemAppender
     from fusee.executor.lag_admission import MeasureLag
     from fusee.executor.limiter import T, TableFactory
@@ -97,6 +99,9 @@ class StepRunner:
         self._all_queues = [*self._queues, self._delayed]
         self._namespace: NamespaceWait | None = None
         """Made for the first transactional step."""
+        self._databases: dict[int, DatabaseSlots] = {}
+        self._slots: dict[bool, Slots] = {}
+        """By whether their steps are async. Made with the first database of each kind."""
         self._caller: Caller
         """Takes requests to the primary or the server."""
         self._in_threads: set[Attempt] = set()
@@ -177,7 +182,8 @@ class StepRunner:
     def queued(self) -> list[Attempt]:
         """Attempts that have their permits, and wait to begin here or belong to a pool."""
         remote = [attempt for attempt in self._remote or () if attempt.has_permits]
-        return [one for waiting in (*self._queues, self._delayed, remote) for one in waiting]
+        held = (database.held for database in self._databases.values())
+        return [one for waiting in (*self._queues, self._delayed, *held, remote) for one in waiting]
 
     # ------------------------------------------------------------ StepExecutor
 
@@ -189,8 +195,9 @@ class StepRunner:
             self._start_remote(attempt)
         elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
-        elif spec.is_transactional and (self._namespace or self._open_namespace()).delays(attempt):
-            pass
+        elif spec.is_transactional:
+            if not (self._namespace or self._open_namespace()).delays(attempt):
+                self._resume(attempt)
         elif task.call.limits:
             self._limiter.request(attempt)
         elif spec.is_async:
@@ -223,6 +230,30 @@ class StepRunner:
             self._limiter.request(attempt)
         else:
             self._queue_permitted(attempt)
+
+    def _database_of(self, attempt: Attempt) -> DatabaseSlots:
+        spec = attempt.spec
+        if (database := self._databases.get(spec.database)) is None:
+            from fusee.executor.database_slots import DatabaseSlots, Slots  # A late import (LI-1).
+
+            size = self._async_max if spec.is_async else self._sync_max
+            resize = functools.partial(self._resize, is_async=spec.is_async)
+            queue = self._waiting_async if spec.is_async else self._waiting_sync
+            slots = self._slots.setdefault(spec.is_async, Slots(size, queue, resize))
+            database = self._databases[spec.database] = DatabaseSlots(slots)
+            self._all_queues.append(database.held)
+        return database
+
+    def _resize(self, size: int, *, is_async: bool) -> None:
+        if is_async:
+            self._async_max = size
+        else:
+            self._sync_max = size
+        self._start_soon()
+
+    def review_wait_soon(self, attempt: Attempt) -> None:
+        """Note that an attempt has begun or ceased to wait for its database. Thread-safe."""
+        wake_loop(self._loop)(lambda: self._database_of(attempt).update(attempt))
 
     def cancel(self, task: StepTask) -> None:
         """Ask the function of an attempt to stop. Its result is still reported."""
@@ -315,8 +346,17 @@ class StepRunner:
     def start_waiting(self) -> None:
         """Start the waiting attempts that may begin now."""
         for waiting in self._queues:
-            while waiting and self._may_act() and self._admit(waiting[0], waiting):
+            while waiting and self._may_act():
+                attempt = waiting[0]
+                database = self._database_of(attempt) if attempt.spec.is_transactional else None
+                if database is not None and database.holds(attempt):
+                    waiting.popleft()
+                    continue
+                if not self._admit(attempt, waiting):
+                    break
                 self._begin(waiting.popleft(), waiting)
+                if database is not None and attempt.task in self._attempts:
+                    database.began(attempt)
 
     def announce_closing(self) -> None:
         """Let the running functions see `current_step().closing`. No others may start (DR-10)."""
@@ -385,6 +425,8 @@ class StepRunner:
     def _left(self, attempt: Attempt) -> None:
         """Clean up after the function of an attempt has ended."""
         self._attempts.pop(attempt.task, None)
+        if self._databases and attempt.spec.is_transactional:
+            self._database_of(attempt).ended(attempt)
         if attempt.timer is not None or attempt.is_watched or attempt.has_permits:
             self._function_ended(attempt)
         if self._waiting_async or self._waiting_sync or self._waiting_process:
@@ -694,7 +736,15 @@ class StepRunner:
             self._reporter.fail(attempt, StepCancelled(text, spontaneous=True))
 
     def _expire(self, attempt: Attempt, error: StepTimeout | HeartbeatTimeout) -> None:
-        """Fail an attempt at one of its timeouts. Any later result of its function is dropped."""
+        """Fail an attempt at one of its timeouts. Any later result of its function is dropped.
+
+        A transactional step that may have committed goes on until it knows (DB-13). It sets
+        `is_in_doubt` before it reads `overdue`, so one of the two threads sees the other's write.
+        """
+        attempt.overdue = error
+        if attempt.is_in_doubt and not attempt.is_lost:
+            self._timeouts.end(attempt)
+            return
         self._timeouts.end(attempt)
         attempt.task.is_partial = True
         if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import asynccontextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 
-from fusee.base.errors import ConfigError, DecodeError
+from fusee.base.errors import ConfigError, DecodeError, StepCancelled
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.integrations.settings import prepare
 from fusee.integrations.watchdog import Watch, watching
@@ -91,6 +91,14 @@ class Connection:
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Call the function of a step in this transaction, and send all of its changes."""
         raise NotImplementedError
+
+    def refuse_if_interrupted(self) -> None:
+        """Raise before a statement of a function that has been asked to stop.
+
+        An interrupted write ends SQLite's transaction, so a later one might commit by itself.
+        """
+        if self.watch is not None and self.watch.is_interrupted:
+            raise StepCancelled("the step was asked to stop, and its transaction has ended")
 
 
 class Driver:

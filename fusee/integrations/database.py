@@ -44,12 +44,13 @@ if TYPE_CHECKING:
 
 POLL_S, POLL_WITH_NOTIFICATIONS_S = 0.1, 1.0
 DEFAULT_OUTBOX = "default"
+ISOLATION_LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 OUTBOX_NAMES: WeakKeyDictionary[BaseDatabase, str] = WeakKeyDictionary()
 """The databases of this process, among which `fusee run` and `fusee dev` choose one to relay."""
 
 
 class StepOptions(TypedDict, total=False):
-    """The options of `fusee.step` that a transactional step may have."""
+    """The options of a transactional step: some of `fusee.step`, and its isolation level."""
 
     name: str | None
     retry: Retry | None
@@ -57,6 +58,7 @@ class StepOptions(TypedDict, total=False):
     on_cancel: OnCancel | None
     heartbeat: Duration | None
     limit: LimitOption | None
+    isolation_level: str | None
 
 
 class BaseDatabase(StartView):
@@ -119,21 +121,23 @@ class BaseDatabase(StartView):
         """Return a transactional step, or without a function the decorator that makes one."""
         for name in options.keys() - StepOptions.__optional_keys__:
             raise TypeError(f"a transactional step has no option {name!r}")
+        level = _checked_level(options.get("isolation_level"))
         if function is None:
             return functools.partial(self._step, options=options, takes_session=takes_session)
         driver = self._outbox.driver
         _check_function(function, is_async=driver.is_async)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
-            return await TransactionalCall(driver, function).run(args, kwargs)
+            return await TransactionalCall(driver, function, level).run(args, kwargs)
 
         def call_sync(*args: Any, **kwargs: Any) -> Any:
-            return run_inline(TransactionalCall(driver, function).run(args, kwargs))
+            return run_inline(TransactionalCall(driver, function, level).run(args, kwargs))
 
         wrapper: Any = functools.wraps(function)(call_async if driver.is_async else call_sync)
         if takes_session:
             wrapper.__signature__ = _without_session(function)
-        setattr(wrapper, TRANSACTIONAL, True)
+        setattr(wrapper, TRANSACTIONAL, id(driver))
+        options = {name: value for name, value in options.items() if name != "isolation_level"}
         # Keep the options of a `@fusee.step` below this decorator.
         return step(**options)(wrapper) if options else wrapper
 
@@ -186,6 +190,17 @@ def _checked_id(workflow_id: str) -> str:
     if in_workflow_code():
         refuse("a write to the outbox", "move it into a step, or use ctx.child or ctx.external")
     return check_id(workflow_id, what="workflow ID")
+
+
+def _checked_level(level: object) -> str | None:
+    """Return an isolation level in PostgreSQL's words. psycopg's `IsolationLevel` is taken too."""
+    if level is None:
+        return None
+    words = str(getattr(level, "name", level)).upper().replace("_", " ")
+    if words not in ISOLATION_LEVELS:
+        levels = ", ".join(map(repr, ISOLATION_LEVELS))
+        raise ValueError(f"isolation_level={level!r}: give one of {levels}")
+    return words
 
 
 def _check_function(function: Callable[..., Any], *, is_async: bool) -> None:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import functools
 import inspect
+import re
 import sqlite3
 import threading
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
 
@@ -25,7 +26,9 @@ from fusee.integrations.connection import (
 )
 from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
+from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
+from fusee.integrations.steps import scope_of_step
 from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
@@ -87,10 +90,10 @@ class Database(BaseDatabase):
     would otherwise commit at its release.
 
     Args:
-        engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level.
+        engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level by default.
         sessions: Creates the session of a step, such as a `sessionmaker` or SQLModel's `Session`.
             It must use the `bind` that it is given. The default is SQLAlchemy's `Session` or
-            `AsyncSession`.
+            `AsyncSession`. A `scoped_session` returns the step's session while that step runs.
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
@@ -109,7 +112,8 @@ class Database(BaseDatabase):
         outbox: str = "default",
         interceptors: Iterable[Interceptor] = (),
     ) -> None:
-        super().__init__(_Driver(engine, sessions), key, outbox, interceptors)
+        self._driver = _Driver(engine, sessions)
+        super().__init__(self._driver, key, outbox, interceptors)
 
     @overload
     def step(self, function: Callable[Concatenate[Any, P], R], /) -> Callable[P, R]: ...
@@ -127,7 +131,8 @@ class Database(BaseDatabase):
             function: The function, when the decorator is used without parentheses. It is
                 `async def` if the engine is async.
             **options: `name`, `retry`, `timeout`, `on_cancel`, `heartbeat` and `limit`, as for
-                `fusee.step`.
+                `fusee.step`. `isolation_level` is "READ COMMITTED", "REPEATABLE READ" or
+                "SERIALIZABLE"; SQLite is always serializable.
         """
         return self._step(function, options, takes_session=True)
 
@@ -233,7 +238,9 @@ class Database(BaseDatabase):
                 "db.start and db.signal commit with your other writes, but this connection commits"
                 " each statement; use one that is not in autocommit mode"
             )
-        await self._outbox.add(_Connection(session), request)
+        own = _Connection(session, self._driver)
+        async with scope_of_step(self._driver, own):
+            await self._outbox.add(own, request)
 
 
 def _check_session(session: object) -> None:
@@ -327,8 +334,11 @@ class _Driver(Driver):
 
             sessions = AsyncSession
         self._engine = engine
-        # A `scoped_session` takes arguments only once in each thread.
-        self._sessions = getattr(sessions, "session_factory", sessions or Session)
+        self.sessions = getattr(sessions, "session_factory", sessions or Session)
+        is_scoped = hasattr(sessions, "session_factory") and hasattr(sessions, "registry")
+        self.registry = StepRegistry.install(sessions) if is_scoped else None
+        schema = (engine.get_execution_options().get("schema_translate_map") or {}).get(None)
+        self.tables = _Tables(engine.dialect, schema) if schema and self.is_postgresql else None
         self._thread = threading.current_thread()
         if not self.is_postgresql:
             target = getattr(engine, "sync_engine", engine)
@@ -368,7 +378,7 @@ class _Driver(Driver):
                 synchronous = await _run_sync(connection, _set_synchronous, SQLITE_DURABLE)
             try:
                 await _run_sync(connection, _begin_at, isolation_level)
-                yield _Connection(connection, self._sessions)
+                yield _Connection(connection, self)
             except BaseException as error:
                 failure = error
                 if not (watch.is_broken or isinstance(error, GeneratorExit)):
@@ -395,7 +405,41 @@ class _Driver(Driver):
         return connection
 
 
-_statement = functools.lru_cache(maxsize=32)(sa.text)
+_statement = functools.lru_cache(maxsize=64)(sa.text)
+_TABLE = re.compile(r"\b((?:FROM|INTO|JOIN|UPDATE)\s+)(fusee_\w+)")
+_FIND_TABLES = """
+    SELECT to_regclass('fusee_results') IS NOT NULL, EXISTS (
+        SELECT 1 FROM pg_tables WHERE schemaname = :schema AND tablename = 'fusee_results'
+    )"""
+
+
+class _Tables:
+    """Finds Fusee's tables under a `schema_translate_map`, which SQLAlchemy ignores for text.
+
+    If the search path has the tables too, earlier releases have used those. They stay in use,
+    unless the mapped ones have rows (DB-16).
+    """
+
+    def __init__(self, dialect: sa.Dialect, schema: str) -> None:
+        self._schema, self._quoted = schema, dialect.identifier_preparer.quote_schema(schema)
+        self._is_mapped: bool | None = None
+
+    async def qualified(self, sql: str, connection: Any) -> str:
+        """Return a statement with the schema of the tables, if they need one."""
+        if self._is_mapped is None and _TABLE.search(sql):
+            self._is_mapped = await self._find(connection)
+        return self._mapped(sql) if self._is_mapped else sql
+
+    def _mapped(self, sql: str) -> str:
+        return _TABLE.sub(lambda found: f"{found[1]}{self._quoted}.{found[2]}", sql)
+
+    async def _find(self, connection: Any) -> bool | None:
+        found = connection.execute(sa.text(_FIND_TABLES), {"schema": self._schema})
+        is_on_path, is_in_schema = (await _result(found)).one()
+        if not (is_on_path and is_in_schema):
+            return is_in_schema if is_on_path or is_in_schema else None
+        sql = "SELECT EXISTS (SELECT 1 FROM fusee_results) OR EXISTS (SELECT 1 FROM fusee_outbox)"
+        return bool(await _result(connection.scalar(sa.text(self._mapped(sql)))))
 
 
 class _Connection(Connection):
@@ -404,27 +448,37 @@ class _Connection(Connection):
         " create_all"
     )
 
-    def __init__(self, connection: Any, sessions: Callable[..., Any] = Session) -> None:
+    def __init__(self, connection: Any, driver: _Driver) -> None:
         self._connection = connection
-        self._sessions = sessions
+        self._driver = driver
 
     async def _execute(self, sql: str, values: dict[str, object]) -> Result:
+        if self._driver.tables is not None:
+            sql = await self._driver.tables.qualified(sql, self._connection)
         result = await _result(self._connection.execute(_statement(sql), values))
         return Result(result.all(), 0) if result.returns_rows else Result((), result.rowcount)
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         # The session's own commits and rollbacks only concern a savepoint.
-        session = self._sessions(
+        session = self._driver.sessions(
             bind=self._connection, join_transaction_mode="create_savepoint", expire_on_commit=False
         )
         inner = getattr(session, "sync_session", session)
         event.listen(inner, "after_begin", self._check_connection)
+        if not self._driver.is_postgresql:
+            own = getattr(self._connection, "sync_connection", self._connection)
+            event.listen(own, "before_cursor_execute", self._refuse_if_interrupted)
+        registry = self._driver.registry
         try:
-            value = await _result(function(session, *args, **kwargs))
-            await _result(session.commit())
+            with nullcontext() if registry is None else registry.providing(session):
+                value = await _result(function(session, *args, **kwargs))
+                await _result(session.commit())
         finally:
             await _result(session.close())
         return value
+
+    def _refuse_if_interrupted(self, *_: object) -> None:
+        self.refuse_if_interrupted()
 
     def _check_connection(self, _session: Any, _transaction: Any, used: sa.Connection) -> None:
         """Refuse a session that reaches this database outside the step's transaction (DB-9)."""

@@ -6,6 +6,9 @@
 
 The insert comes first. It makes SQLite's drivers begin the transaction, and it waits for any other
 transaction with the same key, so it is also the only reliable look-up of that key (DB-2).
+
+From the beginning of a commit until its answer or the next look-up, the step is *in doubt*. So is a
+step that an earlier process may have called. Nothing is reported for it meanwhile (DB-4, DB-13).
 """
 
 from __future__ import annotations
@@ -22,15 +25,27 @@ from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
 from fusee.engine.streams.writes import RESTART
 from fusee.executor.attempt import Attempt
-from fusee.integrations.connection import from_stored, is_transient, summary_of, to_stored
+from fusee.integrations.connection import (
+    code_of,
+    from_stored,
+    is_from_database,
+    is_transient,
+    summary_of,
+    to_stored,
+)
+from fusee.integrations.settings import own_scope
+from fusee.integrations.watchdog import Watch
+from fusee.io.host.simulated import is_simulated
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
+    from contextlib import AbstractAsyncContextManager
 
     from fusee.integrations.connection import Connection, Driver
+    from fusee.integrations.settings import Settings
 
 LOGGER = logger("fusee.database")
 CALLS_MAX = 30
@@ -47,9 +62,17 @@ _INSERT = """
     VALUES (:namespace, :key, :check_us, 0) ON CONFLICT DO NOTHING"""
 _SELECT = f"SELECT result FROM fusee_results WHERE {_ROW}"
 _UPDATE = f"UPDATE fusee_results SET result = :result WHERE {_ROW} AND result IS NULL"
+_UPSERT = """
+    INSERT INTO fusee_results AS own (namespace, step_key, check_us, unused_us)
+    VALUES (:namespace, :key, 0, 0) ON CONFLICT (namespace, step_key)
+    DO UPDATE SET result = :result WHERE own.result IS NULL RETURNING own.result IS NOT NULL"""
+"""`_UPDATE` for PostgreSQL. Under `SERIALIZABLE`, the search of an `UPDATE` would lock a page of
+the index, and unrelated steps would conflict."""
+_RESTORE_LOCK_TIMEOUT = " RETURNING set_config('lock_timeout', :lock_timeout, true)"
+_TOUCH = f"UPDATE fusee_results SET check_us = check_us + 1 WHERE {_ROW}"
 _DELETE = f"DELETE FROM fusee_results WHERE {_ROW}"
 
-_IS_INSIDE: ContextVar[bool] = ContextVar("fusee_in_transactional_step", default=False)
+_INSIDE: ContextVar[TransactionalCall | None] = ContextVar("fusee_transaction", default=None)
 
 
 class CalledOutsideItsStep(CodeError, RuntimeError):
@@ -63,9 +86,12 @@ class _RollBack(Exception):
 class TransactionalCall:
     """One attempt of a transactional step. It may take several transactions."""
 
-    def __init__(self, driver: Driver, function: Callable[..., Any]) -> None:
+    def __init__(
+        self, driver: Driver, function: Callable[..., Any], isolation_level: str | None = None
+    ) -> None:
         self._driver = driver
         self._function = function
+        self._isolation_level = isolation_level
         self._attempt = attempt = _current_attempt(function.__qualname__)
         self._row = {"namespace": attempt.namespace, "key": attempt.key}
         self._place = f"step {attempt.key} in namespace {attempt.namespace}"
@@ -80,42 +106,69 @@ class TransactionalCall:
         self._is_calling = False
         """The function has been called in this transaction, and the commit has not begun."""
         self._is_committing = False
-        self._is_in_doubt = False
-        """A commit has begun, and no look-up has shown yet that it has failed."""
         self._error_of_commit: BaseException | None = None
-        """What to raise if the look-up shows that."""
+        """What to raise if the look-up shows that the commit has failed."""
+        self._watch = Watch()
+        self._settings: Settings | None = None
+        self._stops = 0
+        self._written: bytes | None = None
+        """The result column of the last transaction that has begun to commit."""
+        self._after_commit: Callable[[], Iterator[Exception]] | None = None
+
+    def settings_on(self, driver: Driver) -> Settings | None:
+        """Return the settings with which the function was called, if it uses this database."""
+        return self._settings if driver is self._driver and self._is_calling else None
 
     async def run(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Return the step's result, after executing it unless the database has one (DB-4)."""
-        tries = 0
-        _IS_INSIDE.set(True)
+        attempt = self._attempt
+        _INSIDE.set(self)
+        attempt.is_in_doubt = attempt.task.call.may_have_committed
+        attempt.on_stop = self._on_stop
         try:
-            while True:
-                try:
-                    return await self._transact(args, kwargs)
-                except (Exception, asyncio.CancelledError) as error:
-                    if not self._may_repeat(error):
-                        raise
-                    if (tries := tries + 1) % WARNING_TRIES == 0:
-                        text = "step %s has tried %d transactions, and goes on: %s"
-                        LOGGER.warning(text, self._attempt.key, tries, summary_of(error))
-                await self._pause(tries)
+            value = await self._repeat(args, kwargs)
+            attempt.wait_for_database("")
+            self._call_after_commit()
         finally:
-            _IS_INSIDE.set(False)  # `reset` would raise if another context closes this coroutine.
+            attempt.on_stop = None
+            attempt.wait_for_database("")
+            _INSIDE.set(None)  # `reset` would raise if another context closes this coroutine.
+        return value
+
+    async def _repeat(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        tries = 0
+        while True:
+            try:
+                if tries:
+                    await self._pause(tries)
+                return await self._transact(args, kwargs)
+            except (Exception, asyncio.CancelledError) as error:
+                if not self._may_repeat(error):
+                    raise
+                self._is_calling = False
+                self._raise_if_ended()
+                reason = self._summary_of(error)
+                self._show_wait(reason)
+                if (tries := tries + 1) % WARNING_TRIES == 0:
+                    text = "step %s has tried %d transactions, and goes on: %s"
+                    LOGGER.warning(text, self._attempt.key, tries, reason)
 
     async def _transact(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        attempt, self._is_calling = self._attempt, False
+        attempt = self._attempt
         if not self._driver.is_known_to_roll_back:
             await self._check_rollback()
-        async with self._driver.begin() as connection:
+        async with self._driver.begin(
+            durable=True, isolation_level=self._isolation_level, watch=self._new_watch()
+        ) as connection:
             if not (await self._insert(connection, self._row)):
-                if rows := (await connection.execute(_SELECT, **self._row)).rows:
-                    return self._stored_result(rows[0][0])
-                raise _RollBack  # The row has just been deleted.
-            self._is_in_doubt = False
+                return await self._stored_result(connection)
+            self._set_doubt(False)
+            attempt.wait_for_database("")
+            self._raise_if_stopped()
             if self._error_of_commit is not None:
                 raise self._error_of_commit
             self._calls, self._is_calling = self._calls + 1, True
+            self._settings = connection.settings
             args, kwargs = attempt.spec.signature.copy_call(args, kwargs)
             if attempt.task.is_restart or attempt.items is not None:
                 attempt.write_item(*RESTART)
@@ -123,54 +176,137 @@ class TransactionalCall:
             level, codec = attempt.task.started.format_level, attempt.spec.result
             payload, value = call_at_level(level, codec.roundtrip, value)
             result = to_stored(self._digest + payload, attempt.cipher, self._place)
-            if not (await connection.execute(_UPDATE, **self._row, result=result)).changed:
+            if not await self._store(connection, result):
                 raise NonRetryable(
                     f"step {attempt.key} has rolled back its transaction by itself, so its later"
                     " writes were rolled back too; raise an exception instead, or use a savepoint"
                 )
             if attempt.items is not None:  # A stored result does not write them again (SW-7).
                 await attempt.items.commit(is_async=self._driver.is_async)
-            attempt.raise_if_cancelled()  # Its workflow may already have been told of a timeout.
-            self._is_calling, self._is_committing, self._is_in_doubt = False, True, True
+            self._begin_commit()
+            self._written, self._after_commit = result, connection.after_commit
         return value
+
+    def _begin_commit(self) -> None:
+        """Be in doubt from now on, unless the workflow may have been told of a timeout (DB-13)."""
+        self._set_doubt(True)
+        try:
+            self._raise_if_stopped()
+        except BaseException:
+            self._set_doubt(False)
+            raise
+        self._is_calling, self._is_committing = False, True
+
+    def _set_doubt(self, is_in_doubt: bool) -> None:
+        self._attempt.is_in_doubt = is_in_doubt
+        if not self._attempt.is_lost:  # Otherwise a later attempt may know better.
+            self._attempt.task.call.may_have_committed = is_in_doubt
 
     def _may_repeat(self, error: BaseException) -> bool:
         """Decide whether another transaction follows an error."""
+        attempt, lost = self._attempt, self._driver.connection_errors
         is_committing, self._is_committing = self._is_committing, False
-        lost = self._driver.connection_errors
         if self._is_calling:  # The function's own `OSError` is not the database's.
+            if self._watch.is_interrupted and attempt.cancelled and is_from_database(error, lost):
+                self._raise_if_stopped()
             return is_transient(error, lost) and self._calls < CALLS_MAX
-        if error is self._error_of_commit:
+        if is_committing:
+            if not (is_transient(error, (OSError, *lost)) and self._calls < CALLS_MAX):
+                self._error_of_commit = error
+            return True
+        if isinstance(error, asyncio.CancelledError):
+            return attempt.is_in_doubt and attempt.is_stop_requested
+        if not attempt.is_in_doubt and error in (self._error_of_commit, attempt.overdue):
             return False
-        may_repeat = is_transient(error, (_RollBack, OSError, *lost))
-        if is_committing and not (may_repeat and self._calls < CALLS_MAX):
-            self._error_of_commit = error
-        return may_repeat or is_committing
+        if is_simulated():  # Nothing would change while the step waited.
+            return False
+        return attempt.is_in_doubt or is_from_database(error, (_RollBack, OSError, *lost))
+
+    def _on_stop(self) -> None:
+        """End the transaction at once, so that its locks do not block the next attempt (DB-14)."""
+        self._stops += 1
+        if not self._attempt.is_in_doubt:
+            self._watch.interrupt(is_async=self._driver.is_async)
+
+    def _raise_if_stopped(self) -> None:
+        """Raise if this attempt must not commit. It is known that no earlier call has."""
+        self._attempt.raise_if_cancelled()
+        if self._attempt.overdue is not None:
+            raise self._attempt.overdue
+
+    def _raise_if_ended(self) -> None:
+        """Raise if no further transaction may begin. A look-up outlasts only its cancellation."""
+        attempt = self._attempt
+        if not attempt.is_in_doubt:
+            self._raise_if_stopped()
+        is_only_cancelled = attempt.task.cancel_requested and self._stops <= 1
+        if attempt.closing or attempt.is_lost or (attempt.cancelled and not is_only_cancelled):
+            attempt.saw_stop = True  # This error is no outcome, not even for the next primary.
+            raise StepCancelled(f"step {attempt.key} was asked to stop")
 
     async def _pause(self, tries: int) -> None:
-        """Wait before the next transaction. Only a look-up goes on after a cancellation."""
-        attempt = self._attempt
-        if attempt.closing or (attempt.is_lost if self._is_in_doubt else attempt.cancelled):
-            raise StepCancelled(f"step {attempt.key} was asked to stop")
         pause_s = random.uniform(0.5, 1) * min(PAUSE_S_MAX, PAUSE_S_MIN * 2 ** min(tries, 20))
         if self._driver.is_async:
             await asyncio.sleep(pause_s)
-        else:
+        elif not is_simulated():
             time.sleep(pause_s)  # noqa: ASYNC251 - this runs in the step's thread
 
+    def _new_watch(self) -> Watch:
+        self._watch = Watch(on_slow=self._on_slow)
+        return self._watch
+
+    def _on_slow(self, awaited: str) -> None:
+        if not self._attempt.task.waits_for:  # An error says more.
+            self._show_wait(f"it has not answered {awaited} yet")
+
+    def _show_wait(self, reason: str) -> None:
+        doubt = " to show whether it has committed" if self._attempt.is_in_doubt else ""
+        self._attempt.wait_for_database(f"waits for its database{doubt}: {reason}")
+
+    def _summary_of(self, error: BaseException) -> str:
+        """Describe an error. With encryption, leave out its message, which may quote data."""
+        if self._attempt.cipher is None:
+            return summary_of(error)
+        return " ".join(filter(None, (type(error).__name__, code_of(error))))
+
+    def _call_after_commit(self) -> None:
+        """The writes have committed, so no error of a callback may fail the step (DB-18)."""
+        attempt = self._attempt
+        for error in self._after_commit() if self._after_commit is not None else ():
+            LOGGER.error(
+                "step '%s' of run %s has committed, but an on_commit callback has failed: %s",
+                attempt.name,
+                attempt.task.run_key,
+                self._summary_of(error),
+                exc_info=error if attempt.cipher is None else None,
+            )
+
     async def _insert(self, connection: Connection, row: dict[str, Any]) -> bool:
-        return (await connection.execute(_INSERT, **row, check_us=self._check_us)).changed == 1
+        """Insert the key. From then on, the application's own `lock_timeout` applies."""
+        values = {**row, "check_us": self._check_us}
+        if connection.settings is None:
+            return (await connection.execute(_INSERT, **values)).changed == 1
+        values["lock_timeout"] = connection.settings.lock_timeout
+        return bool((await connection.execute(_INSERT + _RESTORE_LOCK_TIMEOUT, **values)).rows)
+
+    async def _store(self, connection: Connection, result: bytes) -> bool:
+        """Write the result, and return whether the row that this transaction inserted was there."""
+        if connection.settings is None:
+            return bool((await connection.execute(_UPDATE, **self._row, result=result)).changed)
+        async with own_scope(connection, connection.settings, is_last=True):
+            rows = (await connection.execute(_UPSERT, **self._row, result=result)).rows
+        return bool(rows and rows[0][0])
 
     async def _check_rollback(self) -> None:
         """Refuse a connection that commits each statement. Drivers have many settings for that."""
         probe = {**self._row, "namespace": "probe"}
         try:
-            async with self._driver.begin() as connection:
+            async with self._driver.begin(watch=self._new_watch()) as connection:
                 await self._insert(connection, probe)
                 raise _RollBack
         except _RollBack:
             pass
-        async with self._driver.begin() as connection:
+        async with self._driver.begin(watch=self._new_watch()) as connection:
             was_kept = (await connection.execute(_DELETE, **probe)).changed
         if was_kept:
             raise ConfigError(
@@ -179,21 +315,40 @@ class TransactionalCall:
             )
         self._driver.is_known_to_roll_back = True
 
-    def _stored_result(self, stored: bytes | None) -> Any:
-        key = self._attempt.key
-        if stored is None:
+    async def _stored_result(self, connection: Connection) -> Any:
+        """Return the result of an earlier call. It counts once this transaction has committed.
+
+        A row may be visible before it is durable. The commit of a change to it then waits for the
+        disk and the standbys, and so for everything before it (DB-12).
+        """
+        attempt, key = self._attempt, self._attempt.key
+        self._set_doubt(True)
+        await connection.execute(_TOUCH, **self._row)
+        if not (rows := (await connection.execute(_SELECT, **self._row)).rows):
+            raise _RollBack  # The row has just been deleted.
+        if (stored := rows[0][0]) is None:
+            self._set_doubt(False)
             raise NonRetryable(
                 f"an earlier call of step {key} has committed its transaction by itself, and has"
                 " stored no result. It is not called again; check what it has written"
             )
-        data = from_stored(stored, self._attempt.cipher, self._place)
+        data = from_stored(stored, attempt.cipher, self._place)
         if not data.startswith(self._digest):
+            self._set_doubt(False)
             raise NonRetryable(
                 f"the database has a result for the key {key}, but from another step or input. This"
                 " happens after a restore, if a run takes another path or its ID is started again."
                 " The step was not called. Reconcile the earlier call, and then reset the run"
             )
-        return self._attempt.spec.result.decode_stored(data[len(self._digest) :])
+        if bytes(stored) != self._written:
+            self._after_commit = None  # Another call has committed.
+        return attempt.spec.result.decode_stored(data[len(self._digest) :])
+
+
+def scope_of_step(driver: Driver, connection: Connection) -> AbstractAsyncContextManager[None]:
+    """Let a block reach Fusee's tables, even if the calling step has changed its role or path."""
+    call = _INSIDE.get()
+    return own_scope(connection, None if call is None else call.settings_on(driver))
 
 
 def _current_attempt(name: str) -> Attempt:
@@ -201,7 +356,7 @@ def _current_attempt(name: str) -> Attempt:
     if in_workflow_code():
         refuse(f"a direct call of the transactional step {name}", f"use ctx.step({name}, ...)")
     attempt = CURRENT.get(None)
-    if not isinstance(attempt, Attempt) or attempt.namespace is None or _IS_INSIDE.get():
+    if not isinstance(attempt, Attempt) or attempt.namespace is None or _INSIDE.get():
         raise CalledOutsideItsStep(
             f"{name} is a transactional step, so only ctx.step({name}, ...) can call it, and not"
             f" in a step process or a pool. Other code can call {name}.__wrapped__"

@@ -36,6 +36,7 @@ LATE_MODULES = _modules("""
     engine.streams.append engine.streams.ends
     engine.streams.latest engine.streams.read engine.streams.reset_markers engine.streams.tail
     engine.streams.turn_items engine.streams.writes executor.item_buffer executor.items
+    executor.database_slots
     executor.namespace executor.pools executor.process_pool executor.worker io.host.cpus
     io.host.signals record.codec.changed_types record.codec.frozen_models record.codec.json_schema
     record.codec.model_schemas record.codec.model_snapshots record.codec.schema_definitions

@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped, NotPrimary
+from fusee.base.limits import STEP_THREADS_PER_SLOT_MAX
 from fusee.base.logging import logger
 from fusee.base.remote_versions import RemoteVersions
 from fusee.engine.commit_log import Stopped
@@ -149,7 +150,8 @@ class Runtime:
 
     def _wire(self) -> EngineParts:
         backend, loop, environment = self.backend, self.loop, self.environment
-        threads = environment.make_threads(self.config.sync_threads, self.wake_loop)
+        threads_max = self.config.sync_threads * STEP_THREADS_PER_SLOT_MAX
+        threads = environment.make_threads(threads_max, self.wake_loop)
         self._threads = threads
         self.runner = StepRunner(
             loop,

@@ -627,6 +627,8 @@ class Activation:
         if machine.history is not None:
             recorded = machine.recorded_input(position)
             op.take_recorded(recorded, data)
+            if spec.is_transactional and recorded is not None:
+                op.may_have_committed = True
             data = data if recorded is None else recorded
         if spec.is_transactional:
             op.input = data

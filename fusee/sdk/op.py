@@ -297,6 +297,8 @@ class StepOp(Op[T]):
     """The input that the current code passes, if it differs from the recorded input."""
     input: bytes | None = None
     """The recorded input. Only a transactional step keeps it, for its digest (DB-3)."""
+    may_have_committed = False
+    """See `StepCall.may_have_committed`."""
     finish: Callable[..., None] | None = None
     """See `StepCall.finish`."""
 

@@ -313,6 +313,7 @@ class StepSpec:
 
     __slots__ = (
         "_legacy",
+        "database",
         "fn",
         "heartbeat_s",
         "in_process",
@@ -335,7 +336,10 @@ class StepSpec:
         own_name = check_name(name_of(fn), what="step name")
         self.is_elsewhere = isinstance(fn, remote_step)
         self.is_async = self.is_elsewhere or _is_async(fn)  # So that its stub may wait.
-        self.is_transactional = getattr(_innermost(fn), TRANSACTIONAL, None) is True
+        database = getattr(_innermost(fn), TRANSACTIONAL, None)
+        self.database = database if type(database) is int else 0
+        """Identifies the `Database` of a transactional step."""
+        self.is_transactional = bool(self.database)
         declared = _resolve_declaration(fn)
         options = _legacy_options(fn) if is_legacy else declared.options
         self.in_process = declared.in_process

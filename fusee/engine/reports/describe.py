@@ -72,6 +72,7 @@ class PendingOperation(msgspec.Struct, frozen=True):
     attempt: int
     next_at: datetime | None = None
     last_error: str | None = None
+    """The error of the last attempt, or why a transactional step waits for its database."""
     value_type: str | None = None
     """For a wait or completion, the type of its value. Known only while the code is in memory."""
     heartbeat_at: datetime | None = None
@@ -592,7 +593,7 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
                 record.name,
                 failed.attempt + 1 if failed else 1,
                 instant(due_us) if due_us else None,
-                failure_text(failed.failure) if failed else None,
+                (attempt and attempt.waits_for) or (failed and failure_text(failed.failure)),
                 codec.label if codec is not None else None,
                 heartbeat_at=instant(beat.at_us) if beat else None,
                 details=text_of(beat.details) if beat and beat.details else None,

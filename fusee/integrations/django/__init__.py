@@ -5,8 +5,9 @@ Add "fusee.integrations.django" to `INSTALLED_APPS`, and run `manage.py migrate`
 
 from __future__ import annotations
 
+import functools
 import re
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack, overload
 
 from django.db import DEFAULT_DB_ALIAS, InterfaceError, OperationalError, connections, transaction
@@ -23,10 +24,12 @@ from fusee.integrations.connection import (
 from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
+from fusee.integrations.steps import LOGGER, scope_of_step
 from fusee.io.host.simulated import is_simulated
+from fusee.sdk.current import current_step
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Iterable
+    from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 
     from fusee.integrations.outbox import OutboxRequest
     from fusee.integrations.watchdog import Watch
@@ -40,6 +43,14 @@ __all__ = ["Database", "Relay"]
 P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
+
+_WRITE = re.compile(
+    r"(?:\s|/\*.*?\*/|--[^\n]*\n)*+(?:INSERT|UPDATE|DELETE|MERGE|REPLACE|TRUNCATE"
+    r"|WITH\b.*[()]\s*(?:INSERT|UPDATE|DELETE|MERGE))\s",
+    re.IGNORECASE | re.DOTALL,
+)
+_WARNED: set[tuple[str, str]] = set()
+"""The functions and aliases whose writes have had their warning."""
 
 
 class Database(BaseDatabase):
@@ -83,7 +94,8 @@ class Database(BaseDatabase):
         Args:
             function: A plain `def`, when the decorator is used without parentheses.
             **options: `name`, `retry`, `timeout`, `on_cancel`, `heartbeat` and `limit`, as for
-                `fusee.step`.
+                `fusee.step`. `isolation_level` is "READ COMMITTED", "REPEATABLE READ" or
+                "SERIALIZABLE"; SQLite is always serializable.
         """
         return self._step(function, options, takes_session=False)
 
@@ -136,7 +148,12 @@ class Database(BaseDatabase):
                 "db.start and db.signal commit with your other writes, so call them inside"
                 f" transaction.atomic(using={self._using!r})"
             )
-        run_inline(self._outbox.add(_Connection(self._using), request))
+        run_inline(self._write_to_outbox(request))
+
+    async def _write_to_outbox(self, request: OutboxRequest) -> None:
+        connection = _Connection(self._using)
+        async with scope_of_step(self._outbox.driver, connection):
+            await self._outbox.add(connection, request)
 
 
 class _Driver(Driver):
@@ -228,4 +245,46 @@ class _Connection(Connection):
             return Result(cursor.fetchall() if cursor.description else (), cursor.rowcount)
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        return function(*args, **kwargs)
+        with ExitStack() as stack:
+            for alias in connections:
+                with suppress(Exception):  # An alias that is never used may lack its driver.
+                    hooks = connections[alias].execute_wrappers
+                    hook = functools.partial(self._check_statement, function.__qualname__, alias)
+                    hooks.insert(0, hook)  # `execute_wrapper` removes the last, whoever added it.
+                    stack.callback(hooks.remove, hook)
+            value = function(*args, **kwargs)
+        wrapper = connections[self._using]
+        if wrapper.run_on_commit and not self._is_nested:
+            # Django would drop them if the commit lost its answer.
+            self.after_commit = functools.partial(self._call_back, wrapper.run_on_commit)
+            wrapper.run_on_commit = []
+        return value
+
+    def _check_statement(self, name: str, alias: str, execute: Any, sql: Any, *rest: Any) -> Any:
+        """Warn of a write that is outside the step's transaction (DB-17)."""
+        if alias == self._using:
+            self.refuse_if_interrupted()
+        elif (name, alias) not in _WARNED and _WRITE.match(str(sql)):
+            _WARNED.add((name, alias))
+            LOGGER.warning(
+                "the transactional step %s (%s) writes through the alias '%s', but its transaction"
+                " is on '%s'. That write is not rolled back with the step, and may happen more than"
+                " once. If a router chooses the alias, give it to Database(using=...)",
+                name,
+                current_step().key,
+                alias,
+                self._using,
+            )
+        return execute(sql, *rest)
+
+    def _call_back(self, callbacks: list[Any]) -> Iterator[Exception]:
+        """Call the `on_commit` callbacks. As in Django, one that is not robust ends the rest."""
+        for _, callback, is_robust in callbacks:
+            try:
+                callback()
+            except Exception as error:
+                yield error
+                if not is_robust:
+                    break
+        with suppress(Exception):
+            connections[self._using].close_if_unusable_or_obsolete()

@@ -124,6 +124,8 @@ def call_completion(
     completion = Completion[Any](token, url)
     op: CompletionOp[Any] = CompletionOp(activation, position, name, spec, (completion,), {})
     op.apply_options(options)
+    if spec.is_transactional and recorded is not None:
+        op.may_have_committed = True
     op.heartbeat_s = spec.heartbeat_s  # That of `options` applies to the token's holder.
     op.kind, op.codec, op.heartbeat_us = OpKind.COMPLETION, codec, given.heartbeat_us
     op.due_us = machine.recorded_due_us(position) or due_us
