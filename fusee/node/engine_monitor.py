@@ -70,7 +70,7 @@ class EngineMonitor:
         self._node.tracker.key_id = key_id
 
     def note_missing_code(self, missing: tuple[str, ...]) -> None:
-        """Report the code that open runs need and the engine lacks. Only operators use it."""
+        """Report the code that open runs or schedules need and the engine lacks (AD-22)."""
         self._node.tracker.missing_code = missing
 
     def note_closing(self) -> None:
@@ -109,6 +109,7 @@ class EngineMonitor:
             self._judge_listener()
         is_misconfigured = bool(tracker.key_problem) or tracker.lacks_listener
         state.is_unfit = tracker.is_blocked or is_misconfigured or self._is_closing
+        state.missing_code_count = len(tracker.missing_code)
         if self.on_announced is not None and state.announced != self._announced:
             self._announced = dict(state.announced)
             self._wake_engine(self.on_announced)

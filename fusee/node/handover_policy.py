@@ -39,17 +39,18 @@ class HandoverPolicy:
         """Return the best successor, or this replica's own slot if it has no peers.
 
         Members rank by being connected, then by having a working engine, then by being able to take
-        work, then by not being drained, then by log length. A tie goes to the next in line, so that
-        no view is skipped.
+        work, then by not being drained, then by lacking the least code, then by log length. A tie
+        goes to the next in line, so that no view is skipped.
         """
         state = self._state
 
-        def rank(slot: int) -> tuple[bool, bool, bool, bool, int, int]:
+        def rank(slot: int) -> tuple[bool, bool, bool, bool, int, int, int]:
             ahead = (slot - state.view) % state.member_count
             is_connected = slot in self._tracker.connected
             is_fit, can_take_work = slot not in state.unfit, self._can_take_work(slot)
             is_staying, durable_op = slot not in state.drained, state.durable.get(slot, 0)
-            return is_connected, is_fit, can_take_work, is_staying, durable_op, -ahead
+            missing = state.missing_code_counts.get(slot, 0)
+            return is_connected, is_fit, can_take_work, is_staying, -missing, durable_op, -ahead
 
         return max(state.others, key=rank, default=state.slot)
 
@@ -85,15 +86,26 @@ class HandoverPolicy:
     def hands_over_at_once(self) -> bool:
         """Return whether this newly elected primary hands over at once.
 
-        A drained one does. So does one whose engine could not lead, if another's could (GN-21).
+        A drained one does. So does one whose engine could not lead, if another's could (GN-21), and
+        one that nobody chose, if another has more of the code that the group needs (GN-23).
         """
         self._was_elected_drained = self._state.is_drained
         is_unwilling = (self._state.is_drained and bool(self._state.others)) or (
             self._state.is_unfit and self._good_successor() is not None
         )
-        if self.target is None and is_unwilling and self._may_hand_over():
+        if self.target is None and (is_unwilling or self._lacks_code()) and self._may_hand_over():
             self.target = (self.best(), self._clock.monotonic_ns())
         return self.target is not None
+
+    def _lacks_code(self) -> bool:
+        """Return whether a failure has elected this replica although a successor has more code."""
+        state = self._state
+        if not state.missing_code_count or self._tracker.was_handed_over():
+            return False
+        slot = self._good_successor()
+        if slot is None or slot in state.drained:
+            return False
+        return state.missing_code_counts.get(slot, 0) < state.missing_code_count
 
     def note_stuck(self, is_stuck: bool) -> None:
         """Record whether the run store is stuck. A backup reports this with each ack."""

@@ -110,6 +110,19 @@ class StatusTracker:
         elif self._why is None:
             self._why = cause
 
+    def was_handed_over(self) -> bool:
+        """Return whether the previous primary chose this view, or at least was there when it began.
+
+        A primary that has failed is disconnected, or was silent for a whole timeout before.
+        """
+        state = self._state
+        previous = self._left_view % state.member_count
+        if previous == state.slot:
+            return True
+        if previous not in self.connected or previous not in self.heard_ns:
+            return False
+        return self._left_ns - self.heard_ns[previous] < state.silence_ns // 2
+
     def note_decision(self) -> None:
         """Record that an operator gave up an unreadable batch, as the cause of the next view."""
         self._why = Cause.DECISION

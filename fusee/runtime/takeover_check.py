@@ -11,6 +11,7 @@ import sqlite3
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from fusee.admin.status.schedules import scheduled_code
 from fusee.base.errors import FuseeError
 from fusee.engine.encryption import has_marker
 from fusee.engine.run_table import DamagedTable
@@ -137,8 +138,11 @@ class TakeoverCheckService(Service):
         return newest
 
     async def _find_missing_code(self) -> tuple[str, ...]:
-        needed = {
-            (name, version) for _, name, version in await self._store.feeder.search.open_code()
-        }
-        missing = sorted(needed - self._runnable)[:CODE_NAMED_MAX]
-        return tuple(f"{name}@{version}" for name, version in missing)
+        search = self._store.feeder.search
+        needed = await scheduled_code(search.find)
+        needed.update((name, version) for _, name, version in await search.open_code())
+        loaded = self._runnable.union((name, None) for name, _ in self._runnable)
+        missing = (
+            name if version is None else f"{name}@{version}" for name, version in needed - loaded
+        )
+        return tuple(sorted(missing)[:CODE_NAMED_MAX])

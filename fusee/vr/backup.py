@@ -106,6 +106,7 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
         checkpoint=state.checkpoints.own,
         is_unfit=state.is_unfit,
         is_drained=state.is_drained,
+        missing_code_count=state.missing_code_count,
     )
     ready.messages.append((state.primary, message))
 

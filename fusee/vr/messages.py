@@ -79,6 +79,8 @@ class PrepareOk(Message, frozen=True, tag=2):
     """Whether the sender's engine could not run the workflows if it were elected (GN-20)."""
     is_drained: bool = False
     """Whether an operator is about to stop the sender (GN-8)."""
+    missing_code_count: int = 0
+    """How many workflow versions the sender lacks that open runs or schedules need (GN-23)."""
 
 
 class Commit(Message, frozen=True, tag=3):

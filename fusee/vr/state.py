@@ -267,6 +267,10 @@ class ReplicaState(LocalState, msgspec.Struct):
     """Whether this replica is about to be stopped, so that it hands over if elected (GN-8)."""
     drained: set[int] = set()
     """The backups whose last reply to a heartbeat said that they are drained."""
+    missing_code_count: int = 0
+    """How many workflow versions the local engine lacks that runs or schedules need (GN-23)."""
+    missing_code_counts: dict[int, int] = {}
+    """The number that each backup gave in its last reply to a heartbeat."""
 
     # Group time (TM-2). Each clock is stored as its value at time 0 of the local monotonic clock.
     clock_us: int | None = None

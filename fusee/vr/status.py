@@ -153,7 +153,7 @@ class NodeStatus(msgspec.Struct, frozen=True):
     key_problem: str = ""
     """Why its encryption keys keep it from leading, as words that follow its name (EN-21)."""
     missing_code: tuple[str, ...] = ()
-    """Versions of workflows that it lacks and that open runs need, as "name@version" (AD-22)."""
+    """What it lacks that open runs or schedules need, as "name@version" or "name" (AD-22)."""
     differing_settings: tuple[str, ...] = ()
     """The settings on which it and the members that are connected to it disagree (AD-21)."""
     log_fault: str = ""

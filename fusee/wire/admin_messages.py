@@ -382,7 +382,7 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     key_problem: Text = ""
     """Why its encryption keys keep it from leading, as words that follow its name."""
     missing_code: tuple[str, ...] = ()
-    """Versions of workflows that it lacks and that open runs need, as "name@version"."""
+    """What it lacks that open runs or schedules need, as "name@version" or "name"."""
     settings: ReplicaSettings | None = None
     certificate: CertificateExpiry | None = None
     log_fault: Text = ""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from fusee.node.handover_policy import HANDOVER_INTERVAL_NS, HUNG_NS
 from tests.node.groups import MS, Desk, Group
 
@@ -92,3 +94,54 @@ def test_a_primary_that_is_drained_waits_for_the_command_and_its_grace_period():
     primary.node.replica.state.is_drained = True
 
     assert fitter_after(group, primary, HANDOVER_INTERVAL_NS) is None
+
+
+def lacking_code(*counts: int) -> tuple[Group, Desk, Desk, Desk]:
+    """Return a group, its primary, and the next two in line, which lack this many versions."""
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    first, second = (group.desks[(primary.slot + step) % 3] for step in (1, 2))
+    for desk, count in zip((first, second), counts, strict=True):
+        desk.node.replica.state.missing_code_count = count
+    group.times.run(1_000)
+    return group, primary, first, second
+
+
+@pytest.mark.parametrize(("counts", "step"), [((1, 0), 2), ((2, 1), 2), ((1, 1), 1)])
+def test_a_primary_prefers_the_successor_that_lacks_the_least_code(counts, step):
+    _, primary, _, _ = lacking_code(*counts)
+
+    assert primary.node.handover_policy.best() == (primary.slot + step) % 3
+
+
+@pytest.mark.parametrize("is_disconnected", [False, True])
+@pytest.mark.parametrize(("counts", "step"), [((1, 0), 2), ((1, 1), 1)])
+def test_after_a_failure_the_replica_with_more_code_leads(counts, step, is_disconnected):
+    group, old, *others = lacking_code(*counts)
+
+    group.isolate(old.slot)
+    for desk in others if is_disconnected else ():
+        desk.node.on_disconnected(old.slot)
+
+    assert group.primary(but=old.slot).slot == (old.slot + step) % 3
+
+
+def test_a_replica_without_the_code_stays_primary_if_it_was_chosen():
+    group, old, chosen, _ = lacking_code(1, 0)
+
+    old.node.hand_over(chosen.slot)
+    group.times.run(1_000)
+
+    assert group.primary() is chosen
+    assert fitter_after(group, chosen, HANDOVER_INTERVAL_NS) is None
+
+
+def test_a_rollback_ends_without_the_code_although_the_drained_primary_has_it():
+    group, old, first, _ = lacking_code(1, 1)
+    old.node.replica.state.is_drained = True
+
+    old.node.hand_over(None)
+    group.times.run(1_000)
+
+    assert group.primary() is first

@@ -36,9 +36,11 @@ def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
     return tuple(sorted(found, key=_rank))
 
 
-def _rank(candidate: Candidate) -> tuple[bool, int, int, int]:
+def _rank(candidate: Candidate) -> tuple[bool, int, int, int, int]:
+    """Missing code only lowers the rank, because a rollback ends with no replica that has it."""
     replica = candidate.replica
-    return not candidate.is_eligible, replica.lag_ops or 0, replica.lag_ms or 0, replica.slot
+    lag = replica.lag_ops or 0, replica.lag_ms or 0
+    return not candidate.is_eligible, len(replica.missing_code), *lag, replica.slot
 
 
 def _candidate(replica: ReplicaView, *, needs_keys: bool) -> Candidate:
@@ -58,6 +60,8 @@ def _candidate(replica: ReplicaView, *, needs_keys: bool) -> Candidate:
     elif not replica.keeps_up or (replica.lag_ops or 0) > WINDOW_BATCHES_MAX:
         why_not = f"it is {replica.lag_ops:,} ops behind"
     text = f"{replica.status}, {replica.lag_ops or 0:,} ops behind, version {replica.version}"
+    if replica.missing_code:
+        text += f", lacks {', '.join(replica.missing_code)}"
     return Candidate(replica, why_not or text, why_not)
 
 

@@ -259,6 +259,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         repaired=report.repaired,
         log_fault=report.log_fault,
         key_id=report.key_id,
+        missing_code=report.missing_code,
         repaired_ago_ms=_repaired_ago_ms(report),
         refused=report.refused,
         silence_ms=report.silence_ms,

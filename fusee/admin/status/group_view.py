@@ -114,7 +114,7 @@ class ReasonCode(StrEnum):
     SETTINGS_DIFFER = "settings_differ"
     """The replicas disagree on a setting, so a failover would change what the group does."""
     CODE_MISSING = "code_missing"
-    """A backup lacks a version of a workflow, so it would hold open runs if it took over."""
+    """A backup lacks a workflow or a version that open runs or schedules need."""
     CERTIFICATE_EXPIRING = "certificate_expiring"
     CERTIFICATE_EXPIRED = "certificate_expired"
     """New connections are refused. Those that are open still work."""
@@ -228,6 +228,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """Why its next start would rebuild or refuse its log."""
     key_id: str = ""
     """The key with which it encrypts as the primary; empty if it would not encrypt."""
+    missing_code: tuple[str, ...] = ()
+    """The workflow versions that it lacks and that open runs or schedules need."""
 
     @property
     def is_reachable(self) -> bool:

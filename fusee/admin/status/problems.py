@@ -111,8 +111,9 @@ _REMEDIES = {
     ReasonCode.SETTINGS_DIFFER: "A failover would change what the group does. Finish the deploy,"
     " or give every replica the same value and restart it. To see a host's settings: fusee"
     " config show",
-    ReasonCode.CODE_MISSING: "{name} would hold those runs if it took over. Finish the deploy, or"
-    ' deploy that version there too. To count the runs: fusee runs count --query "status ='
+    ReasonCode.CODE_MISSING: "If {name} took over, it would hold those runs and start none for"
+    " those schedules, so handovers prefer another replica. Finish the deploy, or deploy that"
+    ' code there too. To count the runs: fusee runs count --query "status ='
     " 'running' GROUP BY version\"",
     ReasonCode.CERTIFICATE_EXPIRING: "Replace the certificate's files in place; they are used"
     " without a restart. To check the new files on their host: fusee config check",

@@ -1,4 +1,4 @@
-"""Find the schedules that cannot start their run, for the status and for its metric (AD-12)."""
+"""Find the schedules that cannot start a run, and the code that schedules need (AD-12, AD-22)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from fusee.engine.reports.list_types import ListRequest
 from fusee.record.schedules import SCHEDULE_WORKFLOW, SUMMARY
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import AsyncIterator, Awaitable, Callable
 
     from fusee.engine.reports.list_types import RunPage
 
@@ -25,9 +25,13 @@ class _Summary(msgspec.Struct, frozen=True):
     """A part of a schedule's row, which needs neither a key nor a replay (SC-6)."""
 
     name: str
+    workflow: str
     is_paused: bool
+    next_at: str | None
     waiting: int
     failed_starts: int
+    version: str | None = None
+    """The version that it starts, or None for the newest. Earlier releases do not store it."""
 
 
 _decode = msgspec.json.Decoder(_Summary).decode
@@ -35,14 +39,24 @@ _decode = msgspec.json.Decoder(_Summary).decode
 
 async def failing_schedules(find: Find) -> tuple[str, ...]:
     """Return the active schedules whose last attempt to start a waiting run has failed."""
-    names: set[str] = set()
+    failing = {one.name async for one in _active(find) if one.failed_starts and one.waiting}
+    return tuple(sorted(failing))
+
+
+async def scheduled_code(find: Find) -> set[tuple[str, str | None]]:
+    """Return the workflows that schedules will start, each with its version or None for any."""
+    return {
+        (one.workflow, one.version) async for one in _active(find) if one.next_at or one.waiting
+    }
+
+
+async def _active(find: Find) -> AsyncIterator[_Summary]:
+    """Yield the schedules that are not paused."""
     cursor: str | None = None
     while (page := await find(ListRequest(_QUERY, PAGE_RUNS_MAX, cursor))) is not None:
         for run in page.rows:
-            if (stored := run.attributes.get(SUMMARY)) is not None:
-                row = _decode(str(stored.value))
-                if row.failed_starts and row.waiting and not row.is_paused:
-                    names.add(row.name)
+            stored = run.attributes.get(SUMMARY)
+            if stored is not None and not (row := _decode(str(stored.value))).is_paused:
+                yield row
         if (cursor := page.cursor) is None:
             break
-    return tuple(sorted(names))

@@ -31,7 +31,7 @@ def takeover_problems(
         if report.key_problem:
             yield Reason(ReasonCode.KEYS_DIFFER, f"{name} {report.key_problem}", name)
         if report.missing_code and not is_primary:
-            text = f"{name} lacks {', '.join(report.missing_code)}, which open runs need"
+            text = f"{name} lacks {', '.join(report.missing_code)}, which open runs or schedules need"
             yield Reason(ReasonCode.CODE_MISSING, text, name)
         if (expiry := certificate_problem(report.certificate, name)) is not None:
             yield expiry

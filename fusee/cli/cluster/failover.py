@@ -37,9 +37,7 @@ if TYPE_CHECKING:
 
 
 @click.command("failover")
-@click.option(
-    "--to", metavar="REPLICA", help="The new primary. [default: the replica with the least lag]"
-)
+@click.option("--to", metavar="REPLICA", help="The new primary. [default: the best successor]")
 @click.option(
     "--unplanned",
     is_flag=True,

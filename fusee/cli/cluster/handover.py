@@ -18,6 +18,7 @@ from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import Seconds, waiting_option
+from fusee.cli.output import visible
 from fusee.cli.target.group import failure_of_call
 from fusee.wire.admin_messages import (
     GRACE_MS_MAX,
@@ -77,6 +78,8 @@ async def hand_over(
         view.group_id, move.view, move.to.slot, round(grace_s * 1000), operator_name()
     )
     note(f"asking {move.primary.name} to hand over to {move.to.name}, at op {move.head_op:,}")
+    if missing := ", ".join(move.to.missing_code):
+        note(f"warning: {move.to.name} lacks {visible(missing)}, which open runs or schedules need")
     cut_off: tuple[InterruptedStep, ...] = ()
     answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
     try:

@@ -239,7 +239,9 @@ class _Scheduler:
 
     def _publish(self) -> None:
         """Store the schedule's row in a search attribute, so that a list needs no replay (SC-6)."""
-        row = views.row_of(self._name, self._definition, self.state)
+        row = msgspec.to_builtins(views.row_of(self._name, self._definition, self.state))
+        if self._definition.version is not None:
+            row["version"] = self._definition.version  # Each replica checks that it has it (AD-22).
         summary = Attribute(AttributeKind.TEXT, msgspec.json.encode(row).decode())
         self._activation.search.change({SUMMARY: summary})
 

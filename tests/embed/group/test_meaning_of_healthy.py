@@ -16,7 +16,7 @@ from random import Random
 import pytest
 from click.testing import CliRunner
 
-from fusee import BackupConfig, Cluster, Context, Engine, FuseeError, Query, workflow
+from fusee import BackupConfig, Cluster, Context, Cron, Engine, FuseeError, Query, workflow
 from fusee.cli.main import cli
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.environment import Environment
@@ -132,6 +132,45 @@ async def test_the_status_says_whether_a_replica_could_take_over(tmp_path, diffe
 
         assert can_lose.exit_code == 0, "the restart that fixes it must be allowed"
         assert await takes_over_with_nothing_lost(group, odd) == (code is None)
+
+
+@workflow(name="report", version="1")
+async def report_1(ctx: Context) -> None:
+    pass
+
+
+@workflow(name="report", version="2")
+async def report_2(ctx: Context) -> None:
+    pass
+
+
+@pytest.mark.parametrize(
+    ("version", "kept", "named"), [(None, (), "report,"), ("2", (report_1,), "report@2,")]
+)
+@in_loop
+async def test_a_replica_that_lacks_the_code_of_an_active_schedule_is_reported_and_avoided(
+    tmp_path, version, kept, named
+):
+    group = ConfiguredReplicas(tmp_path, (), found(tmp_path), free_addresses())
+    code = {name: (waits, *(kept if name == "b" else (report_1, report_2))) for name in NAMES}
+    try:
+        await asyncio.gather(*(group.open(name, workflows=code[name]) for name in NAMES))
+        await until(group.codes, lambda codes: not codes, every_s=0.05)
+        while await group.primary() != "a":
+            await group.command("cluster", "failover", "--to", "a", "--yes")
+        schedules = group.engines["c"].schedules
+        await schedules.options(version=version).put("nightly", Cron("0 0 29 2 *"), report_2)
+        await until(group.codes, lambda codes: codes == ["code_missing"], every_s=0.05)
+
+        said = await group.command("cluster", "check")
+        drained = await group.command("node", "drain", "--replica", "a", "--timeout", "200")
+        await schedules.pause("nightly")
+
+        assert f"b lacks {named}" in said.stdout
+        assert "c is now the primary" in drained.stdout
+        await until(group.codes, lambda codes: not codes, every_s=0.05)
+    finally:
+        await asyncio.gather(*(group.close(name) for name in list(group.engines)))
 
 
 @in_loop
