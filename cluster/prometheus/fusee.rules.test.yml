@@ -90,6 +90,16 @@ tests:
           - {labels: '{alertname="FuseeCertificateExpiring"}', value: 1}
           - {labels: '{alertname="FuseeCertificateRejected"}', value: 1}
 
+  - name: a server rejects the certificate for its workers
+    interval: 1m
+    input_series:
+      - {series: 'fusee_problem{instance="a",code="certificate_rejected"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="FuseeCertificateRejected"}', value: 1}
+
   - name: an engine ignores a jump of its clock
     interval: 1m
     input_series:

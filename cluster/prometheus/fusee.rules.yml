@@ -115,11 +115,11 @@ groups:
           summary: 'The certificate of {{ $labels.replica }} ends soon: renew its files'
           runbook: docs/monitoring.md#fuseecertificateexpiring
       - alert: FuseeCertificateRejected
-        expr: fusee_tls_renewal_rejected == 1
+        expr: fusee_tls_renewal_rejected == 1 or ignoring (code) fusee_problem{code="certificate_rejected"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.replica }} does not use its renewed certificate: its log says why'
+          summary: '{{ or $labels.replica $labels.instance }} does not use its renewed certificate: its log says why'
           runbook: docs/monitoring.md#fuseecertificaterejected
       - alert: FuseeEngineStopped
         expr: fusee_replica_status{status="stopped"} == 1
@@ -309,7 +309,7 @@ groups:
           code!~"no_primary|no_quorum|undecided|not_initialised|engine_blocked|clock_apart|clock_jumped",
           code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
           code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
-          code!~"certificate_expiring|certificate_expired|schedule_cannot_start",
+          code!~"certificate_expiring|certificate_expired|certificate_rejected|schedule_cannot_start",
           code!~"no_workers|worker_lost|shards_reserved|shards_unowned"}[1m])) == 1
         for: 15m
         labels: {severity: warning}

@@ -15,3 +15,5 @@ class CertificateExpiry(msgspec.Struct, frozen=True):
     is_due: bool
     """Whether it has expired, or will so soon that it should have been renewed."""
     has_expired: bool
+    rejection: str = ""
+    """Why the files that are now on disk are unusable, if they are. The next start would fail."""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.health.checks import Check, EngineStage, holds
 from fusee.admin.metrics.replica import Metric, Samples, flags_of_backup, has_primary
-from fusee.admin.status.certificates import code_of
+from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReasonCode
 from fusee.admin.status.members import is_clock_apart
 from fusee.admin.status.problems import EngineFacts, problems_of
@@ -61,8 +61,8 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
     status = vitals.status
     if status is None:
         return
-    if vitals.certificate is not None and (code := code_of(vitals.certificate.expiry)):
-        yield code
+    if vitals.certificate is not None:
+        yield from (one.code for one in certificate_problems(vitals.certificate.expiry, None))
     own = {
         ReasonCode.REPLICA_MOVED: status.is_displaced,
         ReasonCode.REPLICA_NOT_NORMAL: status.condition is not Condition.NORMAL,

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.group_view import BLOCKED, WRONG_KEYS, ReplicaRole, State
+from fusee.admin.status.group_view import BLOCKED, WRONG_KEYS, ReasonCode, ReplicaRole, State
 from fusee.admin.status.members import largest_connected_set
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
@@ -104,4 +104,7 @@ def loss_of(view: GroupView, name: str) -> LossImpact | None:
         why = "; ".join(f"{one.name} {one.lead_obstacle}" for one in left)
         text = f"{said}, but none of them could run the workflows: {why}"
         return LossImpact(False, text, lost.role is ReplicaRole.PRIMARY)
-    return LossImpact(True, f"{said}; {view.quorum} are needed", lost.role is ReplicaRole.PRIMARY)
+    text = f"{said}; {view.quorum} are needed"
+    if ReasonCode.CERTIFICATE_REJECTED in (one.code for one in view.reasons if one.replica == name):
+        text += f". But {name} could not start again until its certificate files are corrected"
+    return LossImpact(True, text, lost.role is ReplicaRole.PRIMARY)

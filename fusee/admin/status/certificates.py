@@ -1,4 +1,4 @@
-"""Report certificates that expire soon or have expired (AD-23). Does no I/O.
+"""Report certificates that expire soon, have expired or were rejected (AD-23). Does no I/O.
 
 Connections that are open outlive their certificates. A group may therefore go on committing while
 the command can reach none of its quorum, and nothing is lost that a recovery could bring back.
@@ -12,22 +12,23 @@ from typing import TYPE_CHECKING
 from fusee.admin.status.group_view import Reason, ReasonCode
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from fusee.base.certificate_expiry import CertificateExpiry
 
 
-def code_of(expiry: CertificateExpiry | None) -> ReasonCode | None:
-    """Return the problem of a chain of certificates, if it has one."""
-    if expiry is None or not expiry.is_due:
-        return None
-    return ReasonCode.CERTIFICATE_EXPIRED if expiry.has_expired else ReasonCode.CERTIFICATE_EXPIRING
-
-
-def certificate_problem(expiry: CertificateExpiry | None, replica: str | None) -> Reason | None:
-    """Describe that problem. Without `replica`, the chain is the one that workers are shown."""
-    if expiry is None or (code := code_of(expiry)) is None:
-        return None
+def certificate_problems(expiry: CertificateExpiry | None, replica: str | None) -> Iterator[Reason]:
+    """Yield the problems of a chain. Without `replica`, it is the one that workers are shown."""
+    if expiry is None:
+        return
     which = f"certificate of {replica or 'the server'}"
-    if expiry.issuer_name:
-        which = f"issuer {expiry.issuer_name!r} of the {which}"
-    at = datetime.fromtimestamp(expiry.expires_at_s, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
-    return Reason(code, f"{which} {'expired' if expiry.has_expired else 'expires'} {at}", replica)
+    if expiry.is_due:
+        first = f"issuer {expiry.issuer_name!r} of the {which}" if expiry.issuer_name else which
+        at = datetime.fromtimestamp(expiry.expires_at_s, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+        if expiry.has_expired:
+            yield Reason(ReasonCode.CERTIFICATE_EXPIRED, f"{first} expired {at}", replica)
+        else:
+            yield Reason(ReasonCode.CERTIFICATE_EXPIRING, f"{first} expires {at}", replica)
+    if expiry.rejection:
+        text = f"renewed {which} rejected ({expiry.rejection})"
+        yield Reason(ReasonCode.CERTIFICATE_REJECTED, text, replica)

@@ -118,6 +118,8 @@ class ReasonCode(StrEnum):
     CERTIFICATE_EXPIRING = "certificate_expiring"
     CERTIFICATE_EXPIRED = "certificate_expired"
     """New connections are refused. Those that are open still work."""
+    CERTIFICATE_REJECTED = "certificate_rejected"
+    """The files on disk are unusable. The process works with the old ones until it restarts."""
     SCHEDULE_CANNOT_START = "schedule_cannot_start"
     STEP_STALLS_PRIMARY = "step_stalls_primary"
     """Several primaries have stalled and were deposed while the same steps were running."""

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.certificates import certificate_problem
+from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
 from fusee.base.worker_report import WorkerReport
@@ -120,6 +120,9 @@ _REMEDIES = {
     ReasonCode.CERTIFICATE_EXPIRED: "No data is lost, and open connections still work, so restart"
     " nothing. Replace the certificate's files in place, or correct a wrong clock. To check the"
     " new files on their host: fusee config check",
+    ReasonCode.CERTIFICATE_REJECTED: "The process still uses its old certificate, but could not"
+    " start again, so do not restart it. Correct the files in place; they are used without a"
+    " restart. To check them on their host: fusee config check",
     ReasonCode.SCHEDULE_CANNOT_START: "Deploy the workflow that the schedule starts, make room in"
     " its queue, or replace its definition. It tries again at least every 5 minutes. To see the"
     " error: fusee schedule show NAME",
@@ -263,8 +266,7 @@ def _missing_code_remedy(code: MissingCode) -> str:
 
 
 def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
-    if (expiry := certificate_problem(report.certificate, None)) is not None:
-        yield expiry
+    yield from certificate_problems(report.certificate, None)
     if not report.workers and report.key_refusal:
         yield Reason(
             ReasonCode.NO_WORKERS,

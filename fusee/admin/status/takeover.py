@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.status.certificates import certificate_problem
+from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import Reason, ReasonCode, ReplicaRole
 from fusee.admin.status.problems import remedy_of
 from fusee.base.replica_settings import differing_keys
@@ -31,10 +31,11 @@ def takeover_problems(
         if report.key_problem:
             yield Reason(ReasonCode.KEYS_DIFFER, f"{name} {report.key_problem}", name)
         if report.missing_code and not is_primary:
-            text = f"{name} lacks {', '.join(report.missing_code)}, which open runs or schedules need"
+            text = (
+                f"{name} lacks {', '.join(report.missing_code)}, which open runs or schedules need"
+            )
             yield Reason(ReasonCode.CODE_MISSING, text, name)
-        if (expiry := certificate_problem(report.certificate, name)) is not None:
-            yield expiry
+        yield from certificate_problems(report.certificate, name)
     settings = {one.name: said.settings for one, said in answered if said.settings is not None}
     if keys := differing_keys(settings.values()):
         text = f"the replicas differ in {' and '.join(keys)}"

@@ -49,6 +49,7 @@ SOON_S = 14 * 86_400
 """A certificate that expires within this time causes a daily warning."""
 _SOON_PART = 6
 """A short-lived certificate causes it only in its last sixth, after automatic renewal is due."""
+_REJECTION_CHARS_MAX = 400
 _OUT_OF_DATE = (9, 10)
 """X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
 _WRONG_PURPOSE = 26
@@ -62,8 +63,8 @@ class Tls:
         """Read the files. Raises `TlsRefused`."""
         self.reloads = {"ok": 0, "rejected": 0}
         """The number of reloads, by outcome."""
-        self.is_rejected = False
-        """Whether the files on disk were rejected, so that older ones are still in use."""
+        self._rejection = ""
+        """Why the files on disk were rejected, if they were."""
         self.names: frozenset[str]
         self.expires_at_s: float
         """The Unix time at which the first certificate of the chain expires."""
@@ -80,6 +81,11 @@ class Tls:
         self.listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
         """The listener's permanent context. It switches each handshake to the newest context."""
         self.listening.sni_callback = self._hand_over
+
+    @property
+    def is_rejected(self) -> bool:
+        """Whether the files on disk were rejected, so that older ones are still in use."""
+        return bool(self._rejection)
 
     @property
     def calling(self) -> ssl.SSLContext:
@@ -110,8 +116,8 @@ class Tls:
 
     def expiry(self, now_s: float) -> CertificateExpiry:
         """Any thread: return the end of the chain that is in use, as of a Unix time."""
-        end_s = self.expires_at_s
-        return CertificateExpiry(self._issuer_name, end_s, now_s >= self._soon_s, now_s >= end_s)
+        end_s, is_due = self.expires_at_s, now_s >= self._soon_s
+        return CertificateExpiry(self._issuer_name, end_s, is_due, now_s >= end_s, self._rejection)
 
     def refresh(self) -> None:
         """Reload the files if they have changed. Unusable files are logged once."""
@@ -134,6 +140,8 @@ class Tls:
         if abs(now_s - self._checked_at_s) < CHECK_S:
             return
         self._checked_at_s = now_s
+        if self.is_rejected and _are_usable(self._files):
+            self._fingerprint = []  # A corrected permission, or a date that has come, changes none.
         self.refresh()
         # abs() allows for a clock that was set back.
         if now_s >= self._soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
@@ -153,13 +161,15 @@ class Tls:
         )  # First, so that a concurrent write is seen as a change.
         try:
             loaded = _load(self._files)
-        except TlsRefused:
+        except TlsRefused as error:
             self.reloads["rejected"] += 1
-            self.is_rejected = True
+            # The first sentence says what is wrong. A path need not be valid Unicode.
+            cause = str(error).partition(". ")[0][:_REJECTION_CHARS_MAX]
+            self._rejection = cause.encode(errors="backslashreplace").decode()
             raise
         self._take(*loaded)
         self.reloads["ok"] += 1
-        self.is_rejected = False
+        self._rejection = ""
 
     def _take(self, listening: ssl.SSLContext, calling: ssl.SSLContext, chain: Chain) -> None:
         self._current, self._calling = listening, calling
@@ -230,6 +240,14 @@ def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, Chain]:
             " <replica>.<cluster>.fusee.internal"
         )
     return listening, calling, chain
+
+
+def _are_usable(files: TlsFiles) -> bool:
+    try:
+        _load(files)
+    except (TlsRefused, OSError):
+        return False
+    return True
 
 
 def _advice(files: TlsFiles, error: ssl.SSLCertVerificationError) -> str:

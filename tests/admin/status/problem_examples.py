@@ -54,8 +54,8 @@ def server(*, is_leaving=None, reserved=0, free=0, **more):
     return measured(workers=WorkerReport(workers, 0, shards, 5_000, {}, **more))
 
 
-def certificate(*, has_expired):
-    expiry = CertificateExpiry("", 2e9, True, has_expired)
+def certificate(*, has_expired=False, rejection=""):
+    expiry = CertificateExpiry("", 2e9, not rejection, has_expired, rejection)
     return engine(certificate=Certificate(2e9, {}, expiry=expiry))
 
 
@@ -90,6 +90,7 @@ EXAMPLES = {
     ReasonCode.CODE_MISSING: node(missing_code=("order@2",), is_leading=False),
     ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
+    ReasonCode.CERTIFICATE_REJECTED: certificate(rejection="a.key: Permission denied"),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
     ReasonCode.CLOCK_JUMPED: engine(ignored_jump_us=3 * 86_400_000_000),
     ReasonCode.TIME_AHEAD: engine(time_ahead_us=60_000_000),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import ssl
 import time
 from datetime import UTC, datetime, timedelta
@@ -14,7 +15,7 @@ pytest.importorskip("cryptography", reason="cryptography is not for this platfor
 
 from fusee.admin.plans.failover import FailoverRefused, view_change_targets
 from fusee.admin.status.candidates import loss_of
-from fusee.admin.status.certificates import certificate_problem
+from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
@@ -71,8 +72,44 @@ def test_an_authority_that_is_trusted_but_not_in_the_chain_does_not_count(tmp_pa
 def test_a_short_lived_certificate_is_no_problem_before_its_renewal_is_overdue(tmp_path):
     tls = issued(tmp_path, "r0", own_days=6)
 
-    assert certificate_problem(tls.expiry(time.time() + 4 * DAY_S), "r0") is None
-    assert certificate_problem(tls.expiry(time.time() + 5.5 * DAY_S), "r0") is not None
+    assert not list(certificate_problems(tls.expiry(time.time() + 4 * DAY_S), "r0"))
+    assert list(certificate_problems(tls.expiry(time.time() + 5.5 * DAY_S), "r0"))
+
+
+def test_a_rejected_renewal_is_a_problem_until_the_files_are_corrected(tmp_path):
+    tls = issued(tmp_path, "r1", own_days=365)
+    renewed = Authority.at(tmp_path, "orders").issue(tmp_path / "renewed", "r1")
+
+    def status():
+        tls.refresh()
+        replies = [standing(0), standing(1, certificate=tls.expiry(time.time())), standing(2)]
+        return evaluate_group([heard(one) for one in replies])
+
+    renewed.certificate.replace(tmp_path / "r1.pem")
+    half_renewed = status()
+    renewed.key.replace(tmp_path / "r1.key")
+
+    (reason,) = half_renewed.reasons
+    assert (reason.code, reason.replica) == ("certificate_rejected", "r1")
+    assert "r1.key do not belong together" in reason.text
+    assert "r1 could not start again" in loss_of(half_renewed, "r1").text
+    assert "could not start" not in loss_of(half_renewed, "r2").text
+    assert status().state == "healthy"
+
+
+def test_rejected_files_are_tried_again_although_they_look_unchanged(tmp_path):
+    tls = issued(tmp_path, "r1", own_days=365)
+    good = (tmp_path / "r1.key").read_bytes()
+    (tmp_path / "r1.key").write_bytes(bytes(len(good)))
+    tls.refresh()
+    assert tls.is_rejected
+    rejected = (tmp_path / "r1.key").stat()
+
+    (tmp_path / "r1.key").write_bytes(good)
+    os.utime(tmp_path / "r1.key", ns=(rejected.st_atime_ns, rejected.st_mtime_ns))
+    tls.tick(time.time())
+
+    assert not tls.is_rejected
 
 
 def test_the_certificate_that_a_server_shows_its_workers_is_reported(tmp_path):
