@@ -212,8 +212,11 @@ class LocalDispatcher:
         finally:
             self.waiters.discard(future)
 
-    async def in_slices(self, job: Callable[[], bool]) -> None:
-        """Wait for a job that only reads. It ends with the call, the reign or its own error."""
+    async def in_slices(self, workflow_id: str, job: Callable[[], bool]) -> None:
+        """Wait for a job that only reads a run. It ends with the call, the reign or its own error.
+
+        Raises `NotPrimary` if the run's shard has moved meanwhile.
+        """
         future: asyncio.Future[None] = self.loop.create_future()
         reign_began_us = self.core.reign_began_us
 
@@ -231,12 +234,17 @@ class LocalDispatcher:
         self.check_usable()
         if self.core.reign_began_us != reign_began_us:
             raise NotPrimary("the primary has changed meanwhile; ask again")
+        self.check_owned(workflow_id)
+
+    def check_owned(self, workflow_id: str) -> None:
+        """Raise `NotPrimary` if the shard of an ID belongs to another worker."""
+        if not self.core.owns(workflow_id):
+            raise NotPrimary(NOT_OWNED)
 
     async def wait_for_index(self, miss: IndexMiss) -> None:
         """Wait for the answer to a worker's look-up. Raises `NotPrimary` for another's ID."""
         self.check_usable()
-        if not self.core.owns(miss.workflow_id):
-            raise NotPrimary(NOT_OWNED)
+        self.check_owned(miss.workflow_id)
         await self.wait(lambda take: miss.when_known(partial(take, None)))
 
     async def confirmed(self) -> None:

@@ -5,8 +5,6 @@ from __future__ import annotations
 from itertools import chain
 from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
-from fusee.base.errors import NotPrimary
-from fusee.client.local import NOT_OWNED
 from fusee.engine.commands.query import view_of
 from fusee.engine.commands.reset_plan import Choice, Source
 from fusee.engine.long_replay import decoder_if_long
@@ -57,9 +55,7 @@ async def prepare_source(
                 yield from source.prepare(Choice(positions[0], reapply, fork_ordinal))
 
     pieces = scan()
-    await local.in_slices(lambda: next(pieces, _ENDED) is None)
-    if not local.core.owns(workflow_id):
-        raise NotPrimary(NOT_OWNED)
+    await local.in_slices(workflow_id, lambda: next(pieces, _ENDED) is None)
     return source
 
 
@@ -76,5 +72,4 @@ async def call_prepared(
         except IndexMiss as raised:
             miss = raised.with_traceback(None)
         await local.wait_for_index(miss)
-        if not local.core.owns(miss.workflow_id):
-            raise NotPrimary(NOT_OWNED)
+        local.check_owned(miss.workflow_id)

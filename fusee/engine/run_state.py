@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -35,7 +35,7 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
 
     from fusee.engine.journal_decoder import JournalDecoder
     from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
@@ -536,7 +536,12 @@ def records_of(
     return decoded + run.codec.decode_journal(run.head, rest, strict=strict)
 
 
+def encoded_turns(run: RunState | FinishedRun) -> Sequence[bytes | memoryview]:
+    """Return the turns of a run as they are stored. For a `RunState`, the sequence may grow."""
+    return run.groups if isinstance(run, RunState) else split_journal(run.journal)
+
+
 def newest_records(run: RunState | FinishedRun) -> Iterator[AnyRecord]:
     """Yield the records of `records_of` from the last one back, and decode only those turns."""
-    for turn in reversed(run.groups if isinstance(run, RunState) else split_journal(run.journal)):
+    for turn in reversed(encoded_turns(run)):
         yield from reversed(run.codec.decode(run.head, turn))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
-from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.run_state import FinishedRun, RunState, encoded_turns
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.encryption.turns import encrypted_in, has_data
 from fusee.record.group import decode_journal, decode_records, encode_journal, split_journal
@@ -44,7 +44,7 @@ def newest_key_id(table: RunTable) -> str:
     Raises `RunStoreDamaged`.
     """
     found = [
-        _last_ciphertext(run.groups if isinstance(run, RunState) else split_journal(run.journal))
+        _last_ciphertext(encoded_turns(run))
         for run in islice(table.in_memory(), _RUNS_IN_MEMORY_MAX)
     ]
     # Deleted and hidden runs have numbers too, so look further back until there is a ciphertext.

@@ -11,9 +11,8 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import astuple, replace
 
 from fusee.api import requests
-from fusee.base.errors import FuseeError, NotPrimary
+from fusee.base.errors import FuseeError
 from fusee.base.ids import Ticket
-from fusee.client.local import NOT_OWNED
 from fusee.client.results import within
 from fusee.engine.commands.query import view_of
 from fusee.engine.encryption import check_readable, without_data
@@ -105,7 +104,7 @@ async def show(
 
         pieces = fill_journal(entries, turns, full_inputs=request.full_inputs)
         if history.is_long:
-            await _in_slices(local, workflow_id, partial(next, pieces, False))
+            await local.in_slices(workflow_id, partial(next, pieces, False))
         else:
             all(pieces)
     info = await _with_later_runs(local, info)
@@ -125,14 +124,8 @@ async def _decode(
     if decoder is None:
         turns = records_of(run)
         return build_history(turns), turns
-    await _in_slices(local, run.workflow_id, decoder.advance)
+    await local.in_slices(run.workflow_id, decoder.advance)
     return decoder.finish(), decoder.turns
-
-
-async def _in_slices(local: LocalDispatcher, workflow_id: str, job: Callable[[], bool]) -> None:
-    await local.in_slices(job)
-    if not local.core.owns(workflow_id):
-        raise NotPrimary(NOT_OWNED)
 
 
 async def _with_later_runs(local: LocalDispatcher, info: describe.RunInfo) -> describe.RunInfo:

@@ -21,9 +21,9 @@ from fusee.engine.journal_copy import append_copy
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
 from fusee.engine.reset_types import ResetResult, StoredTurns
-from fusee.engine.run_state import RunState
+from fusee.engine.run_state import RunState, encoded_turns
 from fusee.journal.links import Links
-from fusee.record.group import STARTS, split_journal
+from fusee.record.group import STARTS
 from fusee.record.kinds import Status, UpdatesKnown
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ PAGE_BYTES = 4 * MIB
 
 def turns_of(run: RunState | FinishedRun, first: int) -> StoredTurns:
     """Return the stored turns of a run from an index on. They never change, so pages fit."""
-    turns = run.groups if isinstance(run, RunState) else split_journal(run.journal)
+    turns = encoded_turns(run)
     page: list[bytes] = []
     size_bytes = 0
     while first + len(page) < len(turns) and size_bytes < PAGE_BYTES:

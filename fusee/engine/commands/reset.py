@@ -34,12 +34,12 @@ from fusee.engine.ops.continue_as_new import inherit
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.reopening import notify_parent
 from fusee.engine.reset_types import ResetResult
-from fusee.engine.run_state import RunState, records_of
+from fusee.engine.run_state import RunState, encoded_turns, records_of
 from fusee.engine.run_table import reset_reasons
 from fusee.journal.control import read_control
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.record.encryption.turns import UnreadableTurn
-from fusee.record.group import INHERITED, STARTS, split_journal
+from fusee.record.group import INHERITED, STARTS
 from fusee.record.kinds import (
     NO_ACTOR,
     Continues,
@@ -207,7 +207,7 @@ def is_partial(run: RunState | FinishedRun) -> bool:
     """Return whether a run has only a part of the journal that a reset should have given it."""
     if (reset := run.reset) is None:
         return False
-    turns = run.groups if isinstance(run, RunState) else split_journal(run.journal)
+    turns = encoded_turns(run)
     return len(turns) - (run.closed_status is not None) <= len(reset.groups)
 
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import BATCH_CLOSE_BYTES, REPEATED_LISTED_MAX
 from fusee.engine.reset_types import RepeatedOperation, ResetResult
-from fusee.engine.run_state import RunState
+from fusee.engine.run_state import RunState, encoded_turns
 from fusee.journal.control import read_control
 from fusee.journal.history import add_turns, finish_history
 from fusee.journal.pieces import at_once, ends_piece, pieces, without_operations
@@ -27,7 +27,7 @@ from fusee.journal.prefix import (
     with_last_turn_at,
 )
 from fusee.journal.texts import operation_text
-from fusee.record.group import encode_records, split_journal
+from fusee.record.group import encode_records
 from fusee.record.kinds import (
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
@@ -54,11 +54,6 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import Actor, AnyRecord
-
-
-def turns_in(run: RunState | FinishedRun) -> list[bytes | memoryview]:
-    """Return the encoded turns that a run has now."""
-    return list(run.groups if isinstance(run, RunState) else split_journal(run.journal))
 
 
 class Choice(NamedTuple):
@@ -105,12 +100,12 @@ class Source:
         self.history = history
         self._workflow_id, self._ordinal = run.workflow_id, run.ordinal
         self._earlier = run.reset
-        self._turns = turns_in(run)
+        self._turns = list(encoded_turns(run))
         self._planned: tuple[Choice, Plan] | None = None
 
     def is_current(self, run: RunState | FinishedRun) -> bool:
         """Return whether the run still has exactly these records."""
-        return turns_in(run) == self._turns
+        return list(encoded_turns(run)) == self._turns
 
     def positions_of(self, to: int | str) -> list[int]:
         """Return each position that a number or the name of an operation may stand for."""
