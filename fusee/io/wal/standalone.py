@@ -137,7 +137,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
             known = msgspec.structs.replace(known, base=known.resume)
         reads_ahead &= not is_new  # One small segment is not worth a thread and its buffers.
         with ReadAhead(device.read) if reads_ahead else nullcontext(device) as reader:
-            scan = LogScan(reader.read, device.files(), known)
+            scan = LogScan(reader.read, device.files(), known, is_fresh=loaded is None)
             for batch in scan.batches():
                 on_batch(batch)
         end = scan.confirm(device.read)

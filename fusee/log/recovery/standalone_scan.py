@@ -51,13 +51,22 @@ class LogScan:
     It also collects the segments and builds an index.
     """
 
-    def __init__(self, read: ReadFunction, files: Iterable[str], superblock: Superblock) -> None:
+    def __init__(
+        self,
+        read: ReadFunction,
+        files: Iterable[str],
+        superblock: Superblock,
+        *,
+        is_fresh: bool = False,
+    ) -> None:
+        """`is_fresh` says that the caller has just formatted the directory, so it has no frames."""
         if superblock.is_of_group:
             raise DirectoryRefused(
                 "superblock: this directory belongs to a member of a group. Open it with its"
                 " cluster."
             )
         self._device_read = read
+        self._is_fresh = is_fresh
         self._unreadable: list[tuple[str, int]] = []
         self._superblock = superblock
         self._headers = load_headers(read, files, superblock)
@@ -164,7 +173,8 @@ class LogScan:
         found = windows[found_index].header
         place = LogPosition(found.number, found.file, found_offset, chain.op + 1)
         own = None if finding.case == 7 else place
-        evidence = find_evidence(self._read, self._headers[index:], search_from, chain, own)
+        searched = () if self._is_fresh else self._headers[index:]
+        evidence = find_evidence(self._read, searched, search_from, chain, own)
         evidence = self._sound(evidence, found.number)
         kind, case, reason = end_class(finding, evidence)
         end = LogEnd(
