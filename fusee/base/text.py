@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import codecs
-import re
 
-_LINE_END = re.compile("\r\n|[\r\n\N{LINE SEPARATOR}\N{PARAGRAPH SEPARATOR}]")
-_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]")
+from fusee.base.patterns import lazy_pattern
+
+_LINE_END = lazy_pattern("\r\n|[\r\n\N{LINE SEPARATOR}\N{PARAGRAPH SEPARATOR}]")
+_CONTROL = lazy_pattern(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]")
 
 
 def decode_text(data: bytes, errors: str = "strict") -> str:

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from fusee.base.advice import RESTORE_EVERYTHING
 from fusee.base.errors import DecodeError, KeyMissing, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.engine.core import WARNING
 from fusee.engine.program import HoldReason, detailed
 from fusee.engine.run_state import FinishedRun, Hold, records_of
 from fusee.engine.run_table import ENCRYPTION_MARKER
@@ -55,6 +54,9 @@ def begin_encryption(core: Core) -> None:
     decide_encryption(core)
     state = core.encryption
     if state.refuses_data:
+        # Commands import this module, and start faster without the engine's core.
+        from fusee.engine.core import WARNING
+
         problem = no_key_text(core) if state.encrypts or state.is_withheld else LEVEL_NEEDED
         held = "runs are held and " if state.encrypts else ""
         core.say([(WARNING, f"{problem}. Until then, {held}calls with data are refused")])

@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import re
 
+from fusee.base.patterns import lazy_pattern
 from fusee.record.failure.brief import TEXT_CHARS_MAX
 
 PATTERN_CHARS_MAX = 200
 _CUT_STEP_CHARS = 50
-_CONTROLS = re.compile(r"[\x00-\x20\x7f-\xa0\u2028\u2029]+")
-_VALUES = re.compile(
+_CONTROLS = lazy_pattern(r"[\x00-\x20\x7f-\xa0\u2028\u2029]+")
+_VALUES = lazy_pattern(
     r"""(?<![\w.+-]) [\w.+-]+ @ [\w-]+ (?: \. [\w-]+ )+  # An email address.
     | (?<![\w-]) [a-z_-]* \d [\w-]*                    # A word with a digit.
     | (?<![\w-]) [a-f]{8,} (?![\w-])                   # A hexadecimal ID that has no digit.
@@ -24,7 +25,7 @@ _VALUES = re.compile(
 )
 """The look-behinds keep the time linear. Other scripts are no word characters here, because some
 put no space between a word and a number."""
-_SERIES = re.compile(r"\*(?:[.,:+/= ]{1,2}\*)+")
+_SERIES = lazy_pattern(r"\*(?:[.,:+/= ]{1,2}\*)+")
 """The parts of a decimal, a time or an address, or the items of a list."""
 
 

@@ -23,7 +23,6 @@ from fusee.engine.reports.real_times import in_real_time
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.engine.run_table import RunTable
 from fusee.journal.history import History, build_history, size_bytes_in
-from fusee.journal.machine import JournalLimits
 from fusee.record.attributes import Attributes, changed, values_of
 from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import Unreadable
@@ -44,6 +43,7 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
+    from fusee.journal.machine import JournalLimits
     from fusee.record.failure.report import FailureReader
 
 LISTED_ATTEMPTS_MAX = 20
@@ -283,7 +283,7 @@ def status_word(status: Status | None) -> RunStatus:
 
 def describe(
     run: RunState | FinishedRun,
-    limits: JournalLimits | None = None,
+    limits: "JournalLimits | None" = None,
     table: RunTable | None = None,
     corrections: ClockCorrections = NO_CORRECTIONS,
 ) -> RunInfo:
@@ -322,7 +322,7 @@ def describe_history(
     run: RunState | FinishedRun,
     history: History,
     turns: Sequence[Sequence[AnyRecord]],
-    limits: JournalLimits | None,
+    limits: "JournalLimits | None",
     corrections: ClockCorrections = NO_CORRECTIONS,
 ) -> RunInfo:
     """Return the description of a run whose records are decoded already, and in real time."""
