@@ -306,6 +306,8 @@ WEB_CONNECTIONS_MAX = 1_000
 STEP_SLOTS_MAX = 500
 """How many attempts one step worker may run at a time. Each may need a connection."""
 STEP_LEASE_S = 10.0
+STEP_LOSSES_MAX = 3
+"""An attempt fails when this many step workers were lost while they ran it."""
 WEB_WAIT_S_MAX = 300.0
 """The longest time for which one HTTP request waits for a run."""
 

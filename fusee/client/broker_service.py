@@ -78,7 +78,7 @@ class BrokerService:
                 await self._wait_for(future)
         finally:
             self._broker.end_poll(poll)
-        return StepPollReply(self._lease_s, poll.calls, poll.stop, poll.status)
+        return StepPollReply(self._lease_s, poll.calls, poll.stop, poll.status, poll.ended)
 
     def _arm(self) -> None:
         self._timer = self._loop.call_later(self._lease_s / TICKS_PER_LEASE, self._tick)

@@ -13,6 +13,7 @@ is. The broker only matches, and keeps nothing but memory: owners offer again, a
 what they run. Calls and outcomes may be encrypted, and the broker never reads them.
 
 While an attempt may be running and no owner has its permits, the broker holds them (RP-9).
+An attempt that would fail at its next loss gets a step worker to itself (RP-10).
 
 Time is counted in ticks, so a broker whose process was suspended lets no lease lapse (RP-4).
 docs/internals/remote-steps.md has the rules.
@@ -28,8 +29,9 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from fusee.base.errors import Overloaded
-from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX
+from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.measurements import PoolUsage
+from fusee.engine.last_calls import LastCalls
 from fusee.engine.permits import LimitUse
 from fusee.wire.calls import OfferEvent
 
@@ -44,6 +46,8 @@ WAIT_TICKS = 2
 """A call waits for at most a third of a lease period, so that the next one renews in time."""
 ORPHAN_TICKS = 3 * TICKS_PER_LEASE
 """How long a running attempt, or its outcome, waits for its run's next owner."""
+LAST_CALL_TICKS_MAX = 360 * TICKS_PER_LEASE
+"""How long a last call keeps a step worker from other attempts. Some functions never end."""
 ATTEMPTS_MAX = 1_000_000
 """Beyond this many attempts, the broker takes none that only a step worker names."""
 OUTCOME_BYTES_MAX = 256 * MIB
@@ -63,6 +67,7 @@ class Poll:
     on_end: Callable[[], object]
     calls: list[tuple[str, bytes]] = field(default_factory=list[tuple[str, bytes]])
     stop: list[str] = field(default_factory=list[str])
+    ended: list[str] = field(default_factory=list[str])
     status: FinishStatus = "pending"
     claims: int = 0
     ticks: int = 0
@@ -135,6 +140,8 @@ class _Attempt:
     writes: dict[Poll, str] = field(default_factory=dict[Poll, str])
     """The writes that wait for an owner's answer, each with its digest."""
     losses: int = 0
+    runs_alone: bool = False
+    """Whether its offers wait in `LastCalls`, and not among the other ready ones."""
     orphan_ticks: int = 0
     limits: tuple[LimitUse, ...] = ()
 
@@ -155,6 +162,7 @@ class Broker:
         """The attempts that have a lease or an outcome."""
         self._ready: dict[str, dict[str, OrderedDict[_Offered, None]]] = {}
         """By pool and step, the offers that wait for a step worker, oldest first."""
+        self._last_calls: LastCalls[_Offered] = LastCalls(LAST_CALL_TICKS_MAX)
         self._has_new_ready = False
         self._polls: dict[Poll, None] = {}
         self._finishers: dict[str, list[Poll]] = {}
@@ -178,7 +186,9 @@ class Broker:
         running = Counter(attempt.pool for attempt in self._active if attempt.leases)
         return {
             pool: PoolUsage(
-                sum(map(len, self._ready.get(pool, {}).values())), running[pool], started
+                sum(map(len, self._ready.get(pool, {}).values())) + self._last_calls.count(pool),
+                running[pool],
+                started,
             )
             for pool, started in self._pools.items()
         }
@@ -267,7 +277,7 @@ class Broker:
             if poll in self._polls:  # Otherwise the owner hears "idle", and offers again.
                 assert poll is not None
                 poll.calls.append((offer.token, offer.call))
-                attempt.leases[offer.token] = _Lease(poll.asked.worker)
+                self._begin_lease(attempt, offer.token, poll.asked.worker)
                 offered.told = "running"
                 if attempt.pool in self._pools:
                     self._pools[attempt.pool] += 1
@@ -282,6 +292,7 @@ class Broker:
         if poll is not None:
             poll.claims -= 1
             self._woken[poll] = None
+            self._lower_load(poll.asked.worker)
         return poll
 
     def _remove(self, offered: _Offered) -> None:
@@ -368,21 +379,40 @@ class Broker:
         if token in attempt.outcomes:
             return None
         if (lease := attempt.leases.get(token)) is None:
-            lease = attempt.leases[token] = _Lease(poll.asked.worker)
+            lease = self._begin_lease(attempt, token, poll.asked.worker)
             self._update(attempt)
         lease.silent_ticks = 0
         if lease.is_stopping and token not in poll.stop:
             poll.stop.append(token)
             poll.has_news |= not lease.is_told
             lease.is_told = True
+            if self._is_over(attempt):
+                poll.ended.append(token)
         return attempt
+
+    def _begin_lease(self, attempt: _Attempt, token: str, worker: str) -> _Lease:
+        self._end_lease(attempt, token)
+        self._last_calls.change_load(worker, 1)
+        lease = attempt.leases[token] = _Lease(worker)
+        return lease
+
+    def _end_lease(self, attempt: _Attempt, token: str) -> None:
+        if (lease := attempt.leases.pop(token, None)) is not None and not lease.is_stopping:
+            self._lower_load(lease.worker)
+
+    def _lower_load(self, worker: str) -> None:
+        """Note that a step worker runs less. Its waiting polls may then get an attempt."""
+        last_calls = self._last_calls
+        last_calls.change_load(worker, -1)
+        if last_calls.queues or worker in last_calls.alone:
+            self._has_new_ready = True
 
     def _finish(self, poll: Poll, token: str, outcome: bytes) -> None:
         if token in self._ended:
             poll.status = self._ended[token]
             return
         attempt = self._attempt_of(_id_of(token))
-        attempt.leases.pop(token, None)
+        self._end_lease(attempt, token)
         self._finishers.setdefault(token, []).append(poll)
         if token not in attempt.outcomes:
             attempt.outcomes[token] = outcome
@@ -408,12 +438,17 @@ class Broker:
             for token, lease in list(attempt.leases.items()):
                 lease.silent_ticks += 1
                 if lease.silent_ticks > TICKS_PER_LEASE:
-                    del attempt.leases[token]
+                    self._end_lease(attempt, token)
                     attempt.losses += 1
+                    attempt.runs_alone = attempt.losses >= STEP_LOSSES_MAX - 1
+        self._has_new_ready |= bool(self._last_calls.queues or self._last_calls.alone)
+        for offered in self._last_calls.tick():
+            offered.attempt.runs_alone = False
+            changed.append(offered.attempt)
         if self._quiet_ticks:
             self._quiet_ticks -= 1
             changed = changed if self._quiet_ticks else list(self._attempts.values())
-        for attempt in changed:
+        for attempt in dict.fromkeys(changed):
             self._update(attempt)
         for name, session in list(self._sessions.items()):
             session.silent_ticks += 1
@@ -439,7 +474,7 @@ class Broker:
         for offered in wanted:
             is_cancelled |= offered.offer.state == "cancelled"
             is_claimed |= offered.claim is not None
-        is_over = attempt.id in self._ended or attempt.orphan_ticks > ORPHAN_TICKS
+        is_over = self._is_over(attempt)
         for token in list(attempt.outcomes) if is_over else ():
             self._decide(attempt, token, "refused")
         if is_over and attempt.writes:
@@ -456,6 +491,10 @@ class Broker:
         self._active.pop(attempt, None)
         if not attempt.offers:
             del self._attempts[attempt.id]
+
+    def _is_over(self, attempt: _Attempt) -> bool:
+        """Return whether no run wants the outcome of an attempt."""
+        return attempt.id in self._ended or attempt.orphan_ticks > ORPHAN_TICKS
 
     def _update_permits(self, attempt: _Attempt) -> None:
         """Hold an attempt's permits while it may be running and no owner has them (RP-9)."""
@@ -491,6 +530,7 @@ class Broker:
         for token, lease in attempt.leases.items():
             if not lease.is_stopping:
                 lease.is_stopping = True
+                self._lower_load(lease.worker)  # It may hang, so no last call waits for it.
                 for poll in self._polls:
                     if poll.asked.worker == lease.worker:
                         poll.stop.append(token)
@@ -498,7 +538,10 @@ class Broker:
 
     def _set_ready(self, offered: _Offered, is_ready: bool) -> None:
         pool, step = offered.offer.pool, offered.offer.step
-        if is_ready:
+        if offered.attempt.runs_alone:
+            self._last_calls.set_waiting(offered, offered.offer, is_ready)
+            self._has_new_ready = True
+        elif is_ready:
             self._ready.setdefault(pool, {}).setdefault(step, OrderedDict())[offered] = None
             self._has_new_ready = True
         elif (queue := self._ready.get(pool, {}).get(step)) and offered in queue:
@@ -516,7 +559,7 @@ class Broker:
                 self._serve(poll)
         if self._has_new_ready:
             self._has_new_ready = False
-            for poll in list(self._polls) if self._ready else ():
+            for poll in list(self._polls) if self._ready or self._last_calls.queues else ():
                 self._serve(poll)
 
     def _serve(self, poll: Poll) -> None:
@@ -532,6 +575,13 @@ class Broker:
     def _claim(self, poll: Poll) -> None:
         """Ask for the oldest offers. They are of one owner, so that a lost one delays no other."""
         asked, owner, size_bytes = poll.asked, None, 0
+        last_calls = self._last_calls
+        if asked.slots and (last_calls.queues or last_calls.alone):
+            heads = last_calls.choose(asked)
+            if heads:
+                self._claim_offer(poll, min(heads, key=lambda one: one.rank))
+            if heads is not None:
+                return
         while poll.claims < asked.slots:
             heads = [
                 next(iter(queue))
@@ -545,11 +595,16 @@ class Broker:
             size_bytes += offered.offer.size_bytes
             if owner and (offered.session is not owner or size_bytes > PAYLOAD_BYTES_MAX):
                 return
-            owner, offered.claim = offered.session, poll
-            poll.claims += 1
-            self._tell(offered, "claim")
-            for other in offered.attempt.offers:
-                self._set_ready(other, False)
+            owner = offered.session
+            self._claim_offer(poll, offered)
+
+    def _claim_offer(self, poll: Poll, offered: _Offered) -> None:
+        offered.claim = poll
+        poll.claims += 1
+        self._last_calls.change_load(poll.asked.worker, 1)
+        self._tell(offered, "claim")
+        for other in offered.attempt.offers:
+            self._set_ready(other, False)
 
     def _attempt_of(self, attempt_id: str) -> _Attempt:
         if attempt_id not in self._attempts:

@@ -49,7 +49,7 @@ from fusee.base.errors import (
 )
 from fusee.base.exceptions import add_note
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.logging import logger
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.commit_log import Pressure
@@ -81,8 +81,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 LOGGER = logger("fusee")
-LOSSES_MAX = 3
-"""An attempt fails when this many step workers were lost while they ran it."""
 OFFERS_MAX = 100_000
 """The most offers of one owner for one pool. Further attempts wait in the owner."""
 BATCH_MAX = 5_000
@@ -142,6 +140,11 @@ class RemoteAttempts:
     def __iter__(self) -> Iterator[Attempt]:
         return iter([remote.attempt for remote in self._by_number.values()])
 
+    @property
+    def running(self) -> list[Attempt]:
+        """The attempts that step workers run, also those whose outcome is not wanted."""
+        return [remote.attempt for remote in self._by_number.values() if remote.is_running]
+
     def is_running(self, attempt: Attempt) -> bool:
         """Return whether a step worker runs an attempt whose outcome is wanted."""
         remote = self._by_task.get(attempt.task)
@@ -196,10 +199,20 @@ class RemoteAttempts:
         remote.attempt.request_stop()
         if not remote.is_running:
             self._end(remote.attempt)
+        elif self._closes_with_run(remote):
+            return
         if remote.offer.number in self._by_number:
             self._change(remote, "cancelled", is_gated=True)
         else:
             self._on_idle(remote, losses=0)
+
+    def _closes_with_run(self, remote: _Remote) -> bool:
+        """Close a running attempt if its run has ended. Its function may then be killed (RP-11)."""
+        task = remote.attempt.task
+        assert isinstance(task, AttemptState)
+        if not task.run.is_open:
+            self._give_up(remote, "closed")
+        return not task.run.is_open
 
     def withdraw(self, tasks: Collection[StepTask], *, with_running: bool) -> list[StepTask]:
         """Remove and return those of `tasks` that are here. Running ones go on without an owner."""
@@ -301,19 +314,21 @@ class RemoteAttempts:
         """Tell the broker a new state. A gated one waits until all records so far are committed."""
         core, attempt = self._core, remote.attempt
         remote.is_early = bool(remote.offer.limits) and self._is_takeover
+        # The warning about a queue's slot needs to know when the function ends (LM-8).
+        is_watched = state == "closed" and remote.is_running and core.queues is not None
         remote.offer = offer = replace(
             remote.offer,
             version=remote.offer.version + 1,
             state=state,
             is_new=state != "left" and attempt.task.started.at_us > core.reign_began_us,
-            has_permits=attempt.has_permits,
+            has_permits=attempt.has_permits or (is_watched and not remote.offer.limits),
             token=token,
         )
 
         def send(_: object) -> None:
             if remote.offer is offer and offer.number in self._by_number:
                 self._link.send(replace(offer, call=call) if call else offer)
-                if state in ("left", "closed") and not attempt.has_permits:
+                if state in ("left", "closed") and not (attempt.has_permits or offer.has_permits):
                     self._forget(remote)
 
         if is_gated:
@@ -416,6 +431,8 @@ class RemoteAttempts:
         """Take over an attempt that an earlier owner has begun, or whose step worker is back."""
         attempt = remote.attempt
         remote.is_running, attempt.task.awaits_pool = True, False
+        if remote.offer.state == "cancelled" and self._closes_with_run(remote):
+            return
         self._begin(attempt)
         if remote.offer.state == "ready":
             self._change(remote, "waiting")
@@ -429,10 +446,13 @@ class RemoteAttempts:
             remote.is_running = False
             self._end(remote.attempt)
             remote.attempt = remote.attempt.renewed()
+            if losses == STEP_LOSSES_MAX - 1 and not task.cancel_requested:
+                text = "step '%s' of run %s has lost %d step workers, so its last call runs alone"
+                LOGGER.warning(text, task.name, task.run_key, losses)
         if task.cancel_requested:
             error = StepCancelled(f"step '{task.name}' was cancelled before it ran to its end")
             self._fail(remote, error, is_final=True)
-        elif losses >= LOSSES_MAX:
+        elif losses >= STEP_LOSSES_MAX:
             text = (
                 f"{losses} step workers of pool '{task.pool}' were lost while they ran step"
                 f" '{task.name}'; look for a crash, a lack of memory or a blocked process"
@@ -499,12 +519,12 @@ class RemoteAttempts:
         """Note that the run lacks items of a call. Fail the attempt if that keeps happening."""
         if token not in remote.incomplete:
             remote.incomplete += (token,)
-        if len(remote.incomplete) < LOSSES_MAX:
+        if len(remote.incomplete) < STEP_LOSSES_MAX:
             return False
         task = remote.attempt.task
         text = (
-            f"{LOSSES_MAX} calls of step '{task.name}' in pool '{task.pool}' have written items"
-            ' that leave a gap; check how the step worker counts "first" and "written"'
+            f"{STEP_LOSSES_MAX} calls of step '{task.name}' in pool '{task.pool}' have written"
+            ' items that leave a gap; check how the step worker counts "first" and "written"'
         )
         self._fail(remote, StepWorkerLost(text), is_final=False)
         return True

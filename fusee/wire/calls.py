@@ -118,6 +118,8 @@ class Offer(CallStruct, frozen=True):
     is_new: bool = False
     """No earlier broker can have handed it out."""
     has_permits: bool = False
+    """The broker then tells even a "left" or "closed" offer when the function has ended. An attempt
+    without `limits` may set it only for that."""
     token: Name = ""
     """With `call`, the token for the step worker. Else that of an outcome which is decided."""
     call: bytes = b""
@@ -183,6 +185,8 @@ class StepPollReply(CallStruct, frozen=True):
     """The token and the `StepCall` of each new attempt."""
     stop: list[str]
     status: FinishStatus
+    ended: list[str] = []
+    """The tokens in `stop` whose outcome would be refused. Older releases skip this field."""
 
 
 class StartReply(CallStruct, frozen=True, tag="began"):

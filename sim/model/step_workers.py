@@ -1,26 +1,28 @@
 """The step workers of a seed, which run its remote steps, and the rules from their side.
 
 They live outside all machines, and call any engine as the HTTP API would. Some of their attempts
-are lost, given back, or finished twice.
+are lost, given back, or finished twice. A few kill their step worker, with all that it runs.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
+from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.api.requests import PollStepsRequest
 from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.base.errors import UpgradeRequired
+from fusee.base.limits import STEP_LOSSES_MAX
 from fusee.record.failure.encode import encode_failure
 from fusee.wire.calls import StepPoll, StepPollReply, StepReport
 from sim.model.application import POOL, Declined
 from sim.model.semantics.events import StepCall
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Coroutine
+    from collections.abc import Awaitable, Callable, Coroutine
     from random import Random
 
     from fusee.api.step_documents import Kind
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 
 FAMILY: Final = "remote"
 LOSS_CHANCE: Final = 0.1
+FATAL_ONE_IN: Final = 8
 
 
 def has_pool(seed: int, without: frozenset[str]) -> bool:
@@ -57,6 +60,7 @@ class StepPoller:
         self._pause_s_max = pause_s_max
         self._stops: dict[str, asyncio.Event] = {}
         self._tasks: list[asyncio.Future[None]] = []
+        self._life = 0
 
     def start(self) -> None:
         """Begin to poll, unless that has begun."""
@@ -69,13 +73,21 @@ class StepPoller:
             if not (task := self._tasks.pop()).cancel() and not task.cancelled():
                 task.result()
 
+    def _restart(self) -> None:
+        """End all work, also the caller's, and poll under a new name."""
+        for task in self._tasks:
+            task.cancel()
+        self._life += 1
+        self._spawn(self._poll())
+
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Future[None]:
         self._tasks.append(asyncio.ensure_future(work))
         return self._tasks[-1]
 
     async def _ask(self, **fields: Any) -> StepPollReply:
         """Repeat a request until it is answered, and begin and stop what the answer says."""
-        request, gateway = PollStepsRequest(StepPoll("w", [POOL], **fields)), self._gateway
+        request = PollStepsRequest(StepPoll(f"w{self._life}", [POOL], **fields))
+        gateway = self._gateway
 
         def make(engine: Engine) -> Awaitable[StepPollReply]:
             return engine.runtime.client.call(request)
@@ -129,6 +141,13 @@ class StepWorkers(StepPoller):
         """Whether to check the limit "one". That needs a story in which no lease lapses."""
         self._limited: dict[str, str] = {}
         """By token, the key of each function that runs under that limit."""
+        self.is_fatal: Callable[[str, dict[str, Any]], bool] = self._is_drawn
+        """Takes a token and its call, and returns whether the function kills its step worker."""
+        self.checks_last_calls = False
+        """Whether to check RP-10. That needs a story with one broker, and no other losses."""
+        self._running: dict[str, str] = {}
+        """By attempt, the key of each function that runs."""
+        self._losses: Counter[str] = Counter()
         self._caller = caller
         self._inputs: dict[str, Any] = {}
 
@@ -149,6 +168,10 @@ class StepWorkers(StepPoller):
             for other in self._limited.values():
                 self._ledger.blame(f"step {call['key']} began while {other} had its permit (RP-9)")
             self._limited[token] = call["key"]
+        attempt_id = token.partition(".")[0]
+        if self.checks_last_calls:
+            self._check_neighbours(attempt_id, call["key"])
+        self._running[attempt_id] = call["key"]
         renewing, stop = self._spawn(self._renew(token)), self._stops[token]
         for _ in range(2 if plan["time_us"] else 0):
             if plan["heartbeat_us"]:
@@ -156,7 +179,11 @@ class StepWorkers(StepPoller):
             with suppress(TimeoutError):
                 async with asyncio.timeout(plan["time_us"] / 2e6):
                     await (asyncio.Event() if plan["is_stubborn"] else stop).wait()
+        if self.is_fatal(token, call):
+            self._die()
+            return
         self._limited.pop(token, None)
+        self._running.pop(attempt_id, None)
         outcome: dict[str, Any] = {"value": value}
         if (stop.is_set() and not plan["is_stubborn"]) or self._random.random() < self.loss_chance:
             outcome = {"value": f"{value} in part", "partial": True}
@@ -170,6 +197,24 @@ class StepWorkers(StepPoller):
             renewing.cancel()
             if status == "recorded":
                 self._check_recorded(token, call, outcome)
+
+    def _is_drawn(self, token: str, call: dict[str, Any]) -> bool:
+        """Choose by the attempt's ID, so that each of its calls is fatal."""
+        return self.loss_chance > 0 and int(token[:8], 16) % FATAL_ONE_IN == 0
+
+    def _die(self) -> None:
+        self._losses.update(list(self._running))
+        self._running.clear()
+        self._limited.clear()
+        self._restart()
+
+    def _check_neighbours(self, attempt_id: str, key: str) -> None:
+        """An attempt that would fail at its next loss runs alone, and has no call after that."""
+        if self._losses[attempt_id] >= STEP_LOSSES_MAX:
+            self._ledger.blame(f"step {key} was handed out after its last loss (RP-10)")
+        for other_id, other in self._running.items():
+            if STEP_LOSSES_MAX - 1 in (self._losses[attempt_id], self._losses[other_id]):
+                self._ledger.blame(f"step {key} began beside {other}, in a last call (RP-10)")
 
     async def _beat(self, report: StepReport) -> None:
         await self._ask(report=report)

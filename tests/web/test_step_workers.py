@@ -20,8 +20,8 @@ from click.testing import CliRunner
 import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, Retry, workflow
+from fusee.base.limits import STEP_LOSSES_MAX
 from fusee.cli.main import cli
-from fusee.executor.pools import LOSSES_MAX
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
@@ -466,7 +466,7 @@ async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_t
             def work():
                 with working(port) as failures:
                     assert "--key-file" in str(failures.get())
-                for _ in range(LOSSES_MAX):  # Each gives the attempt back, so none counts as lost.
+                for _ in range(STEP_LOSSES_MAX):  # Each gives the attempt back, so none is lost.
                     with working(port, keys=[bytes(range(1, 33))]) as failures:
                         assert isinstance(failures.get(), fusee.KeyMissing)
                 with working(port, keys=[bytes(range(1, 33)), KEY]):  # It is ahead in a rotation.

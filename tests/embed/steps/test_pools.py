@@ -339,6 +339,22 @@ async def test_a_paused_run_hands_out_no_step_and_a_terminated_one_takes_no_outc
         assert await worker.finish(token, value=[]) == "refused"
 
 
+@pytest.mark.parametrize("end", ["timeout", "termination", "cancellation"])
+@with_manual_time
+async def test_a_step_worker_hears_that_an_attempt_has_ended_only_if_no_run_waits_for_it(end):
+    async with opened() as engine:
+        worker = ScriptedWorker(engine)
+        run = await started(engine, **{"timeout": 1} if end == "timeout" else {})
+        token, _ = await worker.take()
+
+        if end != "timeout":
+            await (run.terminate() if end == "termination" else run.cancel())
+        await in_time(worker.keep(token))
+
+        reply = await in_time(worker.poll(0, [token]))
+        assert (reply.stop, reply.ended) == ([token], [] if end == "cancellation" else [token])
+
+
 @with_manual_time
 async def test_a_permit_returns_only_when_the_function_has_ended_not_at_its_timeout():
     async with opened() as engine:
@@ -402,6 +418,27 @@ async def test_a_new_run_waits_for_the_permit_of_an_attempt_that_may_still_run(
 
         await in_time(taking)
         assert [limit.in_use for limit in await engine.limits.list()] == [1]
+
+
+@with_manual_time
+async def test_a_run_that_ends_before_its_step_worker_is_back_leaves_the_permit_taken(tmp_path):
+    async with opened(tmp_path) as engine:
+        await started(engine, limited=True)
+        token, _ = await ScriptedWorker(engine).take()
+    async with opened(tmp_path) as engine:
+        run, worker = engine.get(embedding, "a"), ScriptedWorker(engine)
+        await until(run.describe, lambda info: info.pending and info.pending[0].pool)
+        await run.terminate()
+        await started(engine, "b", limited=True)
+        taking = asyncio.ensure_future(ScriptedWorker(engine, "other").take())
+
+        await in_time(until(lambda: worker.poll(0, [token]), lambda reply: reply.ended))
+        for _ in range(6):
+            await in_time(worker.poll(0, [token]))
+
+        assert not taking.done()
+        assert await worker.finish(token, value=[]) == "refused"
+        assert (await in_time(taking))[1]["key"] == "b/1/1"
 
 
 @with_manual_time

@@ -86,6 +86,7 @@ class StepsResponse(msgspec.Struct, omit_defaults=True):
     stop: list[str]
     lease: float
     status: FinishStatus | None = None
+    ended: list[str] = []
 
 
 async def poll_steps(call: ApiCall[NoParameters, PollBody]) -> StepsResponse:
@@ -151,7 +152,7 @@ async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | Non
         for token, data in reply.calls
     ]
     status = reply.status if report is not None and report.has_status else None
-    return StepsResponse(attempts, reply.stop, reply.lease_s, status)
+    return StepsResponse(attempts, reply.stop, reply.lease_s, status, reply.ended)
 
 
 ROUTES = tuple(

@@ -1,0 +1,6 @@
+DESCRIPTION = "The last call of an attempt goes to a step worker that runs others (RP-10)."
+MODULE = "fusee.engine.last_calls"
+FRAGMENT = "        if worker not in self._loads:\n"
+INSTEAD = "        if worker not in self._loads or queues:\n"
+LEVEL = "model"
+SCENARIO = "a_fatal_input_fails_only_its_step"
