@@ -11,7 +11,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal, NoReturn
 
 import click
 
@@ -23,7 +23,7 @@ from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import logger
 from fusee.base.text import decode_text, has_control_characters, stripped_lines
 from fusee.cli.app_loader import interceptors_option, load_interceptors, load_module
-from fusee.cli.exit_codes import ExitCode
+from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
@@ -31,6 +31,7 @@ from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
 from fusee.step_worker.connection import StepApi
+from fusee.step_worker.hung import KILL_AFTER_S
 from fusee.step_worker.worker import StepWorker
 from fusee.telemetry.export import exporting
 
@@ -90,6 +91,14 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
     help="How long running steps may go on after SIGTERM.",
 )
 @click.option(
+    "--kill-after",
+    default=f"{KILL_AFTER_S:g}s",
+    show_default=True,
+    metavar="DURATION",
+    help="How long a function may go on after its timeout or the end of its run. The process then"
+    " restarts itself, once its other steps have ended.",
+)
+@click.option(
     "--ready-file",
     type=click.Path(dir_okay=False, path_type=Path),
     metavar="FILE",
@@ -107,6 +116,7 @@ def work(
     cert_file: Path | None,
     interceptors: str | None,
     drain: str,
+    kill_after: str,
     ready_file: Path | None,
     log_level: str,
 ) -> None:
@@ -116,17 +126,15 @@ def work(
     server. On the first SIGTERM or Ctrl-C it takes no more, and gives back those that have not
     ended after --drain. A second signal ends it at once.
     """
-    try:
-        drain_s = seconds(drain)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--drain") from None
+    drain_s, kill_after_s = _seconds_of(drain, "--drain"), _seconds_of(kill_after, "--kill-after")
+    directory, variables = Path.cwd(), dict(os.environ)  # The application may change both.
     if ready_file is not None:
         ready_file = ready_file.absolute()  # The application may change the working directory.
         _remove_ready_file(ready_file)
     api = StepApi(urls, _token_in(token_file), _tls_of(ca_file, cert_file))
     steps, chain = _steps_of(modules, pools), chain_of(load_interceptors(interceptors))
     logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
-    ends: SimpleQueue[Exception | None] = SimpleQueue()
+    ends: SimpleQueue[Exception | Literal["hung"] | None] = SimpleQueue()
 
     def on_signal(number: int, frame: object) -> None:
         for stop in STOP_SIGNALS:
@@ -157,15 +165,42 @@ def work(
             interceptors=chain,
             on_failure=ends.put,
             on_ready=on_ready,
+            on_hung=lambda: ends.put("hung"),
+            kill_after_s=kill_after_s,
         )
         worker.start()
-        failure = ends.get()
+        end = ends.get()
         worker.close(drain_s)
     if ready_file is not None:
         with suppress(OSError):
             ready_file.unlink()
-    if failure is not None:
-        raise failure
+    if end == "hung":
+        for stop in STOP_SIGNALS:  # The next program would not know of a signal that is handled.
+            signal.signal(stop, signal.SIG_DFL)
+        end = _restart(directory, variables) if ends.empty() else ends.get()
+    if isinstance(end, Exception):
+        raise end
+
+
+def _seconds_of(duration: str, option: str) -> float:
+    try:
+        return seconds(duration)
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint=option) from None
+
+
+def _restart(directory: Path, variables: dict[str, str]) -> NoReturn:
+    """Execute the same command in this process. Python has no other way to end a thread."""
+    LOGGER.warning("the step worker restarts itself, to end its hung functions")
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(OSError, ValueError):
+            stream.flush()
+    try:
+        os.chdir(directory)
+        os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], variables)
+    except OSError as error:
+        text = f"cannot restart the step worker ({error}); start it again"
+        raise CommandFailed(ExitCode.FAILED, text) from None
 
 
 def _steps_of(modules: tuple[str, ...], pools: tuple[str, ...]) -> list[StepSpec]:

@@ -51,6 +51,7 @@ class Answer(msgspec.Struct):
     stop: list[str]
     lease: float
     status: str = ""
+    ended: list[str] = []
 
 
 class _Address(NamedTuple):

@@ -4,6 +4,7 @@
     one              polls for the free slots
     one              polls that name the running attempts, and so renew their leases
     one              heartbeats
+    one              nothing; it looks for functions that hang
     one for a slot   calls a function, and sends a finish, whose answer may bring the next attempt
     one for a call   writes, on the connection of its slot, if the function writes to a stream
 
@@ -57,6 +58,7 @@ from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.sdk.current import CURRENT, decode_details, encode_details
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
+from fusee.step_worker.hung import KILL_AFTER_S, HungFunctions
 from fusee.step_worker.items import ItemSender, check_nesting
 from fusee.telemetry import has_provider
 
@@ -101,6 +103,8 @@ class _Job(ObservedStep):
         """From when the next heartbeat may be sent."""
         self.interrupt: Callable[[], object] | None = None
         """Cancels the task of an async function, from any thread."""
+        self.runs_in: int | Awaitable[Any] | None = None
+        """The ID of the thread that has called the function, or what that call has returned."""
         self.items: ItemSender
         """Set before the function is called."""
         self._on_beat = on_beat
@@ -170,7 +174,8 @@ class StepWorker:
     """Runs steps of pools, at most `slots` at a time, from `start` until `close`.
 
     `on_ready` is called on its event loop when the API has first accepted it. `on_failure` is
-    called in any thread if it cannot go on.
+    called in any thread if it cannot go on. `on_hung` is called in any thread once it takes no more
+    attempts and runs only hung functions; the caller must then close it and end those threads.
     """
 
     def __init__(
@@ -183,6 +188,8 @@ class StepWorker:
         interceptors: InterceptorChain | None = None,
         on_failure: Callable[[Exception], None],
         on_ready: Callable[[], None] = lambda: None,
+        on_hung: Callable[[], None] = lambda: None,
+        kill_after_s: float = KILL_AFTER_S,
     ) -> None:
         self._steps = {(spec.pool, spec.name): spec for spec in steps}
         self._api = api
@@ -190,6 +197,8 @@ class StepWorker:
         self._interceptors = interceptors
         self._on_failure = on_failure
         self._on_ready = on_ready
+        self._on_hung = on_hung
+        self._hung = HungFunctions(slots, kill_after_s)
         self._slots = self._free = slots
         self._name = f"{socket.gethostname()[:100]}-{os.getpid()}-{os.urandom(4).hex()}"
         self._wants = {
@@ -201,6 +210,7 @@ class StepWorker:
         self._lock = threading.RLock()
         self._has_room = threading.Condition(self._lock)
         self._has_jobs = threading.Condition(self._lock)
+        self._has_stops = threading.Condition(self._lock)
         self._has_beats = threading.Event()
         self._jobs: dict[str, _Job] = {}
         self._queue: SimpleQueue[_Job | None] = SimpleQueue()
@@ -212,6 +222,7 @@ class StepWorker:
     def start(self) -> None:
         """Begin to poll."""
         threading.Thread(target=self._run_loop, name="fusee-work-loop", daemon=True).start()
+        threading.Thread(target=self._watch, name="fusee-work-watch", daemon=True).start()
         for work in (self._poll, self._renew, self._send_beats, *[self._fill_slot] * self._slots):
             connection = Connection(self._api)
             run = partial(self._guarded, work, connection)
@@ -232,7 +243,7 @@ class StepWorker:
                 poller.join(PAUSE_S_MIN)  # Its poll may not have arrived yet.
         self._threads[poller].end()
         if not self._wait_idle(drain_s):
-            for job in list(self._jobs.values()):
+            for job in self._live_jobs():
                 how = "has no answer to its outcome" if job.has_ended else "was cut off by closing"
                 LOGGER.warning("step %s %s; it may run again", job.key, how)
                 job.request_stop()
@@ -241,6 +252,7 @@ class StepWorker:
         with self._lock:
             self._is_closed = True
             self._has_jobs.notify_all()
+            self._has_stops.notify_all()
         self._has_beats.set()
         for connection in self._threads.values():
             connection.end()
@@ -252,12 +264,17 @@ class StepWorker:
 
     def _wait_idle(self, timeout_s: float) -> bool:
         with self._lock:
-            return self._has_room.wait_for(lambda: not self._jobs, timeout_s)
+            return self._has_room.wait_for(lambda: not self._live_jobs(), timeout_s)
+
+    def _live_jobs(self) -> list[_Job]:
+        """Return the attempts that are not hung."""
+        with self._lock:
+            return [job for job in self._jobs.values() if job not in self._hung.jobs]
 
     def _give_back(self) -> None:
         """Have the remaining attempts offered again at once, and not after a lease period."""
         with self._brief_connection() as connection:
-            for job in list(self._jobs.values()):
+            for job in self._live_jobs():
                 if not job.has_ended:
                     job.saw_stop = True
                     stopped = StepCancelled(f"step {job.key} was cut off: its step worker closed")
@@ -296,7 +313,9 @@ class StepWorker:
             self._loop.call_soon_threadsafe(self._on_ready)
         while True:
             with self._lock:
-                self._has_room.wait_for(lambda: self._free or self._is_closing)
+                self._has_room.wait_for(
+                    lambda: (self._free and not self._hung.is_pausing) or self._is_closing
+                )
                 if self._is_closing:
                     return
                 slots, self._free = self._free, 0
@@ -334,6 +353,18 @@ class StepWorker:
             due_s = [job.beat_at_s for job in list(self._jobs.values()) if job.has_beaten]
             wait_s = max(0.0, min(due_s) - time.monotonic()) if due_s else None
 
+    def _watch(self) -> None:
+        """Report the functions that do not stop, until only a restart is left to do (RP-11)."""
+        hung = self._hung
+        with self._lock:
+            while not self._is_closed:
+                hung.check(time.monotonic())
+                self._has_room.notify_all()
+                if hung.jobs and not (self._live_jobs() or self._is_closing):
+                    self._is_closing = True
+                    self._on_hung()
+                self._has_stops.wait(hung.period_s if hung.is_watching else None)
+
     def _fill_slot(self, connection: Connection) -> None:
         while (job := self._queue.get()) is not None:
             while job is not None:
@@ -355,8 +386,15 @@ class StepWorker:
                 self._has_jobs.notify()
             for token in answer.stop:
                 if token in self._jobs:
-                    self._jobs[token].request_stop()
+                    self._stop(self._jobs[token], is_refused=token in answer.ended)
         return jobs
+
+    def _stop(self, job: _Job, *, is_refused: bool = False) -> None:
+        """Ask a function to stop, and watch it. With `is_refused`, its outcome cannot count."""
+        with self._lock:
+            job.request_stop()
+            if self._hung.watch(job, time.monotonic(), is_refused=is_refused):
+                self._has_stops.notify()
 
     def _job_of(self, given: GivenAttempt) -> _Job:
         token, on_beat = given.token, self._has_beats.set
@@ -394,8 +432,10 @@ class StepWorker:
             function = spec.fn
             if self._interceptors is not None:
                 function = self._interceptors.around_step(function, is_async=spec.is_async)
+            job.runs_in = threading.get_ident()
             value = function(*args, **kwargs)
             if inspect.isawaitable(value):
+                job.runs_in = value
                 ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
                 value, error = ending.result()
                 if error is not None:
@@ -444,15 +484,14 @@ class StepWorker:
                     break
         except ConfigError as error:
             self._on_failure(error)
-        with self._lock:
-            job.request_stop()
+        self._stop(job)
         return False
 
     def _finish(self, connection: Connection, job: _Job, outcome: bytes) -> _Job | None:
         """Send an outcome until it is decided, and return the next attempt for this slot."""
         job.has_ended = True
         while True:
-            wants = {**self._wants, "slots": 0 if self._is_closing else 1}
+            wants = {**self._wants, "slots": 0 if self._is_closing or self._hung.is_pausing else 1}
             try:
                 answer = connection.post("finish", {**wants, **job.field("outcome", outcome)})
             except EncodeError as error:  # It is too large, or nested too deeply.

@@ -42,6 +42,12 @@ const pay = step("pay", (cents: number) => (cents ? Promise.reject(declined) : u
 });
 const paying = workflow("paying", async (ctx, cents: number) => [await ctx.step(pay, cents)]);
 
+let hungCalls = 0;
+const hang = step("hang", (hangs: boolean) => (hangs ? new Promise(() => hungCalls++) : "done"), {
+  pool: "hanging",
+});
+const hanging = workflow("hanging", (ctx, hangs: boolean) => ctx.step(hang, hangs));
+
 test("TypeScript beside a Python application", async (t) => {
   const [pythonPort, nodePort, deadPort] = [await freePort(), await freePort(), await freePort()];
   const [url, nodeUrl, deadUrl] = [pythonPort, nodePort, deadPort].map(
@@ -50,7 +56,7 @@ test("TypeScript beside a Python application", async (t) => {
   new Program(t, join(dirname(FUSEE), "python"), ["python_app.py", String(pythonPort)], TESTS);
   const engine = await Engine.open({
     dir: ":memory:",
-    workflows: [same, doubling, paying],
+    workflows: [same, doubling, paying, hanging],
     settings: { api: `127.0.0.1:${nodePort}` },
   });
   t.after(() => engine.close());
@@ -126,6 +132,21 @@ test("TypeScript beside a Python application", async (t) => {
       [error.stack, error.codes, { ...(error.cause as Error) }],
       [declined.stack, declined.codes, { code: "E1" }],
     );
+  });
+
+  await t.test("a function that outlives its run is reported, and loses its slot", async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const options = { url: nodeUrl, pool: "hanging", steps: [hang], slots: 1 };
+    const hung = StepWorker.start({ ...options, abandonSeconds: 0 });
+    t.after(() => hung.close());
+    const run = await engine.start(hanging, "hung", true);
+    await until(() => hungCalls);
+
+    await run.terminate();
+
+    assert.equal(await engine.run(hanging, "later", false), "done");
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /"hang" \(hung\/1\/1\) still runs/);
+    assert.throws(() => StepWorker.start({ ...options, abandonSeconds: -1 }), /abandonSeconds/);
   });
 
   await t.test("both languages write the same journal", async () => {

@@ -21,6 +21,11 @@ export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds"> {
   slots?: number;
   /** For how many seconds `close` waits for running steps. The default is 10. */
   drainSeconds?: number;
+  /**
+   * For how many seconds a function keeps its slot after its timeout or the end of its run. The
+   * default is 60.
+   */
+  abandonSeconds?: number;
   /** With `false`, Ctrl-C and SIGTERM do not close the step worker. */
   handleSignals?: boolean;
 }
@@ -35,10 +40,33 @@ interface Call extends AttemptCall {
 interface Answer {
   attempts: { token: string; call: Call }[];
   stop: string[];
+  ended?: string[];
   status?: "pending" | "recorded" | "refused";
 }
 
-const OPTIONS = ["pool", "steps", "url", "token", "slots", "drainSeconds", "handleSignals"];
+interface Job {
+  attempt: Attempt;
+  step: string;
+  done: Promise<void>;
+  /** Set once the engine has said that the outcome cannot count. */
+  timer?: NodeJS.Timeout;
+}
+
+const OPTIONS = [
+  "pool",
+  "steps",
+  "url",
+  "token",
+  "slots",
+  "drainSeconds",
+  "abandonSeconds",
+  "handleSignals",
+];
+/** The step workers of one process die together, so the engine must know them by one name. */
+const NAME = `node-${randomUUID()}`;
+/** Further hung functions keep their slots, because each poll names them all. */
+const ABANDONED_MAX = 1000;
+const TIMER_MS_MAX = 2 ** 31 - 1;
 const SLOTS_MAX = 500;
 const RETRY_MS = 250;
 /** How long a closing step worker tries to give its last attempts back. */
@@ -48,11 +76,13 @@ export class StepWorker {
   /** Resolves after `close`. Rejects if the engine refuses the step worker, as for a bad token. */
   readonly stopped: Promise<void>;
 
-  readonly #name = `node-${randomUUID()}`;
   readonly #options: StepWorkerOptions;
+  readonly #abandonMs: number;
   readonly #transport: HttpTransport;
   readonly #steps = new Map<string, AnyStep>();
-  readonly #running = new Map<string, { attempt: Attempt; done: Promise<void> }>();
+  readonly #running = new Map<string, Job>();
+  /** The tokens of the hung functions. They have no slot, but keep their leases and permits. */
+  readonly #abandoned = new Set<string>();
   readonly #requests = new Set<AbortController>();
   readonly #ending = deferred<void>();
   #slotFreed = deferred<void>();
@@ -68,6 +98,10 @@ export class StepWorker {
     checkOptions("StepWorker.start", options, OPTIONS);
     const { slots = 10, steps } = options;
     if (!Number.isInteger(slots) || slots < 1) throw new ConfigError("slots must be at least 1");
+    const { abandonSeconds = 60 } = options;
+    if (typeof abandonSeconds !== "number" || !(abandonSeconds >= 0))
+      throw new ConfigError("abandonSeconds must be a number of seconds, at least 0");
+    this.#abandonMs = Math.min(abandonSeconds * 1000, TIMER_MS_MAX);
     if (steps.length === 0) throw new ConfigError("a step worker needs at least one step");
     for (const one of steps) {
       const name = nameOf(one, "step");
@@ -101,7 +135,9 @@ export class StepWorker {
       for (const { attempt } of this.#running.values()) attempt.isClosing = true;
       this.#slotFreed.resolve();
       await within(GIVE_BACK_MS, [this.#post("poll", { closing: true }), polls]);
-      const running = [...this.#running.values()].map(({ done }) => done);
+      const running = [...this.#running]
+        .filter(([token]) => !this.#abandoned.has(token))
+        .map(([, { done }]) => done);
       await within((this.#options.drainSeconds ?? 10) * 1000, running);
       const givenBack = [...this.#running].map(([token, { attempt }]) => {
         attempt.stop();
@@ -111,7 +147,10 @@ export class StepWorker {
       await within(GIVE_BACK_MS, givenBack);
     } finally {
       this.#state = "ended";
-      for (const { attempt } of this.#running.values()) attempt.stop();
+      for (const { attempt, timer } of this.#running.values()) {
+        clearTimeout(timer);
+        attempt.stop();
+      }
       for (const request of this.#requests) request.abort();
     }
   }
@@ -119,7 +158,7 @@ export class StepWorker {
   async #takeAttempts(slots: number): Promise<void> {
     const wants = { pools: [this.#options.pool], steps: [...this.#steps.keys()] };
     while (this.#state === "open") {
-      const free = Math.min(slots - this.#running.size, SLOTS_MAX);
+      const free = Math.min(slots - this.#running.size + this.#abandoned.size, SLOTS_MAX);
       if (free <= 0) {
         this.#slotFreed = deferred();
         await this.#slotFreed.promise;
@@ -158,10 +197,29 @@ export class StepWorker {
       .then((outcome) => this.#finish(token, attempt, forCaller(outcome, call), written))
       .catch(this.#ending.reject)
       .finally(() => {
+        clearTimeout(this.#running.get(token)?.timer);
         this.#running.delete(token);
+        this.#abandoned.delete(token);
         this.#slotFreed.resolve();
       });
-    this.#running.set(token, { attempt, done });
+    this.#running.set(token, { attempt, step: call.step, done });
+  }
+
+  /** Nothing can kill a function. If one goes on although its attempt has ended, reuse its slot. */
+  #abandonLater(token: string): void {
+    const job = this.#running.get(token);
+    if (!job || job.timer) return;
+    job.timer = setTimeout(() => {
+      const isFreed = this.#abandoned.size < ABANDONED_MAX;
+      if (isFreed) this.#abandoned.add(token);
+      console.warn(
+        `fusee: step ${JSON.stringify(job.step)} (${job.attempt.key}) still runs` +
+          ` ${this.#abandonMs / 1000} s after its attempt has ended, and` +
+          ` ${isFreed ? "loses its slot" : "keeps its slot until the process restarts"};` +
+          " pass its signal to what it awaits",
+      );
+      this.#slotFreed.resolve();
+    }, this.#abandonMs).unref();
   }
 
   async #finish(token: string, attempt: Attempt, outcome: Outcome, written: number): Promise<void> {
@@ -186,7 +244,7 @@ export class StepWorker {
 
   /** Repeats a request until an engine answers it. Every answer may ask attempts to stop. */
   async #post(route: string, fields: object): Promise<Answer> {
-    const body = { worker: this.#name, ...fields };
+    const body = { worker: NAME, ...fields };
     for (; this.#state !== "ended"; await sleep(RETRY_MS)) {
       const controller = new AbortController();
       this.#requests.add(controller);
@@ -205,6 +263,7 @@ export class StepWorker {
       this.#isUnreachable = false;
       const answer = jsonOf(response) as Answer;
       for (const token of answer.stop) this.#running.get(token)?.attempt.stop();
+      for (const token of answer.ended ?? []) this.#abandonLater(token);
       return answer;
     }
     throw new StepCancelled("the step worker has closed");

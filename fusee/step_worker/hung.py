@@ -1,0 +1,119 @@
+"""Find and report the functions of a step worker that do not stop when they are asked to (RP-11).
+
+A function is *hung* if it still runs `kill_after_s` after the engine has said that its outcome
+cannot count. A function of a step that is only cancelled is never hung: its run waits for it.
+
+Only a restart of the process ends a thread, and that must not interrupt other functions. The step
+worker therefore pauses, which means that it takes no attempts, and restarts when they have ended.
+"""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass
+from traceback import walk_stack
+from typing import TYPE_CHECKING, Any, Protocol
+
+from fusee.base.logging import logger
+from fusee.sdk.source import application_site
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable
+    from types import FrameType
+
+LOGGER = logger("fusee.work")
+KILL_AFTER_S = 60.0
+WARN_AFTER_S = 10.0
+PERIOD_S_MIN, PERIOD_S_MAX = 0.05, 1.0
+
+
+class Job(Protocol):
+    """What is watched of an attempt."""
+
+    has_ended: bool
+    runs_in: int | Awaitable[Any] | None
+
+    @property
+    def key(self) -> str:
+        """See `StepContext.key`."""
+        ...
+
+    @property
+    def name(self) -> str:
+        """See `StepContext.name`."""
+        ...
+
+
+@dataclass(slots=True)
+class _Stop:
+    asked_s: float
+    refused_s: float | None = None
+    is_reported: bool = False
+
+
+class HungFunctions:
+    """The functions that were asked to stop. The caller's lock guards it."""
+
+    def __init__(self, slots: int, kill_after_s: float) -> None:
+        self._slots = slots
+        self._kill_after_s = kill_after_s
+        self._stops: dict[Job, _Stop] = {}
+        self._pause_until_s = 0.0
+        self.period_s = min(max(kill_after_s / 4, PERIOD_S_MIN), PERIOD_S_MAX)
+        """How often to call `check` while `is_watching`."""
+        self.jobs: set[Job] = set()
+        """The hung ones."""
+        self.is_pausing = False
+
+    @property
+    def is_watching(self) -> bool:
+        """Whether a function may still run that was asked to stop."""
+        return bool(self._stops)
+
+    def watch(self, job: Job, now_s: float, *, is_refused: bool) -> bool:
+        """Note a request to stop, which may be repeated. Return whether it is the only one."""
+        is_first = not self._stops
+        stop = self._stops.setdefault(job, _Stop(now_s))
+        if is_refused and stop.refused_s is None:
+            stop.refused_s = now_s
+        return is_first
+
+    def check(self, now_s: float) -> None:
+        """Log what is new, and update `jobs` and `is_pausing`."""
+        news: dict[Job, str] = {}
+        for job, stop in list(self._stops.items()):
+            if job.has_ended:
+                del self._stops[job]
+                self.jobs.discard(job)
+            elif job in self.jobs:
+                continue
+            elif stop.refused_s is not None and now_s >= stop.refused_s + self._kill_after_s:
+                self.jobs.add(job)
+                self._pause_until_s = now_s + self._kill_after_s
+                news[job] = "it is hung, so the step worker restarts once its other steps end"
+            elif not stop.is_reported and now_s >= stop.asked_s + WARN_AFTER_S:
+                stop.is_reported = True
+                news[job] = "it keeps its slot until it returns"
+        # A long step must not keep many free slots idle for the sake of a few hung ones.
+        is_worth_it = now_s < self._pause_until_s or 2 * len(self.jobs) >= self._slots
+        self.is_pausing = bool(self.jobs) and is_worth_it
+        for job, consequence in news.items():
+            _report(job, now_s - self._stops[job].asked_s, consequence)
+
+
+def _report(job: Job, waited_s: float, consequence: str) -> None:
+    site = application_site(_stack_of(job.runs_in))
+    text = "step '%s' (%s) still runs%s, %.0f s after it was asked to stop; %s"
+    LOGGER.warning(text, job.name, job.key, site and f" at {site}", waited_s, consequence)
+
+
+def _stack_of(runs_in: object) -> list[tuple[FrameType, int]]:
+    """Return the frames of a thread or a coroutine with their lines, outermost first."""
+    if isinstance(runs_in, int):
+        frame = sys._current_frames().get(runs_in)  # pyright: ignore[reportPrivateUsage]
+        return list(walk_stack(frame))[::-1] if frame else []
+    stack: list[tuple[FrameType, int]] = []
+    while (frame := getattr(runs_in, "cr_frame", None)) is not None:
+        stack.append((frame, frame.f_lineno))
+        runs_in = getattr(runs_in, "cr_await", None)
+    return stack

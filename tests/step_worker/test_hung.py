@@ -1,0 +1,92 @@
+"""Which functions count as hung, what is logged about them, and when a step worker pauses."""
+
+import threading
+from dataclasses import dataclass
+
+from fusee.step_worker.hung import WARN_AFTER_S, HungFunctions
+
+KILL_AFTER_S = 60
+
+
+@dataclass(eq=False)
+class Job:
+    key: str = "a/1/1"
+    name: str = "fetch"
+    has_ended: bool = False
+    runs_in: object = None
+
+
+def with_hung(count, slots):
+    hung, jobs = HungFunctions(slots, KILL_AFTER_S), [Job() for _ in range(count)]
+    for job in jobs:
+        hung.watch(job, 0, is_refused=True)
+    hung.check(KILL_AFTER_S)
+    return hung, jobs
+
+
+def test_a_function_that_goes_on_is_reported_once_with_its_line(caplog):
+    hung = HungFunctions(2, KILL_AFTER_S)
+    hung.watch(Job(runs_in=threading.get_ident()), 0, is_refused=True)
+
+    for now_s in (WARN_AFTER_S - 1, WARN_AFTER_S, WARN_AFTER_S + 1):
+        hung.check(now_s)
+
+    (line,) = caplog.messages
+    assert line.startswith("step 'fetch' (a/1/1) still runs at ")
+    assert "test_hung.py:" in line
+    assert line.endswith("10 s after it was asked to stop; it keeps its slot until it returns")
+
+
+def test_the_report_of_an_async_function_has_the_line_of_its_innermost_wait(caplog):
+    class Forever:
+        def __await__(self):
+            yield
+
+    async def download():
+        await Forever()
+
+    async def fetch():
+        await download()
+
+    hung, coroutine = HungFunctions(2, KILL_AFTER_S), fetch()
+    coroutine.send(None)
+    hung.watch(Job(runs_in=coroutine), 0, is_refused=False)
+
+    hung.check(WARN_AFTER_S)
+    coroutine.close()
+
+    assert "download" in caplog.text
+
+
+def test_a_cancelled_function_is_hung_only_from_when_its_outcome_cannot_count():
+    hung, job = HungFunctions(1, KILL_AFTER_S), Job()
+    hung.watch(job, 0, is_refused=False)
+    hung.check(1000)
+    assert (hung.jobs, hung.is_pausing) == (set(), False)
+
+    for now_s in (1000, 1000 + KILL_AFTER_S - 1):
+        hung.watch(job, now_s, is_refused=True)
+        hung.check(now_s)
+    assert not hung.jobs
+    hung.check(1000 + KILL_AFTER_S)
+
+    assert (hung.jobs, hung.is_pausing) == ({job}, True)
+
+
+def test_a_pause_ends_in_time_unless_half_of_the_slots_are_hung():
+    (few, _), (half, _) = with_hung(1, slots=4), with_hung(2, slots=4)
+    assert few.is_pausing
+
+    for hung in (few, half):
+        hung.check(2 * KILL_AFTER_S)
+
+    assert (few.is_pausing, half.is_pausing) == (False, True)
+
+
+def test_a_hung_function_that_returns_is_forgotten():
+    hung, (job,) = with_hung(1, slots=1)
+
+    job.has_ended = True
+    hung.check(KILL_AFTER_S + 1)
+
+    assert (hung.jobs, hung.is_pausing, hung.is_watching) == (set(), False, False)
