@@ -119,6 +119,11 @@ class StepExecutor(Protocol):
     An attempt that times out may be reported a second time, when its function ends.
     """
 
+    @property
+    def has_overruns(self) -> bool:
+        """Whether a function may still be running whose attempt has ended."""
+        ...
+
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
         ...
@@ -129,6 +134,10 @@ class StepExecutor(Protocol):
 
     def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
         """Remove and return those of `tasks` that wait for room. Nothing is reported for them."""
+        ...
+
+    def watch_freed_slot(self, run_key: str, queue: str) -> None:
+        """Warn of the functions that go on although their run has ended and left its slot."""
         ...
 
     def cut_off(self) -> None:

@@ -34,6 +34,7 @@ from fusee.base.errors import (
 from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
+from fusee.executor.freed_slots import FreedSlots
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
 from fusee.executor.reporter import Reporter
@@ -123,6 +124,8 @@ class StepRunner:
         self._limiter = Limiter(loop, self._monotonic_ns, self._permitted)
         self.permits = self._limiter.table
         self._is_start_scheduled = False
+        self.has_overruns = False
+        self._freed_slots = FreedSlots(loop, self._find_overruns)
         self.closing = False
         self._prepare_context: Callable[[Attempt], object] = CURRENT.set
         """Sets the context variables of an attempt; called in its context, before its function."""
@@ -299,6 +302,18 @@ class StepRunner:
             self._limiter.release(attempt)
         return withdrawn + [attempt.task for attempt in removed]
 
+    def watch_freed_slot(self, run_key: str, queue: str) -> None:
+        """Warn of the functions that go on although their run has ended and left its slot."""
+        if not self.closing:
+            self._freed_slots.watch(run_key, queue)
+
+    def _find_overruns(self) -> list[Attempt]:
+        """Return the attempts that have ended, and whose functions still run."""
+        running = [*self._attempts.values(), *(self._remote.running if self._remote else ())]
+        overruns = [attempt for attempt in running if attempt.is_lost]
+        self.has_overruns = bool(overruns)
+        return overruns
+
     def _permitted(self, attempt: Attempt) -> None:
         """Queue an attempt that has got its permits. It begins in a later callback."""
         attempt.has_permits = True
@@ -377,6 +392,7 @@ class StepRunner:
                 attempt.items.close()  # A thread may be waiting for room.
         self._timeouts.close()
         self._limiter.close()
+        self._freed_slots.close()
 
     def cut_off(self) -> None:
         """Ask every function to stop. Only one that ends without having noticed still counts."""
@@ -751,6 +767,7 @@ class StepRunner:
             self._request_stop(attempt, kills=True)
         if attempt.is_lost:
             return
+        self.has_overruns = True
         self._reporter.fail(attempt, error)
         if attempt.task.pool and self._remote is not None:
             self._remote.on_expired(attempt)

@@ -226,9 +226,15 @@ class AwaitedStragglers:
         self.start = runner.start
         self.withdraw = runner.withdraw
         self.cut_off = runner.cut_off
+        self.watch_freed_slot = runner.watch_freed_slot
         self._by_run: defaultdict[tuple[str, int], dict[Straggler, bool]] = defaultdict(dict)
         """Whether the present session has heard of each. A new server may not know it yet."""
         self._to_stop: list[Straggler] = []
+
+    @property
+    def has_overruns(self) -> bool:
+        """See `StepExecutor.has_overruns`."""
+        return self._runner.has_overruns
 
     def add(self, steps: Iterable[Straggler], shards: Collection[int]) -> None:
         """Note those of the stragglers that the server has named which are in `shards`."""

@@ -10,11 +10,12 @@ A run without a slot is suspended like a delayed one. Behind a backlog, it is pa
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.errors import ChildLimitExceeded, UpgradeRequired
+from fusee.base.errors import ChildLimitExceeded, RunStoreDamaged, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.commands.start import no_queues
 from fusee.engine.commands.terminate import terminate
@@ -186,6 +187,17 @@ class QueuedRuns:
         """See `RunQueues.note_end`."""
         if self.admitter is not None:
             self.admitter.note_end((run.workflow_id, run.ordinal))
+        if run.in_flight or self._core.steps.has_overruns:
+            self._watch_functions(run)
+
+    def _watch_functions(self, run: RunState) -> None:
+        """Have the functions of an ended run watched, if its slot has kept other runs out."""
+        queued = state_of(run).queued
+        if queued is not None and queued.has_slot:
+            with suppress(CommandRefusal, RunStoreDamaged):
+                rule = self._rule_of(queued.options.name)
+                if rule.concurrency or rule.concurrency_per_key:
+                    self._core.steps.watch_freed_slot(run.key, rule.name)
 
     def note_stored(self, run: RunState) -> None:
         """See `RunQueues.note_stored`."""

@@ -82,6 +82,8 @@ class ReplayResult(msgspec.Struct):
 class NoSteps:
     """A step executor for replays, which starts no step."""
 
+    has_overruns = False
+
     def start(self, task: StepTask) -> None:
         """Start nothing."""
 
@@ -91,6 +93,9 @@ class NoSteps:
     def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
         """Return no task, because none waits."""
         return []
+
+    def watch_freed_slot(self, run_key: str, queue: str) -> None:
+        """Do nothing, because no step was started."""
 
     def cut_off(self) -> None:
         """Do nothing, because no step was started."""
