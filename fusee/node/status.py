@@ -80,6 +80,8 @@ class StatusTracker:
         self._left_ns = clock.monotonic_ns()
         self._why: Cause | None = Cause.STARTED
         self._repaired, self._repaired_at_us = 0, 0
+        self._head_seen = state.head_ts_us, self._left_ns
+        """The time of the newest batch, and the monotonic time at which an update first saw it."""
         self._disputed_op = 0
         self._faults = 0
         """The number of member faults known at the last update."""
@@ -87,6 +89,8 @@ class StatusTracker:
     def update(self, cause: Cause) -> None:
         """Record a view that has ended or begun. `cause` classifies the input just handled."""
         state = self._state
+        if state.head_ts_us != self._head_seen[0]:
+            self._head_seen = state.head_ts_us, self._clock.monotonic_ns()
         if state.repaired != self._repaired:
             self._repaired, self._repaired_at_us = state.repaired, self._clock.wall_us()
         if len(state.faults) != self._faults:
@@ -345,7 +349,8 @@ class StatusTracker:
         clock = self._clock  # Use the group's time, as the batches do, not the local clock.
         now_us = state.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
         # After a correction, the batches stay ahead of the clocks by an offset that only the engine
-        # knows. The newest batch then gives the time.
-        now_us = max(now_us, state.head_ts_us)
+        # knows. The newest batch and its age then give the time.
+        head_us, seen_ns = self._head_seen
+        now_us = max(now_us, state.head_ts_us, head_us + (clock.monotonic_ns() - seen_ns) // 1000)
         age_ms = 0.0 if since_us is None else max(0, now_us - since_us) / 1000
         return size_bytes, age_ms

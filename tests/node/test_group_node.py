@@ -326,7 +326,20 @@ def test_a_primary_sees_a_lag_after_a_correction_of_the_time(group):
         primary.append(b"x")
         group.times.run(7)
 
-    assert [peer.lag_ms for peer in primary.node.tracker.status().peers] == [7, 7]
+    assert [peer.lag_ms for peer in primary.node.tracker.status().peers] == [14, 14]
+
+
+def test_a_lag_grows_on_an_idle_primary_after_a_correction_of_the_time(group):
+    primary = group.primary()
+    primary.commit_log.set_offset(6 * 3_600_000_000)
+    late = (primary.slot + 1) % 3
+    group.isolate(late)
+    primary.append(b"x")
+
+    group.times.run(5_000)
+
+    [peer] = (peer for peer in primary.node.tracker.status().peers if peer.slot == late)
+    assert 4_900 <= peer.lag_ms <= 5_000
 
 
 def test_an_engine_that_is_late_gets_a_batch_that_has_rotted_since_its_log_was_opened(group):
