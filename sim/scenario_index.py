@@ -34,7 +34,6 @@ RULES_WITHOUT_A_BUG = {
     "GN-13": "It affects speed only; see `tests/node/test_idle_traffic.py`.",
     "GN-14": "It affects speed only; see `tests/node/test_idle_traffic.py`.",
     "GN-15": "`tests/node/test_idle_traffic.py` delays the replies until just too late.",
-    "GN-22": "`tests/node/test_stalled_connections.py` stalls the proxies between real nodes.",
     "K-3": "`tests/embed/runs/test_repeated_starts.py` repeats a start after the log is trimmed.",
     "L-4": "`tests/embed/group/test_recover.py` brings a lost member back beside the new group; "
     "see also `tests/io/wal/test_read_only.py`.",

@@ -165,6 +165,11 @@ class Network:
         for end in ends if self._random.random() < 0.5 else ends[:1]:
             end.abort()
 
+    def stall_open_connections(self) -> None:
+        """Let a proxy accept what is sent on the open connections, and forward none of it."""
+        for end in self.ends:
+            end.is_stalled = True
+
     def between(self, slot: int, to: int) -> list[SimSocket]:
         """Return a node's ends of its connections with another one."""
         return [end for end in self.ends if (end.slot, end.to) == (slot, to)]
@@ -184,6 +189,7 @@ class SimSocket:
         self.slot = slot
         self.to = to
         self.is_over = False
+        self.is_stalled = False
         self.other: SimSocket
         self._network = network
         self._loop = loop
@@ -299,6 +305,8 @@ class SimSocket:
         if self._is_full and self._waiting_bytes < FULL_BYTES // 4:
             self._is_full = False
             self._loop.call_soon(self._resume)
+        if self.is_stalled:
+            return
         other, noise = self.other, self._network.noise
         if data and noise is not None and not self._network.is_sound:
             data = noise.carry(data)
