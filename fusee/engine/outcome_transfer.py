@@ -23,6 +23,7 @@ from fusee.base.format_levels import call_at_level
 from fusee.engine.heartbeats import record_heartbeat
 from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
+from fusee.engine.ops.completion import finish_start
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
 from fusee.engine.residency.stall_reports import record_stall
@@ -117,25 +118,37 @@ def ended_positions(core: Core, undecided: Sequence[AtomicGroup]) -> dict[RunSta
     return found
 
 
-def withdraw_uncommitted(runs: Sequence[RunState], undecided: Sequence[AtomicGroup]) -> Uncommitted:
-    """Like `collect_uncommitted`, for a worker that discards its table (SV-5).
+def withdraw_uncommitted(
+    runs: Sequence[RunState], undecided: Sequence[AtomicGroup]
+) -> list[StepOutcome]:
+    """Take the undecided groups out of the runs of a worker that discards its table (SV-5).
 
-    This also takes the undecided groups out of `runs`, as `transferable` requires.
+    Return the outcomes to send, which include the start functions that have returned.
     """
     by_key: dict[tuple[str, int], RunState] = {(r.workflow_id, r.ordinal): r for r in runs}
     results: list[tuple[RunState, AttemptResult]] = []
+    started: dict[RunState, list[int]] = defaultdict(list)
     for atomic in reversed(undecided):
         for _, encoded in reversed(atomic):
             group = decode_group(encoded)
             if not group.is_turn:
                 continue
             run = by_key[group.workflow_id, group.ordinal]
-            results += ((run, r) for r in run.turn(-1) if isinstance(r, Completed | AttemptFailed))
+            for record in run.turn(-1):
+                if isinstance(record, Completed | AttemptFailed):
+                    results.append((run, record))
+                elif isinstance(record, CompletionStarted) and record.ordinal == run.ordinal:
+                    started[run].append(record.position)
             run.groups.pop()
             run.decoder = None
     for run in by_key.values():
         results += ((run, r) for r in run.inbox if isinstance(r, OpResult) and not r.recorded)
-    return _uninterrupted(results)
+    outcomes = transferable(_uninterrupted(results))
+    for run, positions in started.items():
+        for position, step in pending_attempts(run, positions, with_completions=True).items():
+            if not (run.writers and position in run.writers):  # Its last items may be lost (SW-4).
+                outcomes.append(StepOutcome(step, False, b""))
+    return outcomes
 
 
 def _uninterrupted(results: Iterable[tuple[RunState, AttemptResult]]) -> Uncommitted:
@@ -193,13 +206,18 @@ def transferable(uncommitted: Uncommitted) -> list[StepOutcome]:
     return outcomes
 
 
-def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome], None]) -> None:
+def forward_late_results(
+    tasks: Iterable[StepTask],
+    send: Callable[[StepOutcome], None],
+    *,
+    with_completions: bool = False,
+) -> None:
     """Pass the results of functions that still run to `send`. Call it after `transferable`."""
 
     def forward(step: StepAttempt, result: AttemptResult) -> None:
         send(outcome_of(step, result))
 
-    for attempt, step in with_pending_steps(tasks):
+    for attempt, step in with_pending_steps(tasks, with_completions=with_completions):
         # The last items of an attempt that has written may be lost (SW-4).
         if step.attempt == attempt.attempt and not attempt.writer:
             attempt.transfer = Forwarded(partial(forward, step))
@@ -259,9 +277,26 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
             if pending.get(position) == outcome.step and _is_awaited(run, position):
                 del pending[position]
                 _record(core, run, outcome)
+            elif position not in pending:
+                _accept_start(core, run, outcome)
         for stall, positions in stalled.items():
             if still_pending := sorted(pending_attempts(run, positions, with_completions=True)):
                 record_stall(core, run, stall, still_pending)
+
+
+def _accept_start(core: Core, run: RunState, outcome: StepOutcome) -> None:
+    """Record how the start function of a completion has ended, unless it runs here again."""
+    position = outcome.step.position
+    if position in run.in_flight or not _is_awaited(run, position):
+        return
+    if pending_attempts(run, [position], with_completions=True).get(position) != outcome.step:
+        return
+    if run.program is not None and not run.program.machine.replaying:
+        # This engine's own attempt waits at the gate, and only unloading the code withdraws it.
+        reload(core, run)
+    finish_start(core, run, _result_of(core, outcome))
+    if run.held is None:
+        core.queue(run)
 
 
 def _accept_straggler(core: Core, task: AttemptState, outcome: StepOutcome) -> None:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.run_state import AttemptState, RunState
+    from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
     from fusee.wire.calls import StepAttempt, StepOutcome
 
@@ -66,11 +67,19 @@ class DetachedSteps:
             if task in self._runner.in_flight:
                 by_run[task.run].append(task)
         for run, running in by_run.items():
-            forward_late_results(running, self._add)
-            pending = pending_attempts(run, [task.position for task in running])
+            forward_late_results(running, self._add, with_completions=True)
+            positions = [task.position for task in running]
+            pending = pending_attempts(run, positions, with_completions=True)
             kept = self._running.setdefault((run.workflow_id, run.ordinal), [])
             kept += ((task, pending[task.position]) for task in running if task.transfer)
-            self._interrupt([task for task in running if task.transfer is None])
+            lost = self._interrupt([task for task in running if task.transfer is None])
+            for attempt in lost:
+                LOGGER.warning(
+                    "step '%s' of run %s was cut off by the end of its worker's session, and runs"
+                    " again if its run still needs it",
+                    attempt.task.name,
+                    attempt.task.run_key,
+                )
         for outcome in ended:
             self._add(outcome)
 
@@ -79,8 +88,8 @@ class DetachedSteps:
         for key in [key for key in self._running if shard_of(key[0], SHARD_COUNT) in shards]:
             self._interrupt([task for task, _ in self._running.pop(key)])
 
-    def _interrupt(self, tasks: Sequence[AttemptState]) -> None:
-        self._runner.interrupt([task for task in tasks if self._runner.is_undisturbed(task)])
+    def _interrupt(self, tasks: Sequence[AttemptState]) -> list[Attempt]:
+        return self._runner.interrupt([task for task in tasks if self._runner.is_undisturbed(task)])
 
     # ------------------------------------------------------------ getting it back
 
@@ -99,7 +108,8 @@ class DetachedSteps:
             accept(self._core, offered)
 
     def _adopt(self, run: RunState, running: list[tuple[AttemptState, StepAttempt]]) -> None:
-        pending = pending_attempts(run, [task.position for task, _ in running])
+        positions = [task.position for task, _ in running]
+        pending = pending_attempts(run, positions, with_completions=True)
         unwanted: list[AttemptState] = []
         for task, step in running:
             # A function that was asked to stop may end without an outcome, so the run starts anew.

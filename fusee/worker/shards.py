@@ -21,7 +21,7 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.inbox import record_inbox
 from fusee.engine.journal_copy import finish_copy
 from fusee.engine.lifecycle import detach, unwind_some
-from fusee.engine.outcome_transfer import accept, transferable, withdraw_uncommitted
+from fusee.engine.outcome_transfer import accept, withdraw_uncommitted
 from fusee.engine.program import DetailedReason
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.residency.takeover import TakeoverReplay
@@ -324,7 +324,7 @@ class ShardOwner:
         self.awaited.end_session()
         self._stragglers.end_session()
         self._runner.end_session()
-        self._detached.detach(runs, transferable(withdraw_uncommitted(runs, undecided)))
+        self._detached.detach(runs, withdraw_uncommitted(runs, undecided))
         for run in [*runs, *core.ready]:  # Copies for queries are in no table.
             run.timers.clear()
             self._unload(run)

@@ -46,6 +46,91 @@ async def test_a_function_runs_on_through_many_restarts_of_the_server(tmp_path):
         assert (held.calls, held.cancelled) == (["charge"], [])
 
 
+def completion_flow(held, tokens):
+    """Return a workflow whose start function answers with what `held` gets, unless that is None."""
+
+    async def begin(completion: fusee.Completion[int]) -> fusee.Answer[int] | None:
+        tokens.append(completion.token)
+        value = await held("begin")
+        return None if value is None else fusee.Answer(value)
+
+    @workflow
+    async def flow(ctx: Context) -> int:
+        return await ctx.await_completion("job", int, begin, timeout="1h")
+
+    return flow
+
+
+@pytest.mark.parametrize("answer", [None, 7])
+@pytest.mark.parametrize("ends", ["without a session", "in the next session"])
+@with_manual_time
+async def test_a_start_function_runs_on_through_a_restart_of_the_server(tmp_path, ends, answer):
+    flow = completion_flow(held := Held(), tokens := [])
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, flow)
+        run = await worker.start(flow, "a")
+        await held.called("begin")
+
+        await site.stop_server()
+        await until(lambda: not shards_of(worker))
+        if ends == "without a session":
+            held.give("begin", answer)
+        await site.start_server()
+        await pass_time(1)
+        await run.describe()
+        if ends == "in the next session":
+            held.give("begin", answer)
+        await pass_time(1)
+        if answer is None:
+            await worker.complete(tokens[0], 7)
+
+        assert await run.result() == 7
+        assert (held.calls, held.cancelled) == (["begin"], [])
+
+
+@with_manual_time
+async def test_a_start_function_whose_return_was_not_committed_is_not_called_again(tmp_path):
+    flow = completion_flow(held := Held(), tokens := [])
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, flow)
+        run = await worker.start(flow, "a")
+        await held.called("begin")
+
+        site.pipe(worker).to_server.hold()
+        held.give("begin", None)
+        await until(lambda: worker.runtime.core.table.remembered("a").completions)
+        site.pipe(worker).to_server.resume(drops=True)
+        site.pipe(worker).cut()
+        await until(lambda: not shards_of(worker))
+        await pass_time(2)
+        await worker.complete(tokens[0], 7)
+
+        assert (await run.result(), held.calls) == (7, ["begin"])
+
+
+@with_manual_time
+async def test_a_worker_names_a_step_that_the_end_of_its_session_cuts_off(tmp_path, caplog):
+    held, words = Held(), fusee.Stream[str]("words")
+
+    async def talk() -> None:
+        await words.write("hello")
+        await held("talk")
+
+    @workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.step("talk", talk)
+
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, flow)
+        await worker.start(flow, "a")
+        await held.called("talk")
+        await pass_time(1)
+
+        site.pipe(worker).cut()
+
+        await until(lambda: "step 'talk' of run a/1 was cut off by the end" in caplog.text)
+
+
 @with_manual_time
 async def test_a_thread_is_not_started_again_after_a_broken_connection(tmp_path):
     flow = one_step(blocked := BlockedThread())
