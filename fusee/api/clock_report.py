@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from fusee.engine.reports.control_info import ControlEvent
+
 
 class ClockReport(msgspec.Struct, frozen=True):
     """How the engine's time compares with its clocks."""
@@ -14,3 +16,5 @@ class ClockReport(msgspec.Struct, frozen=True):
     """How far the engine's time was ahead of that when the request arrived."""
     is_corrected: bool = False
     """Whether this request has recorded a correction."""
+    control_events: list[ControlEvent] = []
+    """The newest corrections in the audit trail, oldest first."""

@@ -683,6 +683,8 @@ class CorrectClockRequest(Request[ClockReport], frozen=True, tag="correct-clock"
     """Compare group time with the clocks. With `records`, also return to their time (TM-4)."""
 
     records: bool = False
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import (
         ChangeLimitRequest,
         ChangeQueueRequest,
+        CorrectClockRequest,
         DeleteRequest,
         DismissRequest,
         UpdateRequest,
@@ -53,6 +54,7 @@ async def record(
     action: str,
     request: ChangeLimitRequest
     | ChangeQueueRequest
+    | CorrectClockRequest
     | DeleteRequest
     | DismissRequest
     | UpdateRequest,
@@ -66,7 +68,7 @@ async def record(
         return
     actor = Actor(request.by, request.reason)
     request_id = repr(actor) if kind == "run" else request.identity  # A deletion has no own ID.
-    if kind == "dismissal":  # The same request takes effect again after its opposite.
+    if kind in ("dismissal", "clock"):  # The same request can take effect again later.
         request_id = local.entropy(16).hex()
     subject = subject_of(kind, name)
     entry = audit_trail.new_entry(local.core, subject, action, detail, actor, request_id)
@@ -133,6 +135,12 @@ async def with_changes(
     """Add to the descriptions of limits or queues who has changed them."""
     events = await _events(local, kind, [info.name for info in infos], hides_data=hides_data)
     return [replace(info, control_events=own) for info, own in zip(infos, events, strict=True)]
+
+
+async def clock_corrections(local: LocalDispatcher) -> list[ControlEvent]:
+    """Return who has corrected the time."""
+    (events,) = await _events(local, "clock", [""], hides_data=True)
+    return events
 
 
 async def with_deletion(

@@ -1,4 +1,6 @@
-"""The audit trail: who has deleted or dismissed a run, or changed a schedule, a limit or a queue.
+"""The audit trail: who has deleted or dismissed a run, or changed a schedule or a setting.
+
+The settings are limits, queues and corrections of the time.
 
 These actions have no open run that could record them, so their entries are kept in hidden runs
 (CT-15). Every list of runs must skip those, and so one run holds a whole page of entries.
@@ -53,6 +55,7 @@ TRAIL_IDS: dict[AuditKind, str] = {
     "schedule": SCHEDULE_CHANGES_ID,
     "limit": SETTING_CHANGES_ID,
     "queue": SETTING_CHANGES_ID,
+    "clock": SETTING_CHANGES_ID,
     "dismissal": DISMISSALS_ID,
 }
 """The trails are separate, so that a bulk deletion does not displace the changes of a limit."""

@@ -891,7 +891,7 @@ class CallStored(Record, frozen=True, tag=60):
     """A hash of the queue, the key and the priority of a start that keeps its order, or 0."""
 
 
-AuditKind = Literal["run", "schedule", "limit", "queue", "dismissal"]
+AuditKind = Literal["run", "schedule", "limit", "queue", "dismissal", "clock"]
 """What an entry of the audit trail is about."""
 
 

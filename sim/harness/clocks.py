@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee import Context, Every, WorkflowFinished, workflow
 from fusee.api.requests import CorrectClockRequest
 from fusee.base.durations import instant, instant_us
+from fusee.client.actor import attributed
 from fusee.client.schedules import ScheduleClient
 from fusee.server.leases import LeaseTiming
-from fusee.testing.world.world import Settings
 from sim.checkers.real_time import SLACK_US, RealTimeChecker
 from sim.cluster.group import SimCluster
 from sim.harness.cluster import STEP_S, ClusterHarness
@@ -75,7 +75,7 @@ class ClockHarness(ClusterHarness):
     """Three replicas, or servers with two workers, whose clocks all go wrong together."""
 
     def __init__(self, seed: int = 0, servers: int = 0) -> None:
-        one = Settings(restart_us_max=50_000)
+        one = self.settings[0]
         if servers:
             timing = LeaseTiming(LEASE_MS * MS, GRACE_MS * MS)
             self.group = Deployment(
@@ -146,6 +146,14 @@ class ClockHarness(ClusterHarness):
         for run, date_us in dates_us.items():
             await self._check_reminder(run, date_us, known_us)
         await self._check_watch(name)
+        await self._check_kept()
+
+    async def check_correction(self) -> None:
+        """After an episode, check that new runs have the real time and that retention holds."""
+        await self._check_new_runs(f"later-{self._count}")
+        await self._check_kept()
+
+    async def _check_kept(self) -> None:
         found = await self._call(lambda engine: _ids_of(engine, "workflow = 'today'"))
         self.checker.on_kept(self._kept, found)
 
@@ -172,7 +180,9 @@ class ClockHarness(ClusterHarness):
 
     async def _correct(self, schedule: str) -> None:
         """Do what `fusee cluster correct-time --yes` does."""
-        await self._call(lambda engine: engine._client().call(CorrectClockRequest(True)))
+        await self._call(
+            lambda engine: engine._client().call(attributed(CorrectClockRequest(True)))
+        )
         self.group.world.marks.hit("clock:corrected")
         await self._call(
             lambda engine: ScheduleClient(engine._client(), lambda: schedule).replan(schedule)

@@ -16,6 +16,7 @@ import pytest
 from cluster.local.ports import free_ports
 from fusee import BackupConfig, Context, Engine, Every, workflow
 from fusee.api.requests import JournalPageRequest
+from fusee.client.actor import process_user
 from tests.archive.helpers import archive_at, archived, beside, document, fusee, new_base, runs_in
 from tests.support.aio import in_loop
 from tests.support.problems import Surfaces
@@ -57,6 +58,12 @@ def clock_ahead(by, *, only_here=False):
 
     with patch("time.time_ns", time_ns):
         yield
+
+
+def remove_store():
+    Path("data", "runs.db").unlink()
+    for path in Path("data").glob("runs.db-*"):
+        path.unlink()
 
 
 def now():
@@ -142,6 +149,25 @@ async def test_runs_schedules_and_reports_have_the_real_time_after_a_correction(
 
 
 @in_loop
+async def test_a_correction_outlives_a_rebuild_of_the_run_store():
+    await live_a_year_ahead()
+    async with opened() as engine:
+        pending = await engine.start(remind, "pending", date := now() + 2 * YEAR)
+        await until(pending.describe, lambda info: info.pending)
+        await beside(document, *CORRECT, "--yes")
+        await engine.run(today, "corrected")
+        rows = [(row.id, row.started_at) async for row in engine.runs()]
+    remove_store()
+
+    async with opened() as engine:
+        assert [(row.id, row.started_at) async for row in engine.runs()] == rows
+        assert now() <= await engine.run(today, "after") <= now()
+        assert (await engine.get(remind, "pending").describe()).pending[0].next_at == date
+        report = await beside(document, *CORRECT)
+        assert (report["corrected"], len(report["earlier_corrections"])) == (False, 1)
+
+
+@in_loop
 async def test_the_operator_learns_which_runs_keep_their_old_clock(caplog):
     await live_a_year_ahead()
     async with opened() as engine:
@@ -156,6 +182,29 @@ async def test_the_operator_learns_which_runs_keep_their_old_clock(caplog):
 
     [line] = [one for one in caplog.messages if "keeps its old clock" in one]
     assert line.startswith("open/1 keeps its old clock, which is 365.0 days ahead")
+
+
+@in_loop
+async def test_the_audit_trail_has_each_correction_with_its_operator(caplog):
+    began = now()
+    for reason in ("INC-1", "INC-2"):
+        with clock_ahead(YEAR):
+            async with opened() as engine:
+                await engine.run(today, reason)
+        async with opened():
+            for _ in range(2):
+                await beside(document, *CORRECT, "--yes", "--reason", reason)
+
+    async with opened():
+        events = (await beside(document, *CORRECT))["earlier_corrections"]
+        shown = (await beside(fusee, *CORRECT)).stderr
+
+    assert [(one["by"], one["reason"], one["detail"]) for one in events] == [
+        (process_user(), reason, "365.0 days") for reason in ("INC-1", "INC-2")
+    ]
+    assert all(began <= datetime.fromisoformat(one["at"]) <= now() for one in events)
+    assert f"{process_user()!r} set the time back by 365.0 days at" in shown
+    assert caplog.text.count("has set the time back by 365.0 days, with the reason 'INC-1'") == 1
 
 
 @in_loop

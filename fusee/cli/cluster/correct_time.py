@@ -14,7 +14,7 @@ from fusee.base.durations import instant
 from fusee.base.errors import FuseeError
 from fusee.cli.backup.output import no_engine_text, print_fields
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.options import output_option
+from fusee.cli.options import output_option, reason_option
 from fusee.cli.output import print_note, print_warning, timestamp
 from fusee.cli.suggestions import with_target
 from fusee.cli.target.caller import Target, target_options
@@ -28,6 +28,7 @@ APART_US_MAX = 60_000_000
 
 @click.command("correct-time")
 @click.option("--yes", is_flag=True, help="Correct the time. Without it, only show the difference.")
+@reason_option
 @target_options
 @output_option
 def correct_time(yes: bool, target: Target, output: str) -> None:
@@ -35,7 +36,7 @@ def correct_time(yes: bool, target: Target, output: str) -> None:
 
     The engine's time does not follow a clock that is set back. After this command, new runs,
     sleeps until a date, schedules and lists use the time of the clocks again. What has fired early
-    does not fire again. Repeating the command is harmless.
+    does not fire again. Repeating the command is harmless. It also lists the earlier corrections.
     """
     no_engine = no_engine_text(target.directory)
     report = target.call(CorrectClockRequest(), no_engine=no_engine)
@@ -51,9 +52,18 @@ def correct_time(yes: bool, target: Target, output: str) -> None:
     if is_ahead:
         target.call(CorrectClockRequest(records=True), no_engine=no_engine, is_repeatable=True)
     failed = _replan_schedules(target) if yes else []
-    fields = {"ahead_seconds": report.ahead_us / 1e6, "corrected": is_ahead}
+    fields = {
+        "ahead_seconds": report.ahead_us / 1e6,
+        "corrected": is_ahead,
+        "earlier_corrections": report.control_events,
+    }
     text = f"the engine's time agrees with its clocks, which show {now}"
     print_fields(output, fields, f"set the time back by {lead}, to {now}" if is_ahead else text)
+    for event in report.control_events:
+        why = f", with the reason {event.reason!r}" if event.reason else ""
+        print_note(
+            f"{event.by!r} set the time back by {event.detail} at {timestamp(event.at)}{why}"
+        )
     if is_ahead:
         print_note(with_target(_old_clock_note(report)))
     if failed:

@@ -126,6 +126,8 @@ async def correct_time(
     local: LocalDispatcher, request: requests.CorrectClockRequest
 ) -> ClockReport:
     """Report how far group time is ahead of the clocks, and record that if the request says so."""
+    from fusee.client import audit  # A late import (LI-1).
+
     request.check_level(local.format_level)
     await local.admit()
     core, corrected_us = local.core, 0
@@ -137,12 +139,15 @@ async def correct_time(
         last_expiry_us = await local.ask_store(lambda search: search.last_expiry_us(clock_us))
         await local.admit()
         corrected_us = await local.call_or_refuse(correct_clock, core, last_expiry_us)
-    report = ClockReport(real_us, ahead_us, bool(corrected_us))
+    lead = lead_text(corrected_us)
+    if corrected_us:
+        await audit.record(local, "clock", "", "correct", request, lead)
     await local.committed(core.log.appended)
     await local.confirmed()
     if corrected_us:
-        LOGGER.warning("an operator has set the time back by %s", lead_text(corrected_us))
-    return report
+        LOGGER.warning("an operator has set the time back by %s", lead)
+        log_action(f"set the time back by {lead}", request.by, request.reason)
+    return ClockReport(real_us, ahead_us, bool(corrected_us), await audit.clock_corrections(local))
 
 
 async def backup(local: LocalDispatcher, request: requests.BackupRequest) -> ArchiveReport:
