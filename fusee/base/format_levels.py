@@ -147,6 +147,8 @@ class FormatLevel(IntEnum):
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
     STALLED_PRIMARIES = 6
     """A deposed primary reports the steps that were running when it stalled."""
+    LATE_CRASHES = 6
+    """A run counts the processes that have ended more than 10 s after it resumed a step."""
     MIXED_ERROR_BASES = 6
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
     SHRINKING = 6

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import AnyRecord, LateCrashes
 
 _PROGRESS = (Scheduled, Completed, Delivered, AttemptFailed, Parked)
 
@@ -66,14 +66,30 @@ def recorded_crashes(turns: Sequence[Sequence[AnyRecord]], steps: Collection[int
     `steps` has the positions of the steps that are due now. If one of them was already due at that
     record, the count stands, whatever other tasks of the run have achieved.
     """
+    record, _ = _last_resumption(turns, steps)
+    return 0 if record is None else record.crashes
+
+
+def recorded_late_crashes(
+    turns: Sequence[Sequence[AnyRecord]], steps: Collection[int]
+) -> LateCrashes | None:
+    """Return the late crashes in the last `Resumed` record, if one of `steps` was due then."""
+    record, has_step = _last_resumption(turns, steps)
+    return record.late if record is not None and has_step else None
+
+
+def _last_resumption(
+    turns: Sequence[Sequence[AnyRecord]], steps: Collection[int]
+) -> tuple[Resumed | None, bool]:
+    """Return the last `Resumed` record unless its work is done, and whether a step of it is due."""
     unfinished, has_progress = set(steps), False
     for records in reversed(turns):
         for record in reversed(records):
             if isinstance(record, Resumed):
-                return record.crashes if unfinished or not has_progress else 0
+                return record, bool(unfinished)
             has_progress = has_progress or isinstance(record, _PROGRESS)
             if isinstance(record, Scheduled | AttemptFailed):
                 unfinished.discard(record.position)
             if has_progress and not unfinished:
-                return 0
-    return 0
+                return None, False
+    return None, False

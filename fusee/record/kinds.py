@@ -417,6 +417,18 @@ class StepDropped(Record, frozen=True, tag=52):
     at_us: int
 
 
+class LateCrashes(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Processes that ended during a step, each about equally long after it had resumed (CL-8)."""
+
+    count: int = 0
+    lived_us: int = 0
+    """The longest time from a resumption to the next reign's."""
+    resumed_us: int = 0
+    """When the step was resumed, if it is running; 0 while its run waits for a trial."""
+    waits: int = 0
+    """How many waits for a trial alone have begun since a process last survived one."""
+
+
 class Resumed(Record, frozen=True, tag=34):
     """The engine resumes the run, after `crashes` processes in a row ended during its work (CL-1).
 
@@ -431,6 +443,8 @@ class Resumed(Record, frozen=True, tag=34):
     """Who asked for the retry, and why. From format level 5 on (K-4)."""
     accepts_inputs: bool = False
     """The inputs of the earlier calls are no longer compared. From format level 6 on (K-4)."""
+    late: LateCrashes | None = None
+    """Set once a step has survived its first 10 s, and during a wait. From format level 6 on."""
 
 
 class Hung(Record, frozen=True, tag=49):

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 STALL_US: Final = 2_000_000
 PATIENCE_S: Final = 260
+CALLS_MAX: Final = 8
+"""A step that is called more often than this will not be held in time."""
 PROGRESS: Final = Stream[str]("progress")
 
 
@@ -69,10 +71,14 @@ class StallHarness(ClusterHarness):
     async def lead(self) -> ReplicaProcess:
         """Wait for a primary, and let every engine blame runs from its next reign on."""
         primary = await super().lead()
+        self.let_engines_blame()
+        return primary
+
+    def let_engines_blame(self) -> None:
+        """Let every running engine blame runs from its next reign on."""
         for machine in self.group.machines:
             if machine.process is not None:
                 machine.process.engine.runtime.scheduler.has_injected_crashes = False
-        return primary
 
     async def work(
         self, name: str, *, stalls_at_s: float = 0.0, lasts_s: float = 5.0, fails: bool = False
@@ -88,14 +94,14 @@ class StallHarness(ClusterHarness):
         runs = primary.engine.runtime.core.table.open_runs() if primary else ()
         return {run.workflow_id: run.held.reason for run in runs if run.held is not None}
 
-    async def until_held(self, name: str) -> None:
-        """Wait until this run is held for its stalls, and no other is."""
+    async def until_held(self, name: str, reason: str = "stalled-primary") -> None:
+        """Wait until this run is held, and no other is."""
         for _ in range(PATIENCE_S):
-            if self.holds():
+            if self.holds() or self.calls[name] > CALLS_MAX:
                 break
             await self.sleep(1.0)
         holds = self.holds()
-        self.expect(holds == {name: "stalled-primary"}, f"held: {holds}; calls: {self.calls}")
+        self.expect(holds == {name: reason}, f"held: {holds}; calls: {self.calls}")
 
     async def finish(self, name: str) -> None:
         """Wait until a run has ended without being held."""

@@ -14,7 +14,7 @@ import pytest
 import fusee
 from fusee import Context, workflow
 from fusee.api.requests import CorrectClockRequest, DismissRequest
-from fusee.record.kinds import Stalled
+from fusee.record.kinds import LateCrashes, Resumed, Stalled
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -165,7 +165,9 @@ async def record_runs(engine):
 
     await at_rest(await engine.start(payment, "stalled"))
     core = engine.runtime.core
-    core.append(core.table.open_run("stalled", 1), [Stalled(core.log.now_us(), 1, [1], 1, 3)])
+    now_us = core.log.now_us()
+    survived = Resumed(now_us, 0, late=LateCrashes(1, 11_000_000, now_us))
+    core.append(core.table.open_run("stalled", 1), [survived, Stalled(now_us, 1, [1], 1, 3)])
     core.wake()
 
     dismissed = await engine.start(payment, "dismissed")

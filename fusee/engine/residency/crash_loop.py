@@ -18,6 +18,10 @@ A step can also stall its primary without killing it, and long after `TRIAL_US`.
 reports that (`stall_reports`). After two stalls a run is tried as with count 3, and after more as
 with count 4, for longer than the last primary survived it (CL-6).
 
+A step can kill its process after `TRIAL_US` too. A run whose step outlasts its trial is therefore
+*watched*, and has a second count, of processes that ended about equally long after the step began
+(`journal.late_crashes`, CL-8). It leads to the same kinds of trial, which last longer (CL-9).
+
 A run that has hung a worker needs no trials, because that worker has named it. The guard records
 the hang before the run is loaded again, and does not count it against the other runs (HG-3, HG-4).
 """
@@ -28,6 +32,7 @@ from itertools import islice, takewhile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import CRASHES_MAX
@@ -35,15 +40,17 @@ from fusee.engine.core import WARNING
 from fusee.engine.lifecycle import hold, is_loading
 from fusee.engine.run_state import AttemptState, Hold, records_of
 from fusee.engine.timers import TRIAL_POSITION, TimerKey
+from fusee.journal import late_crashes
 from fusee.journal.crash_count import (
     calls_function,
     due_operations,
     has_undelivered,
     recorded_crashes,
+    recorded_late_crashes,
 )
 from fusee.journal.stalls import STALLS_OF_A_SUSPECT, open_stalls, trial_us
 from fusee.journal.texts import operation_text
-from fusee.record.kinds import Hung, Resumed, Scheduled, Stalled
+from fusee.record.kinds import Hung, LateCrashes, Resumed, Scheduled, Stalled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -72,10 +79,27 @@ class _Work(msgspec.Struct, frozen=True):
     stalls: int = 0
     """How many primaries have stalled while those steps ran; 0 if too few to suspect them."""
     stall_trial_us: int = 0
+    late: LateCrashes | None = None
+    """None if late crashes are not counted for this work."""
+    ready_us: int = 0
+    """A trial alone for late crashes does not begin before this time."""
+
+    @property
+    def suspected(self) -> LateCrashes | None:
+        """The late crashes, if they are enough to suspect the steps."""
+        late = self.late
+        return late if late and late.count >= late_crashes.COUNT_OF_A_SUSPECT else None
+
+    @property
+    def is_long(self) -> bool:
+        """Whether the trial goes on after `TRIAL_US`."""
+        return bool(self.stalls or self.suspected)
 
     @property
     def suspicion(self) -> int:
         """The count of crashes that gets the same kind of trial."""
+        if late := self.suspected:
+            return max(self.crashes, _FEW if late.count < late_crashes.COUNT_ALONE else _ALONE)
         if not self.stalls:
             return self.crashes
         return max(self.crashes, _FEW if self.stalls == STALLS_OF_A_SUSPECT else _ALONE)
@@ -83,6 +107,8 @@ class _Work(msgspec.Struct, frozen=True):
     @property
     def trial_us(self) -> int:
         """How long the process must survive this work."""
+        if late := self.suspected:
+            return max(TRIAL_US, late_crashes.trial_us(late))
         return max(TRIAL_US, self.stall_trial_us)
 
     @property
@@ -117,6 +143,7 @@ class CrashLoopGuard:
         "_timer",
         "_trials",
         "_waiting",
+        "_watched",
         "stall_trials",
     )
 
@@ -136,6 +163,9 @@ class CrashLoopGuard:
         the process can end before the engine learns of its deposition."""
         self._waiting: dict[RunState, _Work] = {}
         """The runs whose trial cannot begin yet."""
+        self._watched: dict[RunState, tuple[_Work, int]] = {}
+        """The runs whose steps have outlasted their trial, each with the end of the time in which
+        a crash counts. They are kept so that an orderly close can clear them."""
         self._suspended: dict[RunState, _Work] = {}
         """The runs whose interrupted steps all wait for permits."""
         self._permitted: dict[RunState, list[Callable[[], None]]] = {}
@@ -155,7 +185,7 @@ class CrashLoopGuard:
             return True
         if self._hangs and self._records_hangs(run):
             return True
-        if run in self._trials or not self._is_inherited(run):
+        if run in self._trials or run in self._watched or not self._is_inherited(run):
             return False
         core = self._core
         calls: list[Scheduled] = []
@@ -171,27 +201,55 @@ class CrashLoopGuard:
         stalls = open_stalls(history) if history is not None and self._may_blame else []
         if len(stalls) >= STALLS_OF_A_SUSPECT:
             work = _Work(work.crashes, steps, len(stalls), trial_us(stalls))
-        if work.crashes >= CRASHES_MAX:
-            hold(core, run, Hold(CRASH_LOOP, _held_text(run, calls)))
+        elif steps and self._may_blame and core.log.format_level >= FormatLevel.LATE_CRASHES:
+            work = self._with_late_crashes(run, work)
+        count = CRASHES_MAX if work.crashes >= CRASHES_MAX else 0
+        if work.late and work.late.count >= late_crashes.COUNT_MAX:
+            count = work.late.count + 1  # The first end was not timed.
+        if count:
+            hold(core, run, Hold(CRASH_LOOP, _held_text(run, calls, count)))
         elif self._has_room(work):
             self._begin(run, work)
         else:
             self._waiting[run] = work
-            self._arm(None if self._trials else self._began_us + work.trial_us)
-            if work.crashes == _ALONE:
-                core.gate.when(run.last_ticket, core.say, [(WARNING, _waiting_text(run))])
+            self._arm(None if self._trials else self._ready_us(work))
+            if late := work.suspected:
+                self._record_wait(run, work, replace(late, waits=late.waits + bool(work.ready_us)))
+            if work.crashes == _ALONE or work.ready_us:
+                core.gate.when(run.last_ticket, core.say, [(WARNING, _waiting_text(run, work))])
         return True
+
+    def _with_late_crashes(self, run: RunState, work: _Work) -> _Work:
+        """Add the count of late crashes. A hang by a known run is none (HG-4)."""
+        now_us, is_explained = self._core.log.now_us(), run.shard in self._explained
+        last = None if is_explained else recorded_late_crashes(records_of(run), work.steps)
+        late = late_crashes.after_crash(last, now_us)
+        is_alone = late.count >= late_crashes.COUNT_ALONE
+        ready_us = now_us + late_crashes.wait_us(late) if is_alone else 0
+        return replace(work, late=late, ready_us=ready_us)
+
+    def _record_wait(self, run: RunState, work: _Work, late: LateCrashes | None) -> None:
+        """Record the late crashes of a run that is not running. None clears them."""
+        if run.is_open and not run.is_parked:
+            crashes = max(0, work.crashes - 1)
+            self._core.append(run, [Resumed(self._core.log.now_us(), crashes, late=late)])
+            self._core.wake()
 
     def review(self, run: RunState) -> None:
         """End the trial of a run that has finished its interrupted work, or suspend it.
 
         Call this after a turn, and when a step of the run begins to wait for permits.
         """
+        if run in self._watched:
+            if not _has_steps_running(run, self._watched[run][0]):
+                del self._watched[run]
+                self._advance()
+            return
         trial = self._trials.get(run)
         work = self._suspended.get(run) if trial is None else trial[0]
         if work is None or _is_working(run, work, self._core.log.recent_us):
             return
-        if not (run.is_open and any(position in run.in_flight for position in work.steps)):
+        if not _has_steps_running(run, work):
             self._acquit(run)
         elif trial is not None:
             self._suspend(run)
@@ -213,7 +271,7 @@ class CrashLoopGuard:
             self._begin(run, work)
         else:
             self._waiting[run] = work
-            self._arm()
+            self._arm(None if self._trials else self._ready_us(work))
             self._core.wake()
         return True
 
@@ -228,9 +286,11 @@ class CrashLoopGuard:
             return
         now_us = self._core.log.now_us()
         for run in list(takewhile(lambda run: self._trials[run][1] <= now_us, self._of_crashes())):
-            self._acquit(run)
-        for run in self._of_stalls():
-            self._continue_stall_trial(run, now_us)
+            self._acquit_or_watch(run, now_us)
+        for run in self._of_long_trials():
+            self._continue_long_trial(run, now_us)
+        for run in list(takewhile(lambda run: self._watched[run][1] <= now_us, self._watched)):
+            del self._watched[run]
         self._advance()
 
     def install(self) -> None:
@@ -249,7 +309,8 @@ class CrashLoopGuard:
     @property
     def stall_suspects(self) -> int:
         """How many runs wait for a trial, or are on trial, because primaries have stalled."""
-        return len(self._of_stalls()) + sum(work.stalls > 0 for work in self._waiting.values())
+        tried = (self._trials[run][0] for run in self._suspects)
+        return sum(work.stalls > 0 for work in (*tried, *self._waiting.values()))
 
     def begin_takeover(self) -> None:
         """Expect more inherited runs, because a worker has gained a shard."""
@@ -268,9 +329,11 @@ class CrashLoopGuard:
     def forget(self, runs: Iterable[RunState]) -> None:
         """End the trials of runs that are held, or move to another worker (CL-2)."""
         for run in runs:
-            if self._waiting.pop(run, None) is not None:
+            if (work := self._waiting.pop(run, None)) is not None:
+                if work.suspected:
+                    self._record_wait(run, work, None)
                 self._start_steps(run)
-            if run in self._trials or run in self._suspended:
+            if run in self._trials or run in self._suspended or run in self._watched:
                 self._acquit(run)
         self._advance()
 
@@ -282,29 +345,46 @@ class CrashLoopGuard:
 
     def acquit_all(self) -> None:
         """End all trials, because the reign is about to end without a crash (CL-2)."""
-        for run in [*self._trials, *self._suspended]:
+        for run in [*self._trials, *self._suspended, *self._watched]:
             self._acquit(run)
+        for run, work in self._waiting.items():
+            if work.suspected:
+                self._record_wait(run, work, None)
 
     def _of_crashes(self) -> Iterator[RunState]:
         """Yield the runs whose trial lasts `TRIAL_US`, in the order in which those end."""
-        return (run for run, (work, _) in self._trials.items() if not work.stalls)
+        return (run for run, (work, _) in self._trials.items() if not work.is_long)
 
-    def _of_stalls(self) -> list[RunState]:
-        """Return the runs on trial for stalls. There are at most `SUSPECTS_MAX`."""
-        return [run for run in self._suspects if self._trials[run][0].stalls]
+    def _of_long_trials(self) -> list[RunState]:
+        """Return the runs on trial for stalls or late crashes. There are at most `SUSPECTS_MAX`."""
+        return [run for run in self._suspects if self._trials[run][0].is_long]
 
-    def _continue_stall_trial(self, run: RunState, now_us: int) -> None:
-        """Clear the count of crashes after `TRIAL_US` (CL-2), and the stalls at the end (CL-6)."""
+    def _acquit_or_watch(self, run: RunState, now_us: int) -> None:
+        """End a trial of `TRIAL_US`. If its steps still run, record since when (CL-8)."""
+        work, until_us = self._trials[run]
+        if work.late is None or not _has_steps_running(run, work):
+            self._acquit(run)
+            return
+        del self._trials[run]
+        self._suspects.pop(run, None)
+        self._watched[run] = work, until_us + late_crashes.LIVED_US_MAX
+        self._core.append(run, [_survival(work, until_us, now_us)])
+        self._core.wake()
+
+    def _continue_long_trial(self, run: RunState, now_us: int) -> None:
+        """Clear the count of crashes after `TRIAL_US` (CL-2), and the rest at the end (CL-6)."""
         work, until_us = self._trials[run]
         if until_us > now_us:
             return
         ends_us = until_us - work.stage_us + work.trial_us
         if ends_us <= now_us or not run.is_open or run.is_parked:
             self._acquit(run)
+            if not work.stalls:
+                return
             record: Resumed | Stalled = Stalled(now_us)
         else:
-            self._trials[run] = msgspec.structs.replace(work, crashes=0), ends_us
-            record = Resumed(now_us, 0)
+            self._trials[run] = replace(work, crashes=0), ends_us
+            record = _survival(work, until_us, now_us)
         if run.is_open and not run.is_parked:
             self._core.append(run, [record])
             self._core.wake()
@@ -335,9 +415,13 @@ class CrashLoopGuard:
     def _has_room(self, work: _Work) -> bool:
         crashes = work.suspicion
         if crashes == _ALONE:
-            return not self._trials and self._core.log.recent_us >= self._began_us + work.trial_us
+            return not self._trials and self._core.log.recent_us >= self._ready_us(work)
         suspects = self._suspects.values()
         return crashes < _FEW or (len(suspects) < SUSPECTS_MAX and _ALONE not in suspects)
+
+    def _ready_us(self, work: _Work) -> int:
+        """Return until when the process must survive without this work, before a trial alone."""
+        return max(self._began_us + work.trial_us, work.ready_us)
 
     def _begin(self, run: RunState, work: _Work) -> None:
         """Record the trial, and load the run or start its steps once that record is durable."""
@@ -351,6 +435,8 @@ class CrashLoopGuard:
             self.stall_trials[run.workflow_id, run.ordinal] = TrialStart(
                 now_us, until_us, work.steps
             )
+        if work.ready_us:
+            self._note_survived_waits()
         ticket = core.append(run, [Resumed(now_us, work.crashes)])
         if run in self._permitted:
             core.gate.when(ticket, self._start_steps, run)
@@ -359,6 +445,12 @@ class CrashLoopGuard:
             core.gate.when(ticket, self._queue, run)
         core.wake()
         self._arm(now_us + work.stage_us)
+
+    def _note_survived_waits(self) -> None:
+        """Before a trial alone, record that its crash says nothing about the waiting runs."""
+        for run, work in self._waiting.items():
+            if (late := work.suspected) and work.ready_us:
+                self._record_wait(run, work, replace(late, waits=0))
 
     def _queue(self, run: RunState) -> None:
         run.queued = False
@@ -377,11 +469,15 @@ class CrashLoopGuard:
         self._core.wake()
 
     def _acquit(self, run: RunState) -> None:
-        work = self._suspended.pop(run, None) or self._trials.pop(run)[0]
+        work = (
+            self._suspended.pop(run, None)
+            or (self._watched.pop(run, None) or self._trials.pop(run))[0]
+        )
         self._suspects.pop(run, None)
         if not run.is_open or run.is_parked:
             return  # Any record would unpark the run, and `Parked` clears the count as well.
-        if recorded_crashes(records_of(run), work.steps):
+        turns = records_of(run)
+        if recorded_crashes(turns, work.steps) or recorded_late_crashes(turns, work.steps):
             self._core.append(run, [Resumed(self._core.log.now_us(), 0)])
             self._core.wake()
 
@@ -400,7 +496,12 @@ class CrashLoopGuard:
                 self._begin(run, work)
         if not self._is_takeover and core.log.recent_us >= self._hangs_until_us:
             self._hangs.clear()
-        if self._trials or self._waiting or (self._hangs and not self._is_takeover):
+        if (
+            self._trials
+            or self._waiting
+            or self._watched
+            or (self._hangs and not self._is_takeover)
+        ):
             # The timer of a long trial that has ended early must not delay a waiting run.
             self._arm(0 if self._waiting and not self._trials else None)
             return
@@ -420,11 +521,23 @@ class CrashLoopGuard:
                 return
             self._core.timers.cancel(self._timer)
         ends = [
-            self._trials[run][1] for run in (*islice(self._of_crashes(), 1), *self._of_stalls())
+            self._trials[run][1]
+            for run in (*islice(self._of_crashes(), 1), *self._of_long_trials())
         ]
-        ends = ends or [self._began_us + work.trial_us for work in self._waiting.values()]
+        ends = ends or [self._ready_us(work) for work in self._waiting.values()]
+        ends = ends or [until_us for _, until_us in islice(self._watched.values(), 1)]
         self._timer = TimerKey(min(ends, default=self._hangs_until_us), 0, "", 0, TRIAL_POSITION)
         self._core.timers.add(self._timer)
+
+
+def _has_steps_running(run: RunState, work: _Work) -> bool:
+    return run.is_open and any(position in run.in_flight for position in work.steps)
+
+
+def _survival(work: _Work, until_us: int, now_us: int) -> Resumed:
+    """Return the record that a process has survived the first `TRIAL_US`, which end then."""
+    late = work.late and replace(work.late, resumed_us=until_us - TRIAL_US, waits=0)
+    return Resumed(now_us, 0, late=late)
 
 
 def _is_working(run: RunState, work: _Work, now_us: int) -> bool:
@@ -471,18 +584,21 @@ def stall_hold(run: RunState, history: History, stalls: Sequence[Stalled]) -> Ho
     )
 
 
-def _waiting_text(run: RunState) -> str:
+def _waiting_text(run: RunState, work: _Work) -> str:
+    count, wait_us = _ALONE, TRIAL_US
+    if work.late and work.ready_us:
+        count, wait_us = work.late.count + 1, late_crashes.wait_us(work.late)
     return (
-        f"run {run.key} was active when {_ALONE} processes in a row ended. It waits at least"
-        f" {TRIAL_US // 1_000_000} s and then resumes alone, to find out whether it is the cause"
+        f"run {run.key} was active when {count} processes in a row ended. It waits at least"
+        f" {wait_us // 1_000_000} s and then resumes alone, to find out whether it is the cause"
     )
 
 
-def _held_text(run: RunState, calls: list[Scheduled]) -> str:
+def _held_text(run: RunState, calls: list[Scheduled], count: int) -> str:
     steps = [operation_text(r.op, r.name) for r in calls[:_NAMES_MAX]]
     what = " or ".join(steps) or "the workflow's code"
     return (
-        f"the process ended {CRASHES_MAX} times in a row while it ran {what}\n"
+        f"the process ended {count} times in a row while it ran {what}\n"
         f"  held: run {run.key} does not resume by itself; its progress is recorded\n"
         "  hint: look for a crash in native code, an exit or a lack of memory; after the fix, use"
         " `fusee runs retry`"
