@@ -30,7 +30,8 @@ FUSEE_COMMAND = ("-c", "from fusee.cli.start import main; main()")
 REPLICAS = ("a", "b", "c")
 TIMEOUT_S = 120.0
 ATTEMPTS_MAX = 5
-SETTLED_CORES, SETTLE_S_MAX = 0.2, 10.0
+SETTLED_CORES, SETTLE_S_MAX = 0.2, 90.0
+"""An engine parks its waiting runs in paced slices, which takes long on a slow machine."""
 
 
 class BenchmarkError(Exception):
