@@ -77,7 +77,8 @@ class StepTask(msgspec.Struct, eq=False):
     started: Started
     """The run's first record: its workflow, format level and trace context."""
     cancel_requested: bool = False
-    """Set by the engine just before it calls `StepExecutor.cancel`."""
+    """Set by the engine just before it calls `StepExecutor.cancel`. If it is set from the start,
+    the attempt only looks up the key of a transactional step."""
     awaits_permit: bool = False
     """Set by the executor while the attempt waits for the permits of its limits."""
     was_interrupted: bool = False

@@ -31,6 +31,10 @@ class MayNotAct(BaseException):
     """This replica's proof of a quorum expired just before a step function was to be called."""
 
 
+class StillInDoubt(StepCancelled):
+    """A transactional step was cut off before it knew whether it has committed."""
+
+
 class ObservedStep(RunningStep):
     """A step context that remembers whether its function has seen a request to stop.
 

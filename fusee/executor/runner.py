@@ -32,7 +32,7 @@ from fusee.base.errors import (
     StepTimeout,
 )
 from fusee.engine.commit_log import Pressure
-from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
+from fusee.executor.attempt import Attempt, MayNotAct, StillInDoubt, is_caused_by_shutdown
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.freed_slots import FreedSlots
 from fusee.executor.lag_admission import LagAdmission
@@ -199,6 +199,9 @@ class StepRunner:
         elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
         elif spec.is_transactional:
+            attempt.is_in_doubt = task.call.may_have_committed
+            if task.cancel_requested:
+                attempt.request_stop()
             if not (self._namespace or self._open_namespace()).delays(attempt):
                 self._resume(attempt)
         elif task.call.limits:
@@ -714,7 +717,8 @@ class StepRunner:
         LD-6).
         """
         attempt.task.is_partial = True
-        if attempt.task.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
+        counts = attempt.task.cancel_requested and not isinstance(error, StillInDoubt)
+        if counts or isinstance(error, KeyboardInterrupt | SystemExit):
             return False
         self._reporter.abandon(attempt)
         return True

@@ -29,7 +29,6 @@ from fusee.integrations.relay import Relay
 from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import scope_of_step
-from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
@@ -374,7 +373,7 @@ class _Driver(Driver):
         try:
             watch.expect("a statement")
             watch.attach(own.connection.driver_connection)
-            if flushes_sqlite and not is_simulated():
+            if flushes_sqlite:
                 synchronous = await _run_sync(connection, _set_synchronous, SQLITE_DURABLE)
             try:
                 await _run_sync(connection, _begin_at, isolation_level)

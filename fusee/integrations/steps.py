@@ -24,7 +24,7 @@ from fusee.base.errors import CodeError, ConfigError, NonRetryable, StepCancelle
 from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
 from fusee.engine.streams.writes import RESTART
-from fusee.executor.attempt import Attempt
+from fusee.executor.attempt import Attempt, StillInDoubt
 from fusee.integrations.connection import (
     code_of,
     from_stored,
@@ -110,7 +110,8 @@ class TransactionalCall:
         """What to raise if the look-up shows that the commit has failed."""
         self._watch = Watch()
         self._settings: Settings | None = None
-        self._stops = 0
+        self._stops = int(attempt.is_stop_requested)
+        self._tries = 0
         self._written: bytes | None = None
         """The result column of the last transaction that has begun to commit."""
         self._after_commit: Callable[[], Iterator[Exception]] | None = None
@@ -123,7 +124,6 @@ class TransactionalCall:
         """Return the step's result, after executing it unless the database has one (DB-4)."""
         attempt = self._attempt
         _INSIDE.set(self)
-        attempt.is_in_doubt = attempt.task.call.may_have_committed
         attempt.on_stop = self._on_stop
         try:
             value = await self._repeat(args, kwargs)
@@ -136,11 +136,10 @@ class TransactionalCall:
         return value
 
     async def _repeat(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        tries = 0
         while True:
             try:
-                if tries:
-                    await self._pause(tries)
+                if self._tries:
+                    await self._pause()
                 return await self._transact(args, kwargs)
             except (Exception, asyncio.CancelledError) as error:
                 if not self._may_repeat(error):
@@ -149,9 +148,10 @@ class TransactionalCall:
                 self._raise_if_ended()
                 reason = self._summary_of(error)
                 self._show_wait(reason)
-                if (tries := tries + 1) % WARNING_TRIES == 0:
+                self._tries += 1
+                if self._tries % WARNING_TRIES == 0:
                     text = "step %s has tried %d transactions, and goes on: %s"
-                    LOGGER.warning(text, self._attempt.key, tries, reason)
+                    LOGGER.warning(text, self._attempt.key, self._tries, reason)
 
     async def _transact(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         attempt = self._attempt
@@ -218,7 +218,7 @@ class TransactionalCall:
             return attempt.is_in_doubt and attempt.is_stop_requested
         if not attempt.is_in_doubt and error in (self._error_of_commit, attempt.overdue):
             return False
-        if is_simulated():  # Nothing would change while the step waited.
+        if self._tries >= CALLS_MAX and is_simulated():  # Nothing else runs while the step waits.
             return False
         return attempt.is_in_doubt or is_from_database(error, (_RollBack, OSError, *lost))
 
@@ -242,10 +242,12 @@ class TransactionalCall:
         is_only_cancelled = attempt.task.cancel_requested and self._stops <= 1
         if attempt.closing or attempt.is_lost or (attempt.cancelled and not is_only_cancelled):
             attempt.saw_stop = True  # This error is no outcome, not even for the next primary.
-            raise StepCancelled(f"step {attempt.key} was asked to stop")
+            kind = StillInDoubt if attempt.is_in_doubt else StepCancelled
+            raise kind(f"step {attempt.key} was asked to stop")
 
-    async def _pause(self, tries: int) -> None:
-        pause_s = random.uniform(0.5, 1) * min(PAUSE_S_MAX, PAUSE_S_MIN * 2 ** min(tries, 20))
+    async def _pause(self) -> None:
+        longest_s = min(PAUSE_S_MAX, PAUSE_S_MIN * 2 ** min(self._tries, 20))
+        pause_s = random.uniform(0.5, 1) * longest_s
         if self._driver.is_async:
             await asyncio.sleep(pause_s)
         elif not is_simulated():

@@ -825,7 +825,7 @@ class Activation:
             return
         if op.read_only or not OP_TRAITS[op.kind].has_effects:
             del self.pending[op.position]
-        if isinstance(op, StepOp) and self.machine.history is not None:
+        if isinstance(op, StepOp) and not (self.machine.history is None or op.may_have_committed):
             # It never starts, and stays in `cancelled` until the replay ends.
             op.args, op.kwargs = (), {}
         self._note_cancelled(op)

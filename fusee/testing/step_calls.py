@@ -101,6 +101,10 @@ class CallRecorder:
         stub = self.stubs.get(place_of(spec))
         arrived = _StepCall(process, stub, args, kwargs)
         step, call, world = arrived.step, arrived.call, process.world
+        if stub is not None and spec.is_transactional:  # The stub's memory is its database.
+            step.is_in_doubt = False
+            if step.task.cancel_requested and all(one.key != step.key for one in stub.effects()):
+                step.raise_if_cancelled()
         if not step.task.call.read_only:  # A read-only step may be called again with another input.
             given = step.task.call.given
             self.inputs.note(step.key, spec.name, arrived.payload if given is None else given)

@@ -23,6 +23,7 @@ from sqlalchemy.orm import Session
 
 import fusee
 import fusee.engine.commands.namespace  # The engine would import these only during a seed.
+import fusee.executor.database_slots
 import fusee.executor.namespace
 from fusee import Context, Signal
 from fusee.base import errors
@@ -33,6 +34,7 @@ from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
 from sim.model.upgrade import FAMILY as UPGRADE
 from sim.model.upgrade import first_level
+from sim.workloads.payments import KINDS, Payments
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -108,7 +110,8 @@ class Bank:
             return [*rows, await ctx.step(book, name, "credit")]
 
         self.transfer = transfer
-        self.workflows = [transfer, fee]
+        self.payments = Payments(self.engine, self.db)
+        self.workflows = [transfer, fee, self.payments.workflow]
 
     def close(self) -> None:
         """Drop the database."""
@@ -179,7 +182,7 @@ class DatabaseWorkload:
         names = [f"order-{n}" for n in range(first, first + max(2, calls // 6))]
         try:
             old = [] if self._is_upgraded else [self._upgrade_under(names.pop())]
-            await asyncio.gather(*old, *(self._order(name) for name in names))
+            await asyncio.gather(*old, *map(self._order, names), *map(self._pay, names))
             for _ in range(TRIES_MAX):
                 if not self.bank.query("SELECT 1 FROM fusee_outbox WHERE NOT is_refused"):
                     return
@@ -230,6 +233,26 @@ class DatabaseWorkload:
         self.bank.place(name, order.plan, commits=order.is_committed)
         if order.is_committed:
             await self._follow(name, order)
+
+    async def _pay(self, order: str) -> None:
+        """Make a payment beside an order, and note what its workflow is told."""
+        payments, kind = self.bank.payments, self._random.choice(KINDS)
+        name, workflow = f"{kind}-{order}", payments.workflow
+        await self.gateway.sleep(self._random.random() * self._life_s)
+        if not self._is_upgraded:
+            return
+        await self._call(lambda e: e.options(request_id=name).start(workflow, name, name))
+        if kind == "cancelled" and "cancel" not in self._without:
+            await self.gateway.sleep(self._random.random() ** 8)
+            await self._call(lambda e: e.get(workflow, name).cancel(), errors.WorkflowError)
+        end: Any = None
+        while end is None or isinstance(end, TimeoutError):
+            end = await self._call(
+                lambda e: e.get(workflow, name).result(timeout=self._life_s / 4),
+                errors.WorkflowCancelled,
+                TimeoutError,
+            )
+        payments.reported[name] = end is True
 
     async def _follow(self, name: str, order: Order) -> None:
         """Signal and disturb the run of an order, and then retry it until it has another end."""
@@ -285,6 +308,7 @@ class DatabaseWorkload:
     def check(self) -> None:
         """Check the finished seed."""
         blame, entries = self._ledger.blame, self.bank.query("SELECT * FROM entries ORDER BY id")
+        self.bank.payments.check(blame)
         for key, times in Counter(entry.key for entry in entries).items():
             if times > 1:
                 blame(f"the step with the key {key} has taken effect {times} times")

@@ -152,6 +152,36 @@ async def test_a_timeout_waits_for_the_look_up_after_a_restart(app, tmp_path, ha
     assert app.entries() == ["a"] * has_committed
 
 
+@pytest.mark.parametrize("has_committed", [True, False])
+@in_loop
+async def test_a_cancellation_waits_for_the_look_up_across_restarts(app, tmp_path, has_committed):
+    step = entering(app, calls := [])
+    await interrupt_after_the_commit(app, tmp_path / "d", step)
+    if not has_committed:
+        app.query("DELETE FROM entries")
+        app.query("DELETE FROM fusee_results")
+
+    @fusee.workflow(name="calling")
+    async def workflow(ctx: Context, name: str) -> object:
+        entry = ctx.step(step, name)
+        with suppress(asyncio.CancelledError):
+            await entry
+        with suppress(fusee.StepCancelled):
+            return await entry.outcome()
+
+    with refusing_keys(app):
+        for _ in range(2):
+            async with Engine.open(tmp_path / "d", workflows=[workflow], drain=0) as engine:
+                await reason_of(run := engine.get(workflow, "a"), "whether it has committed")
+                await run.cancel()
+                await reason_of(run, "whether it has committed")
+    async with Engine.open(tmp_path / "d", workflows=[workflow]) as engine:
+        result = await engine.get(workflow, "a").result()
+
+    assert (result, calls) == ("a 1" if has_committed else None, ["a"])
+    assert app.entries() == ["a"] * has_committed
+
+
 @needs_postgresql
 @with_each_driver
 @in_loop

@@ -51,9 +51,15 @@ class StepHandler(OpHandler):
         core.gate.when(run.last_ticket, start_attempt, (core, run, op))
 
     def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
-        """Ask a running attempt to stop. If none runs, fail the step with `StepCancelled`."""
+        """Ask a running attempt to stop. If none runs, fail the step with `StepCancelled`.
+
+        A transactional step that may have committed first looks its key up (DB-13).
+        """
         core.disarm_timer(run, op.position)
         attempt = run.in_flight.get(op.position)
+        if attempt is not None and _needs_look_up(op) and core.steps.withdraw([attempt]):
+            del run.in_flight[op.position]
+            attempt = None
         if attempt is not None:
             if attempt.call.on_cancel != "abandon":
                 if not attempt.cancel_requested:  # A replay must not interrupt its cleanup.
@@ -70,9 +76,15 @@ class StepHandler(OpHandler):
             return
         if has_arrived(run, op.position):
             return
-        # The step waits at the gate or between two attempts, and never runs again.
-        run.inbox.append(_cancelled(run, op))
-        core.queue(run)
+        # The step waits at the gate or between two attempts, and its function never runs again.
+        step = (core, run, op)
+        if not _needs_look_up(op):
+            run.inbox.append(_cancelled(run, op))
+            core.queue(run)
+        elif run.last_ticket > core.gate.committed:
+            core.gate.when(run.last_ticket, start_attempt, step)
+        else:
+            core.starting.append(step)
 
     def blocks_close(self, op: PendingOp) -> bool:
         """Return whether the step has effects, whose outcome the journal should record."""
@@ -95,7 +107,7 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     if (
         core.draining
         or program is None
-        or op.cancel_requested
+        or (op.cancel_requested and (not _needs_look_up(op) or has_arrived(run, position)))
         or program.pending.get(position) is not op
         or position in run.in_flight
     ):
@@ -115,9 +127,17 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
         attempt.details = run.heartbeats[position].details
     if run.writers and position in run.writers:
         attempt.is_restart = True
+    if op.cancel_requested:
+        attempt.cancel_requested = True
     core.steps.start(attempt)
     if (attempt.awaits_permit or attempt.pool) and core.crash_guard is not None:
         core.crash_guard.review(run)
+
+
+def _needs_look_up(op: PendingOp) -> bool:
+    """Return whether a step that is cancelled must still find out if it has committed."""
+    call = cast("StepCall", op)
+    return call.may_have_committed and call.on_cancel == "wait" and call.finish is None
 
 
 def _cancelled(run: RunState, op: PendingOp) -> OpResult:

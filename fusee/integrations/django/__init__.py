@@ -25,7 +25,6 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import LOGGER, scope_of_step
-from fusee.io.host.simulated import is_simulated
 from fusee.sdk.current import current_step
 
 if TYPE_CHECKING:
@@ -183,7 +182,7 @@ class _Driver(Driver):
         synchronous = SQLITE_DURABLE
         try:
             _renew(wrapper, watch)
-            if flushes_sqlite and not is_simulated():
+            if flushes_sqlite:
                 synchronous = _set_synchronous(wrapper, SQLITE_DURABLE)
             with atomic:
                 connection = _Connection(self._using)
