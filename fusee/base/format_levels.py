@@ -145,6 +145,8 @@ class FormatLevel(IntEnum):
     """The run store may compress the chunks of a journal."""
     SCHEMA_EFFECTS = 6
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
+    QUEUED_CLEANUP = 6
+    """A retried or reset run records the end of its `queue_timeout`, and then cleans up."""
     STALLED_PRIMARIES = 6
     """A deposed primary reports the steps that were running when it stalled."""
     LATE_CRASHES = 6

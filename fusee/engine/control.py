@@ -216,7 +216,8 @@ def with_reason(run: RunState, closed: Closed) -> Closed:
     assert run.control is not None
     cancel = run.control.state.cancel
     if closed.status == Status.TIMED_OUT:
-        return replace(closed, reason=TIMEOUT_REASON)
+        is_of_queue = cancel is not None and cancel.reason == QUEUE_TIMEOUT_REASON
+        return replace(closed, reason=QUEUE_TIMEOUT_REASON if is_of_queue else TIMEOUT_REASON)
     if closed.status == Status.CANCELLED and cancel is not None:
         return replace(closed, reason=cancel.reason)
     return closed

@@ -35,7 +35,7 @@ def control_timer_fired(core: Core, run: RunState) -> None:
         elif core.queues is not None:
             core.queues.settle(run, state)
         return
-    if state.grace_start_us and state.limit_us <= core.log.now_us():
+    if state.grace_start_us and 0 < state.limit_us <= core.log.now_us():
         if not is_unreadable(state):  # Otherwise an engine that has the key ends the run.
             terminate(core, run, TIMEOUT_REASON, Status.TIMED_OUT)
         return

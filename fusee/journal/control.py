@@ -38,7 +38,7 @@ class ControlState(msgspec.Struct, eq=False):
 
     options: Configured = NO_OPTIONS
     cancel: Controlled | None = None
-    """The first request to cancel the run. Its action is `TIME_OUT` if the deadline made it."""
+    """The first request to cancel the run. Its action is `TIME_OUT` if a time limit made it."""
     is_cancel_delivered: bool = False
     is_paused: bool = False
     grace_start_us: int = 0
@@ -129,12 +129,15 @@ class ControlState(msgspec.Struct, eq=False):
     def limit_us(self) -> int:
         """The deadline or, once that was noticed, the end of the grace period; 0 for none.
 
-        For a run without its slot, it is the end of its `queue_timeout`.
+        For a run without its slot, it is the end of its `queue_timeout`. That begins again with
+        each new input (QU-9), and does not apply to a run that waits only to clean up (QU-15).
         """
         if self.needs_slot and self.queued is not None:
-            timeout_us = self.queued.options.timeout_us if self.is_waiting else 0
-            return timeout_us and min(self.queued.at_us + timeout_us, LATEST_US)
-        if self.grace_start_us:
+            if not (self.is_waiting and self.queued.options.timeout_us) or self.cancel is not None:
+                return 0
+            since_us = max(self.queued.at_us, self.debounced.at_us if self.debounced else 0)
+            return min(since_us + self.queued.options.timeout_us, LATEST_US)
+        if self.grace_start_us and self.options.deadline_us:
             # A reset that has copied the cancellation begins the grace period again (RE-6).
             start_us = max(self.grace_start_us, self.options.at_us)
             return min(start_us + self.options.grace_us, LATEST_US)

@@ -3,7 +3,7 @@
 state of the ID            what a debounced start does
 no open run                starts a run with a delay
 its run has not begun      `Debounced` replaces its input, and moves its beginning (QU-9)
-its run has begun          `NextStart` asks for one next run, or replaces that request (QU-10)
+any other open run         `NextStart` asks for one next run, or replaces that request (QU-10)
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def debounce(
     _check(core, run, state, started)
     options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
     queue = _queue_of(core, started, following)
-    is_next = _has_begun(run, state, now_us) or run.facts().version != started.version
+    is_next = _has_begun(run, state, now_us) or not _is_fit(run, state, started, queue)
     if state.next_start is not None:
         is_next, since_us = True, state.next_start.since_us
     else:
@@ -142,6 +142,19 @@ def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
     if run.continues is not None or run.reset is not None or state.cancel is not None:
         return True
     return not (state.needs_slot or now_us < state.start_us)
+
+
+def _is_fit(
+    run: RunState, state: ControlState, started: Started, queue: QueueOptions | None
+) -> bool:
+    """Return whether a run may take a start's input, and will not end unless that start would.
+
+    A parent may stop its child, and a shorter `queue_timeout` would end the run too early.
+    """
+    if run.facts().version != started.version or run.facts().parent is not None:
+        return False
+    own_us = 0 if state.queued is None else state.queued.options.timeout_us
+    return not own_us or (queue is not None and 0 < queue.timeout_us <= own_us)
 
 
 def _queue_of(core: Core, started: Started, following: Sequence[AnyRecord]) -> QueueOptions | None:

@@ -26,7 +26,15 @@ from fusee.engine.queues.admitter import Admitter, queue_full
 from fusee.engine.run_state import RunControl, RunState
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS, ControlState
-from fusee.record.kinds import Configured, Queued, QueueOptions, QueueStage, Status
+from fusee.record.kinds import (
+    Action,
+    Configured,
+    Controlled,
+    Queued,
+    QueueOptions,
+    QueueStage,
+    Status,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -218,25 +226,23 @@ class QueuedRuns:
         core, queued = self._core, state.queued
         assert queued is not None
         now_us = core.log.now_us()
-        if (end := self._end_without_slot(state, now_us)) is not None:
-            terminate(core, run, *end)
+        if (end := _end_without_slot(run, state, now_us)) is not None:
+            self._stop(run, state, *end)
         elif state.is_paused or now_us < state.start_us:
             for record in state.leaving_records(now_us):
                 self._append(run, state, record)
         elif not state.is_waiting:
             self._append(run, state, self._joining(now_us, queued.options, queued.order))
 
-    @staticmethod
-    def _end_without_slot(state: ControlState, now_us: int) -> tuple[str, Status] | None:
-        """Return the reason and the status with which a run must end before its code begins."""
-        if is_unreadable(state):
-            return None
-        if state.cancel is not None and state.is_cancel_pending:
-            return state.cancel.reason, Status.CANCELLED
-        is_late = 0 < state.limit_us <= now_us and not state.is_paused
-        return (QUEUE_TIMEOUT_REASON, Status.TIMED_OUT) if is_late else None
+    def _stop(self, run: RunState, state: ControlState, reason: str, status: Status) -> None:
+        """End a run that has no slot. One with work to undo is cancelled, and waits on (QU-15)."""
+        core = self._core
+        if _has_past(run) and core.log.format_level >= FormatLevel.QUEUED_CLEANUP:
+            self._append(run, state, Controlled(Action.TIME_OUT, core.log.recent_us, reason))
+        else:
+            terminate(core, run, reason, status)
 
-    def _append(self, run: RunState, state: ControlState, record: Queued) -> None:
+    def _append(self, run: RunState, state: ControlState, record: Queued | Controlled) -> None:
         self._core.append(run, [record])
         self._core.wake()
         state.apply(record)
@@ -264,9 +270,11 @@ class QueuedRuns:
         queued, now_us = state.queued, core.log.recent_us
         if queued is None or not state.is_waiting or queued.order != waiter.order:
             return
-        if state.is_paused or self._end_without_slot(state, now_us) is not None:
+        if state.is_paused or _end_without_slot(run, state, now_us) is not None:
             self.settle(run, state)  # The request is recorded, and the run has had no turn since.
-            return
+            if not (run.is_open and state.is_waiting):
+                return
+            now_us = core.log.recent_us
         if run.control is not None and run.control.plain_groups == len(run.groups):
             run.control.plain_groups += 1
         self._append(run, state, replace(queued, at_us=now_us, stage=QueueStage.ADMITTED))
@@ -279,6 +287,21 @@ class QueuedRuns:
 
     def note_settings(self) -> None:
         """See `AdmissionHost.note_settings`."""
+
+
+def _has_past(run: RunState) -> bool:
+    """Return whether a retry, a reset or a fork has given a run operations that it may undo."""
+    return run.reset is not None and run.reset.position > 1
+
+
+def _end_without_slot(run: RunState, state: ControlState, now_us: int) -> tuple[str, Status] | None:
+    """Return the reason and the status with which a run must be stopped before its admission."""
+    if is_unreadable(state):
+        return None
+    if state.cancel is not None and state.is_cancel_pending:
+        return None if _has_past(run) else (state.cancel.reason, Status.CANCELLED)
+    is_late = 0 < state.limit_us <= now_us and not state.is_paused
+    return (QUEUE_TIMEOUT_REASON, Status.TIMED_OUT) if is_late else None
 
 
 def _is_in(run: RunState, name: str) -> bool:

@@ -158,6 +158,62 @@ async def test_a_run_in_its_queue_gets_the_newest_input_and_keeps_its_place():
         assert await run.result() == ("new", 5)
 
 
+@pytest.mark.parametrize(("waited_s", "status"), [(599, "completed"), (600, "timed_out")])
+@in_loop
+async def test_the_queue_timeout_counts_from_the_last_start(waited_s, status):
+    async with opened(slow, index) as world:
+        blocker = await world.engine.options(queue=SINGLE).start(slow, "blocker", "")
+        view = world.engine.options(debounce="5s", queue=SINGLE, queue_timeout="10m")
+        run = await view.start(index, "d", "old")
+        await pass_time(world, 5)
+        await pass_time(world, 599)
+
+        await view.start(index, "d", "new")
+        await pass_time(world, waited_s)
+        await blocker.signal(go, "end")
+        await world.settle()
+
+        assert (await run.describe()).status == status
+
+
+@pytest.mark.parametrize("queue_timeout", [None, "1h"])
+@in_loop
+async def test_the_shorter_queue_timeout_of_an_earlier_start_does_not_end_the_last_input(
+    queue_timeout,
+):
+    async with opened(slow, index) as world:
+        view = world.engine.options(queue=SINGLE)
+        blocker = await view.start(slow, "blocker", "")
+        await view.options(queue_timeout="1m").start(index, "d", "old")
+
+        run = await view.options(debounce="5s", queue_timeout=queue_timeout).start(
+            index, "d", "new"
+        )
+        await pass_time(world, 600)
+        await blocker.signal(go, "end")
+
+        assert (await world.finish(run.result()))[0] == "new"
+
+
+@pytest.mark.parametrize("close_policy", ["terminate", "cancel"])
+@in_loop
+async def test_the_end_of_a_parent_does_not_take_the_last_input_with_its_child(close_policy):
+    @fusee.workflow
+    async def nightly(ctx: Context) -> None:
+        ctx.options(close_policy=close_policy, delay="1h").child(index, "d", "old")
+        await ctx.wait_for(go)
+
+    async with opened(nightly, index) as world:
+        parent = await world.engine.start(nightly, "nightly")
+        await world.settle()
+        run = await world.engine.options(debounce="5s").start(index, "d", "new")
+
+        await parent.signal(go, "end")
+
+        assert (await world.finish(run.result()))[0] == "new"
+        assert (await run.describe()).parent is None
+
+
 @in_loop
 async def test_a_reset_keeps_the_input_that_the_run_has_worked_on():
     async with opened(index) as world:
