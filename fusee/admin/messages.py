@@ -155,6 +155,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """The size of a jump of its clocks that it does not follow yet."""
     stall_suspects: int = 0
     """How many runs it suspects of stalling their primaries (CL-6)."""
+    deadlocks: list[str] = []
+    """The members of each cycle of runs that wait for each other's slots (QU-16)."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

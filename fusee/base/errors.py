@@ -193,7 +193,7 @@ class AlreadyFinished(StartError):
 class ChildLimitExceeded(StartError):
     """A child was not started: its parent has too many open children, or is nested too deeply.
 
-    Or the child needs a slot under a bound of a queue that one of its ancestors takes up.
+    Or the child could never begin, because its ancestors have all slots of its queue or its key.
     """
 
 

@@ -147,6 +147,8 @@ class FormatLevel(IntEnum):
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
     QUEUED_CLEANUP = 6
     """A retried or reset run records the end of its `queue_timeout`, and then cleans up."""
+    AWAITED_CHILDREN = 6
+    """A run records that it can go on only when a child ends."""
     STALLED_PRIMARIES = 6
     """A deposed primary reports the steps that were running when it stalled."""
     LATE_CRASHES = 6

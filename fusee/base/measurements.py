@@ -167,6 +167,8 @@ class Measurements:
         self.open_runs: int | None = None
         self.stall_suspects = 0
         """How many runs a primary suspects of stalling its predecessors."""
+        self.deadlocks: tuple[str, ...] = ()
+        """The cycles of runs that wait for each other's slots."""
         self.held_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and reason. It is replaced as a whole, never changed."""
         self.retrying_runs: dict[tuple[str, str], int] | None = None

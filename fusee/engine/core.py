@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from fusee.journal.control import ControlState
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits, Machine
+    from fusee.journal.pieces import Scan
     from fusee.record.kinds import AnyRecord, QueueOptions, Started
 
 
@@ -131,7 +132,7 @@ class RunQueues(Protocol):
     def check_ancestors(
         self, workflow_id: str, options: QueueOptions, slots: Sequence[tuple[str, int]]
     ) -> None:
-        """Refuse a child that needs room under a bound that an ancestor takes up (QU-7)."""
+        """Refuse a child that needs room under a bound which these slots fill (QU-7)."""
         ...
 
     def plan(
@@ -170,6 +171,14 @@ class RunQueues(Protocol):
 
     def usage(self) -> dict[str, QueueUsage]:
         """Return the figures of each queue for the metrics. A worker has none."""
+        ...
+
+    def deadlocks(self) -> Sequence[str]:
+        """Describe each known cycle of runs that wait for each other's slots (QU-16)."""
+        ...
+
+    def search_deadlocks(self) -> Scan[bool]:
+        """Update `deadlocks`, and return whether another search must follow."""
         ...
 
     def on_timer(self) -> None:

@@ -256,6 +256,10 @@ class Program(Protocol):
         """Return the first few places at which the code waits in `ctx.condition`."""
         ...
 
+    def awaited_children(self) -> list[int]:
+        """Return the positions of children, if the code can go on only when one of them ends."""
+        ...
+
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
         ...

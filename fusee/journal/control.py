@@ -107,11 +107,11 @@ class ControlState(msgspec.Struct, eq=False):
 
     @property
     def slots(self) -> tuple[tuple[str, int], ...]:
-        """The queue and the key of each slot that the run or one of its ancestors has."""
-        above = self.options.ancestor_slots
+        """The queue and the key of each slot that stays taken for as long as the run is open."""
+        above = () if self.options.may_outlive else self.options.ancestor_slots
         if self.queued is None:
             return above
-        return tuple(dict.fromkeys((*above, (self.queued.options.name, self.queued.options.key))))
+        return *above, (self.queued.options.name, self.queued.options.key)
 
     @property
     def start_us(self) -> int:

@@ -310,6 +310,9 @@ class Parked(Record, frozen=True, tag=9):
     due_us: int = 0
     conditions: tuple[str, ...] = ()
     """Where the code waits in `ctx.condition`, for display. From format level 5 on (K-4)."""
+    awaited: tuple[int, ...] | None = None
+    """The code can go on only when a child at one of these positions ends, or any child if there
+    are none (QU-16). None if it may go on otherwise. From format level 6 on (K-4)."""
 
 
 class Described(Record, frozen=True, tag=10):
@@ -527,6 +530,8 @@ class Configured(Record, frozen=True, tag=12):
     """The queue and the key of each slot that an ancestor has. From format level 5 on (K-4)."""
     since_us: int = 0
     """When the first debounced start of this run came, if that was before the run existed."""
+    may_outlive: bool = False
+    """The run may outlive the ancestors with those slots (QU-7). From format level 6 on (K-4)."""
 
 
 class QueueStage(IntEnum):
@@ -1076,3 +1081,5 @@ SCHEDULED_SKIPPABLE = 16
 need not encode these to find out which call has this position (J-16). From format level 6 on."""
 SCHEDULED_DATE = 32
 """Flag of a sleep: `due_us` is a real time that the code gave (TM-6). From format level 6 on."""
+SCHEDULED_AWAITED = 64
+"""Flag of a child: the code can go on only when it has ended (QU-7). From format level 6 on."""

@@ -78,6 +78,7 @@ class OwnerTarget:
             time_ahead_us=runtime.core.log.ahead_us(),
             ignored_jump_us=runtime.core.log.ignored_jump_us(),
             stall_suspects=0 if guard is None else guard.stall_suspects,
+            deadlocks=[] if runtime.core.queues is None else [*runtime.core.queues.deadlocks()],
             is_storage_full=runtime.core.storage_full,
             backup_failing_s=0.0 if archive is None else archive.failing_s,
             backup_error=runtime.archive_error,

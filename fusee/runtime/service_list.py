@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
+from fusee.runtime.deadlock_service import DeadlockService
 from fusee.runtime.late_imports import METRICS_MODULES, save_late_modules
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService
@@ -60,6 +61,8 @@ class ServiceList:
         own = backend.create_services(parts, self._controller.local)
         self.store = next((one for one in own if isinstance(one, RunStoreService)), None)
         services = [WorkerProcessService(parts.runner), *own]
+        clock = parts.environment.clock
+        services.append(DeadlockService(parts.core, parts.loop, clock, parts.pump.guarded))
         if config.backup is not None:
             services.append(self._create_archive(config.backup))
         if config.blocked_after is not None:

@@ -52,6 +52,7 @@ from fusee.record.kinds import (
 )
 from fusee.record.main_module import replayed_module
 from fusee.record.schedules import SCHEDULE_WORKFLOW
+from fusee.sdk.awaited_children import awaited_children
 from fusee.sdk.cleanup import Cleanup, describe
 from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.op import NO_DEFAULT, DateSleep, Op, StepOp, TimerOp
@@ -503,6 +504,16 @@ class Activation:
     def condition_sites(self) -> tuple[str, ...]:
         """Return the first few places at which the code waits in `ctx.condition`."""
         return self.conditions.sites() if "conditions" in vars(self) else ()
+
+    def awaited_children(self) -> list[int]:
+        """See `Program.awaited_children`."""
+        return awaited_children(
+            self.pending.values(),
+            self._main,
+            self.loop.tasks,
+            has_ended=self.ending is not None,
+            has_handlers=self.updates is not None or self.signal_handlers is not None,
+        )
 
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""

@@ -28,6 +28,8 @@ def stalled_queues(core: Core) -> Iterator[str]:
     admitter = admitter_of(core)
     if admitter is None or core.encryption.lacks_key:
         return
+    for cycle in admitter.finder.deadlocks:  # No workload has runs that wait for each other.
+        yield f"a deadlock is reported: {cycle}"
     places = (last_queued(run.groups) for run in core.table.open_runs())
     waiting = Counter(one.options.name for one in places if one and one.stage == QueueStage.WAITING)
     is_armed = any(key.position == QUEUES_POSITION for key in core.timers.live)

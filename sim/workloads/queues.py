@@ -74,6 +74,10 @@ async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
         with suppress(FuseeError):  # Parents of the first queues wait only for the last one.
             child_id = f"{ctx.info.id}.{ctx.info.ordinal}"
             await ctx.options(queue=QUEUES[-1]).child(JOB, child_id, seconds, [])
+    if endings[:1] == ["follow-up"]:
+        with suppress(FuseeError):  # The child may need the slot of this run.
+            view = ctx.options(queue=KEYED.key("a"), close_policy="abandon")
+            await view.child(JOB, f"{ctx.info.id}+{ctx.info.ordinal}", seconds, []).started()
     if endings[:1] == ["debounce"]:
         with suppress(FuseeError):
             number = -ctx.rng.randrange(1, 2**50)
@@ -223,7 +227,7 @@ class QueueClients:
             "queue_timeout": random.choice([None] * 5 + [self._seconds() + 0.01]),
             "request_id": workflow_id,
         }
-        endings = random.choices(["end", "continue", "fail", "child", "debounce"], k=2)
+        endings = random.choices(["end", "continue", "fail", "child", "follow-up", "debounce"], k=2)
         seconds = self._seconds()
         await self._call(lambda e: e.options(**options).start(JOB, workflow_id, seconds, endings))
         self._ids.append(workflow_id)

@@ -9,6 +9,7 @@ from tests.host.driver import HANG_S, Cancelled, Continue, Failure, Program, Sto
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
+QUEUES = [{"name": "q"}, {"name": "single", "concurrency": 1}]
 DECLINED = {
     "type": "Declined",
     "message": "no funds",
@@ -28,7 +29,7 @@ CODE = {}
 
 @pytest.fixture(scope="module")
 def host():
-    program = Program([flow], dir=":memory:", skip_time=True, queues=[{"name": "q"}])
+    program = Program([flow], dir=":memory:", skip_time=True, queues=QUEUES)
     assert program.first == {"type": "opened"}
     yield program
     assert program.close() == 0
@@ -247,6 +248,23 @@ def test_children_and_messages(host):
 
     assert run(host, parent) == [3, ["RunNotFound", "RunNotFound", "UnknownWorkflow"]]
     assert host.call("GET", "/count?query=Kid%20%3D%20true")["total"] == 1
+
+
+def test_a_run_may_leave_work_in_its_full_queue_but_not_await_it(host):
+    async def follow_up(ctx):
+        return "ran"
+
+    async def enqueuer(ctx):
+        options = {"queue": "single", "close_policy": "abandon"}
+        awaited = ctx.op("child", workflow="flow", workflow_id="awaited", options=options)
+        refusal = await error_in(awaited)
+        ctx.op("child", workflow="flow", workflow_id="follow_up", options=options)
+        return refusal["type"]
+
+    CODE["follow_up"] = follow_up
+
+    assert run(host, enqueuer, queue="single") == "ChildLimitExceeded"
+    assert host.result("follow_up") == "ran"
 
 
 def test_a_completion(host):

@@ -9,6 +9,7 @@ import pytest
 
 from fusee import Overloaded, UnknownQueue
 from fusee.engine.timers import QUEUES_POSITION
+from tests.admin.status.test_queue_deadlocks import MEMBERS, credit, pay_each_other, transfer
 from tests.embed.runs.test_debounce import SINGLE, index, slow
 from tests.embed.runs.test_queues import SHORT, SLOW, TWO, go, job, stamp, use_of
 from tests.server.scripted import with_manual_time
@@ -172,3 +173,16 @@ async def test_a_commit_that_comes_after_the_end_of_the_reign_arms_no_timer(tmp_
 
         assert late
         assert QUEUES_POSITION not in [key.position for key in core.timers.live]
+
+
+@with_manual_time
+async def test_a_server_without_the_key_finds_a_deadlock_across_its_workers(tmp_path):
+    async with deployed(tmp_path) as site:
+        worker, _ = await site.workers(2, transfer, credit, keys=[os.urandom(32)])
+        queues = site.server.runtime.core.queues
+        runs = await pay_each_other(worker)
+
+        assert await in_time(until(queues.deadlocks, every_s=0.002)) == [MEMBERS]
+
+        await runs[0].cancel()
+        await in_time(until(lambda: not queues.deadlocks(), every_s=0.002))

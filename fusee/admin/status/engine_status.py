@@ -182,6 +182,7 @@ def _facts_of(info: OwnerInfo, runs: RunCounts | None) -> EngineFacts:
         time_ahead_us=info.time_ahead_us,
         ignored_jump_us=info.ignored_jump_us,
         stall_suspects=info.stall_suspects,
+        deadlocks=info.deadlocks,
         # Without a count, the held runs in the engine's memory are still known.
         held_runs=info.held_runs if runs is None else sum(runs.held.values()),
         held_reasons=() if runs is None else tuple(runs.held),

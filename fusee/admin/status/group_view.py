@@ -122,6 +122,7 @@ class ReasonCode(StrEnum):
     """The files on disk are unusable. The process works with the old ones until it restarts."""
     SCHEDULE_CANNOT_START = "schedule_cannot_start"
     STEP_STALLS_PRIMARY = "step_stalls_primary"
+    QUEUE_DEADLOCK = "queue_deadlock"
     """Several primaries have stalled and were deposed while the same steps were running."""
     RESTORE_PAUSED = "restore_paused"
     BACKUP_FAILING = "backup_failing"

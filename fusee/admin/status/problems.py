@@ -43,6 +43,7 @@ ENGINE_CODES = (
     ReasonCode.TIME_AHEAD,
     ReasonCode.CLOCK_JUMPED,
     ReasonCode.STEP_STALLS_PRIMARY,
+    ReasonCode.QUEUE_DEADLOCK,
     ReasonCode.RUNS_HELD,
     ReasonCode.SCHEDULE_CANNOT_START,
     ReasonCode.NO_WORKERS,
@@ -129,6 +130,8 @@ _REMEDIES = {
     ReasonCode.STEP_STALLS_PRIMARY: "The primary tries these runs in turn, and holds the one whose"
     " step stalls it. Give a step that keeps the interpreter lock process=True. The primaries' logs"
     " name the runs. To see the failovers: fusee cluster history",
+    ReasonCode.QUEUE_DEADLOCK: "None of these runs can go on. Raise the bound with fusee queue set,"
+    " or stop a run that has a slot in each cycle: fusee runs cancel ID",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
     " resumed them: fusee backup resume",
     ReasonCode.TIME_AHEAD: "Sleeps until a date and schedules fire early, and closed runs are kept"
@@ -169,6 +172,8 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     ignored_jump_us: int = 0
     """The size of a jump of the clocks that the engine does not follow yet."""
     stall_suspects: int = 0
+    deadlocks: Sequence[str] = ()
+    """The members of each cycle of runs that wait for each other's slots."""
     held_runs: int = 0
     held_reasons: Sequence[str] = ()
     """The reasons of the holds, if they were counted."""
@@ -207,6 +212,10 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if count := facts.stall_suspects:
         text = f"{count:,} {'run' if count == 1 else 'runs'} suspected of deposing primaries"
         yield Reason(ReasonCode.STEP_STALLS_PRIMARY, text)
+    if facts.deadlocks:
+        lines = [*(f"{cycle}." for cycle in facts.deadlocks), _REMEDIES[ReasonCode.QUEUE_DEADLOCK]]
+        text = "runs wait for each other's slots"
+        yield Reason(ReasonCode.QUEUE_DEADLOCK, text, remedy="\n".join(lines))
     if count := facts.held_runs:
         text = f"{count:,} {'run' if count == 1 else 'runs'} held"
         yield Reason(ReasonCode.RUNS_HELD, text, remedy=_held_remedy(facts))

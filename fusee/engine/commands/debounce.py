@@ -69,10 +69,9 @@ def debounce(
     else:
         since_us = now_us if is_next else state.options.since_us or run.facts().at_us
     start_us = min(now_us + wait_us, since_us + wait_us_max if wait_us_max else LATEST_US)
-    if options.ancestor_slots and core.queues is not None:  # The caller will wait for the run.
-        own = None if state.queued is None else state.queued.options
-        needed = queue if is_next else own
-        if needed is not None:
+    if options.ancestor_slots and core.queues is not None:  # The caller waits for the run.
+        own = state.queued.options if state.queued is not None and state.needs_slot else None
+        for needed in filter(None, (own, queue if is_next else None)):
             core.queues.check_ancestors(workflow_id, needed, options.ancestor_slots)
     if is_next:
         record: Debounced = _next_start(core, started, options, queue, start_us, since_us)

@@ -272,6 +272,8 @@ def options_of(
             copy = replace(state.options, at_us=now_us)
             if plan.position > 1:  # The code has begun, perhaps because a cancel ended the delay.
                 copy = replace(copy, start_us=min(copy.start_us, plan.started_us))
+            if not is_open:  # Its ancestors may have ended, and a fork has none (QU-7).
+                copy = replace(copy, ancestor_slots=())
             if timeout_us:
                 ends_us = min(now_us + timeout_us, LATEST_US)
                 copy = replace(copy, deadline_us=ends_us, timeout_us=timeout_us)

@@ -37,6 +37,7 @@ from fusee.engine.commands.terminate import (
     finish_termination,
     terminate,
 )
+from fusee.engine.control import state_of
 from fusee.engine.core import WARNING
 from fusee.engine.finishing import check_message
 from fusee.engine.lookup import CommandRefusal, find_open, not_found
@@ -60,7 +61,9 @@ from fusee.engine.run_state import RunState
 from fusee.journal.links import Links
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import (
+    SCHEDULED_AWAITED,
     ChildStarted,
+    ClosePolicy,
     Configured,
     Queued,
     QueueStage,
@@ -224,7 +227,12 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     options: list[AnyRecord] = []
     # A debounce counts from the delivery, like the other starts that it competes with.
     late_us = now_us - call.at_us if call.debounce_us else 0
-    if call.start_us or call.deadline_us or call.memo or message.ancestor_slots:
+    slots, may_outlive = message.ancestor_slots, False
+    if slots and core.log.format_level >= FormatLevel.AWAITED_CHILDREN:
+        may_outlive = call.close_policy != ClosePolicy.TERMINATE
+        if call.close_policy == ClosePolicy.ABANDON and not call.flags & SCHEDULED_AWAITED:
+            slots = ()  # It can wait until its ancestors have ended (QU-7).
+    if call.start_us or call.deadline_us or call.memo or slots:
         timeout_us = call.deadline_us and call.deadline_us - max(call.start_us, call.at_us)
         options.append(
             Configured(
@@ -234,7 +242,8 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
                 call.grace_us,
                 call.memo,
                 timeout_us,
-                message.ancestor_slots,
+                slots,
+                may_outlive=may_outlive,
             )
         )
     if call.queue is not None:
@@ -329,6 +338,11 @@ def _attach(
     if receipt.is_own or waiter in links_of(child).waiters:
         return receipt
     _check_waiters(child, waiter)
+    if message.ancestor_slots and call.flags & SCHEDULED_AWAITED and core.queues is not None:
+        state = state_of(child)
+        if state.queued is not None and state.needs_slot:
+            needed = state.queued.options
+            core.queues.check_ancestors(child.workflow_id, needed, message.ancestor_slots)
     added = WaiterAdded(waiter, core.log.recent_us)
     _append(core, (child, [added], 0), receipt, delivery)
     note_recorded(core, child, added)

@@ -19,6 +19,7 @@ from fusee.engine.commands.start import unknown_queue
 from fusee.engine.commit_log import Pressure
 from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal
+from fusee.engine.queues.deadlocks import DeadlockFinder
 from fusee.engine.queues.policy import QueuePolicy, RunKey, Waiter
 from fusee.engine.queues.settings import changed, rule_in_force, with_request
 from fusee.engine.reports.list_types import QueueInfo
@@ -70,6 +71,7 @@ class Admitter:
         self._host = host
         self._stored = core.table.index.queues
         self.queues: dict[str, QueuePolicy] = {}
+        self.finder = DeadlockFinder(core.table, self.queues)
         self._settings: dict[str, QueueSettings] = {}
         self._requests: tuple[str, ...] = ()
         self._declared: dict[str, QueueRule] = {}

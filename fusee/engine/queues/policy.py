@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from fusee.base.limits import QUEUE_KEY_SPACE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
 
     from fusee.engine.run_index import StoredQueues
     from fusee.record.kinds import Queued, QueueRule
@@ -127,6 +127,11 @@ class QueuePolicy:
         """The rings that may have a turn to give."""
         self._blocked: dict[int, list[_Lane]] = {}
         """By key, the lanes that have left their rings until that key has room."""
+
+    @property
+    def full_keys(self) -> Collection[int]:
+        """The keys whose runs were passed over, because all slots of that key are taken."""
+        return self._blocked.keys()
 
     def change(self, rule: QueueRule, now_us: int) -> None:
         """Apply other bounds. Runs that have slots keep them."""

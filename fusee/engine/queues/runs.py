@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.queues.policy import Waiter
     from fusee.engine.reports.list_types import QueueInfo
+    from fusee.journal.pieces import Scan
     from fusee.record.kinds import AnyRecord, QueueRule, Started
 
     Defaults = Mapping[tuple[str, str], QueueOptions]
@@ -128,17 +129,23 @@ class QueuedRuns:
         self, workflow_id: str, options: QueueOptions, slots: Sequence[tuple[str, int]]
     ) -> None:
         """See `RunQueues.check_ancestors`."""
+        if not (keys := [key for name, key in slots if name == options.name]):
+            return
         rule = self._rule_of(options.name)
-        if rule.concurrency and any(name == rule.name for name, _ in slots):
+        concurrency, per_key = rule.concurrency, rule.concurrency_per_key
+        if self._core.log.format_level < FormatLevel.AWAITED_CHILDREN:
+            # Nothing would report the parents that fill the queue together.
+            concurrency, per_key = min(concurrency, 1), min(per_key, 1)
+        if 0 < concurrency <= len(keys):
             bound, advice = "concurrency", "another queue"
-        elif rule.concurrency_per_key and (rule.name, options.key) in slots:
+        elif 0 < per_key <= keys.count(options.key):
             bound, advice = "concurrency_per_key", "another key or queue"
         else:
             return
         error = ChildLimitExceeded(
-            f"the child {workflow_id!r} was not started: an ancestor holds a slot of queue"
-            f" {rule.name!r} under its {bound}, so parents that fill the queue would wait for"
-            f" their children for ever; give the child {advice}"
+            f"the child {workflow_id!r} was refused: its caller and that run's ancestors fill queue"
+            f" {rule.name!r} under its {bound}, so the child cannot begin before they end; give it"
+            f" {advice}, or start it with close_policy='abandon' and do not await it"
         )
         raise CommandRefusal(error, self._core.log.appended)
 
@@ -215,6 +222,16 @@ class QueuedRuns:
     def usage(self) -> dict[str, QueueUsage]:
         """See `RunQueues.usage`."""
         return {} if self.admitter is None else self.admitter.usage()
+
+    def deadlocks(self) -> Sequence[str]:
+        """See `RunQueues.deadlocks`."""
+        if self.admitter is None or self._core.gate.shut:
+            return ()
+        return self.admitter.finder.deadlocks
+
+    def search_deadlocks(self) -> Scan[bool]:
+        """See `RunQueues.search_deadlocks`."""
+        return self.admitter is not None and (yield from self.admitter.finder.search())
 
     def on_timer(self) -> None:
         """See `RunQueues.on_timer`."""

@@ -95,6 +95,7 @@ EXAMPLES = {
     ReasonCode.CLOCK_JUMPED: engine(ignored_jump_us=3 * 86_400_000_000),
     ReasonCode.TIME_AHEAD: engine(time_ahead_us=60_000_000),
     ReasonCode.STEP_STALLS_PRIMARY: measured(stall_suspects=1),
+    ReasonCode.QUEUE_DEADLOCK: measured(deadlocks=("'a/1' awaits 'b/1', which awaits 'a/1'",)),
     ReasonCode.RUNS_HELD: measured(held_runs={("order", "no-code"): 1}),
     ReasonCode.SCHEDULE_CANNOT_START: measured(failing_schedules=("nightly",)),
     ReasonCode.NO_WORKERS: server(),

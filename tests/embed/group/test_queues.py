@@ -8,6 +8,7 @@ from fusee import UpgradeRequired
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.record.kinds import QueueRule
 from tests.embed.group.test_calls import three
+from tests.embed.runs import test_queue_waits as waits
 from tests.embed.runs.test_debounce import slow
 from tests.embed.runs.test_queues import TWO, go, job, stamp, use_of
 from tests.support.aio import in_loop
@@ -89,3 +90,17 @@ async def test_queues_and_debounce_are_refused_until_the_group_has_level_5():
             replica.format_level = NEWEST_LEVEL
 
         assert await engine.run(stamp, "a")
+
+
+@pytest.mark.parametrize(("level", "expected"), [(5, "refused"), (NEWEST_LEVEL, "ran")])
+@in_loop
+async def test_a_run_can_await_a_child_in_its_own_queue_from_level_6_on(level, expected):
+    async with three(waits.caller, waits.leaf) as (_, replicas):
+        for replica in replicas:
+            replica.format_level = level
+        view = replicas[1].engine.options(queue=TWO)
+        run = await view.start(waits.caller, "c", "two", {}, "await")
+
+        await run.signal(waits.go)
+
+        assert await run.result() == expected

@@ -439,13 +439,14 @@ async def test_a_start_that_replaces_a_run_frees_its_slot_and_waits_itself():
     [
         (ONE, "one", "", "under its concurrency,"),
         (ONE, "two", "", "done"),
+        (TWO, "two", "", "done"),
         (PER_KEY.key("a"), "per-key", "a", "under its concurrency_per_key"),
         (PER_KEY.key("a"), "per-key", "b", "done"),
         (ONE, "missing", "", "there is no queue 'missing'"),
     ],
 )
 @in_loop
-async def test_a_child_is_refused_if_it_needs_a_bound_that_an_ancestor_takes_up(
+async def test_a_child_is_refused_if_its_ancestors_fill_a_bound_that_it_needs(
     own, queue, key, expected, depth
 ):
     async with opened(parent, stamp) as world:

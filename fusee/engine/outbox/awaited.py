@@ -1,0 +1,41 @@
+"""Record which children the code of a run waits for, so that others can tell without the code."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.format_levels import FormatLevel
+from fusee.record.kinds import SCHEDULED_AWAITED, ChildScheduled
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.program import Program
+    from fusee.record.kinds import AnyRecord
+
+POSITIONS_MAX = 100
+"""The most positions in a `Parked` record, and the most pending operations that a turn visits."""
+
+
+def mark_awaited(core: Core, program: Program, records: list[AnyRecord]) -> None:
+    """Flag the call of a child among a turn's records, if the code waits only for it (QU-7)."""
+    if (
+        core.log.format_level < FormatLevel.AWAITED_CHILDREN
+        or len(program.pending) > POSITIONS_MAX
+        or ChildScheduled not in map(type, records)
+    ):
+        return
+    awaited = program.awaited_children()
+    for index, record in enumerate(records):
+        if type(record) is ChildScheduled and awaited == [record.position]:
+            records[index] = replace(record, flags=record.flags | SCHEDULED_AWAITED)
+
+
+def awaited_when_parked(core: Core, program: Program) -> tuple[int, ...] | None:
+    """Return `Parked.awaited` for a run that is being parked (QU-16)."""
+    if core.log.format_level < FormatLevel.AWAITED_CHILDREN:
+        return None
+    if not (awaited := program.awaited_children()):
+        return None
+    return tuple(awaited) if len(awaited) <= POSITIONS_MAX else ()

@@ -1,0 +1,84 @@
+"""The service that has the primary search its queues for deadlocks (QU-16)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.core import WARNING
+from fusee.runtime.service import Service
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.base.clock import Clock
+    from fusee.engine.core import Core, RunQueues
+    from fusee.journal.pieces import Scan
+
+PAUSE_S = 2.0
+"""The pause before a search. An engine that commits nothing does not search."""
+PIECES_MAX, PAUSE_FACTOR = 100, 20
+"""After so many pieces, a search pauses for this many times as long as they have taken."""
+
+
+class DeadlockService(Service):
+    """Runs one search at a time, in slices, and logs each new deadlock."""
+
+    def __init__(
+        self,
+        core: Core,
+        loop: asyncio.AbstractEventLoop,
+        clock: Clock,
+        guarded: Callable[[Callable[[], None]], None],
+    ) -> None:
+        self._core, self._loop, self._clock, self._guarded = core, loop, clock, guarded
+        self._timer: asyncio.TimerHandle | None = None
+        self._search: tuple[RunQueues, Scan[bool]] | None = None
+        self._searched_at: tuple[int, int] | None = None
+        """The reign and the commit at the beginning of the last search, unless one must follow."""
+        self._logged: set[str] = set()
+
+    def tick(self) -> None:
+        """Plan a search if anything has changed since the last one."""
+        core = self._core
+        if core.queues is None or self._timer is not None or not self._may_search():
+            return
+        if self._searched_at != (core.log.reign, core.log.committed_op):
+            self._go_on_in(PAUSE_S)
+
+    def close(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _may_search(self) -> bool:
+        return not (self._core.gate.shut or self._core.closing or self._core.remote is not None)
+
+    def _go_on_in(self, pause_s: float) -> None:
+        self._timer = self._loop.call_later(pause_s, self._guarded, self._go_on)
+
+    def _go_on(self) -> None:
+        core, begun = self._core, self._search
+        self._timer = self._search = None
+        if (queues := core.queues) is None or not self._may_search():
+            return
+        if begun is None or begun[0] is not queues:  # Each reign has its own queues.
+            begun = queues, queues.search_deadlocks()
+            self._searched_at = core.log.reign, core.log.committed_op
+        began_ns = self._clock.monotonic_ns()
+        try:
+            for _ in range(PIECES_MAX):
+                next(begun[1])
+        except StopIteration as end:
+            self._searched_at = None if end.value else self._searched_at
+            self._log(queues)
+            self.tick()
+        else:
+            self._search = begun
+            self._go_on_in(PAUSE_FACTOR * (self._clock.monotonic_ns() - began_ns) / 1e9)
+
+    def _log(self, queues: RunQueues) -> None:
+        for text in queues.deadlocks():
+            if text not in self._logged:
+                advice = "cancel or terminate one of them, or raise the bound of the queue"
+                self._core.say([(WARNING, f"runs wait for each other: {text}; {advice}")])
+        self._logged = set(queues.deadlocks())
