@@ -100,7 +100,7 @@ def _cut_off_text(run: RunState) -> str:
 
     A termination is meant to stop the main task, so that alone needs no warning.
     """
-    if state_of(run).needs_slot:
+    if state_of(run).needs_slot and not state_of(run).is_cancel_delivered:
         return ""
     if run.closed_status is Status.TIMED_OUT:
         text = "was still open at the end of its grace period (timeout_grace=)"
