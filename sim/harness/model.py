@@ -61,6 +61,8 @@ class _ScriptedServerSeed(model_server.Seed):
 class ModelHarness:
     """One machine that runs the programs of `sim/model`."""
 
+    seed_number = 0
+
     def __init__(self) -> None:
         self._seed = self._make_seed()
         self.world = self._seed.world
@@ -69,7 +71,7 @@ class ModelHarness:
         self._violations: tuple[str, ...] = ("the scenario has not run a story",)
 
     def _make_seed(self) -> Any:
-        seed = _ScriptedSeed(0, model.Options(frozenset(full.FAMILIES)))
+        seed = _ScriptedSeed(self.seed_number, model.Options(frozenset(full.FAMILIES)))
         seed.world.settings = replace(
             seed.world.settings, restart_us_max=1_000, async_steps=2, park_after_s=5.0
         )
@@ -154,6 +156,12 @@ class ModelHarness:
         for run in runtime.core.table.open_runs():
             runtime.core.queue(run)
         runtime.pump.wake()
+
+
+class ModelQueueHarness(ModelHarness):
+    """The same with the queue of `sim/model/queues.py`."""
+
+    seed_number = 6
 
 
 class ModelServerHarness(ModelHarness):

@@ -108,9 +108,12 @@ class Caller:
     # ------------------------------------------------------------ starts
 
     def start(self, workflow_id: str, program: Program, **options: Any) -> Call:
-        """Start a run. The options are the ID policies, `delay_us`, `timeout_us` and `grace_us`."""
+        """Start a run. The options are the ID policies, `delay_us`, `timeout_us` and `grace_us`.
+
+        A seed with a queue may also give `queue`, `queue_timeout_us` and `debounce_us`.
+        """
         defaults = {"on_conflict": "fail", "reuse": "allow", "message": "", "program": program}
-        times = {"delay_us": 0, "timeout_us": 0, "grace_us": 0}
+        times = {"delay_us": 0, "timeout_us": 0, "grace_us": 0, "queue_timeout_us": 0}
         name = f"start {program[0]['n']}"
         request = Request("start", workflow_id, None, name, defaults | times | options)
 
@@ -215,6 +218,11 @@ class Caller:
 
 def _with_options(engine: Engine, start: Request) -> Engine:
     options = start.options
+    if queue := options.get("queue"):
+        timeout_s = options["queue_timeout_us"] / 1e6 or None
+        engine = engine.options(queue=queue, queue_timeout=timeout_s)
+    if debounce_us := options.get("debounce_us"):
+        return engine.options(request_id=start.name, debounce=debounce_us / 1e6)
     return engine.options(
         request_id=start.name,
         on_conflict=options["on_conflict"],

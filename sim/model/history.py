@@ -62,11 +62,15 @@ class _Translator:
         self._uncopied: dict[str, int] = {}
         """How many records the copy of a reset still lacks, by run."""
         self._in_first_group: set[str] = set()
+        self._starts: dict[str, events.Started] = {}
 
     def translate(
         self, run: str, index: int, batch: range, record: kinds.AnyRecord
     ) -> Iterator[events.Event]:
         is_pause = isinstance(record, kinds.Controlled) and record.action == kinds.Action.PAUSE
+        if isinstance(record, kinds.Queued | kinds.Debounced):  # No copy has these.
+            yield self._queue_event((run, index, batch, record.at_us, False), record)
+            return
         is_option = isinstance(record, kinds.Configured | kinds.UpdatesKnown)
         if not (is_option or (is_pause and record.at_us == self._reset_us.get(run))):
             self._in_first_group.discard(run)
@@ -86,6 +90,15 @@ class _Translator:
             del self._uncopied[run]
             yield events.CopyEnded(*head)
 
+    def _queue_event(self, head: Head, record: kinds.Queued | kinds.Debounced) -> events.Event:
+        if isinstance(record, kinds.Queued):
+            stage = kinds.QueueStage(record.stage).name.lower()
+            return events.Queued(*head, stage, record.options.timeout_us)
+        program, is_next = json.loads(record.input)["program"], type(record) is kinds.NextStart
+        if not is_next:
+            self._starts[head[0]].program = program
+        return events.Debounced(*head, events.name_of_start(program), record.start_us, is_next)
+
     def _events(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
         """Translate the records of starts, operations and updates here, and the others below."""
         run = head[0]
@@ -93,7 +106,8 @@ class _Translator:
             case kinds.Started():
                 program = json.loads(record.input)["program"]
                 parent = record.parent and f"{record.parent.workflow_id}/{record.parent.ordinal}"
-                yield events.Started(*head, program, parent or "", record.format_level)
+                started = events.Started(*head, program, parent or "", record.format_level, program)
+                yield self._starts.setdefault(run, started)
             case kinds.Scheduled(op=OpKind.UPDATE):
                 update = _value(record.input).value
                 yield events.UpdateAccepted(*head, record.position, update["name"], update)

@@ -15,7 +15,7 @@ from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
 from fusee.io.encryption.keys import cipher_of
 from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
-from sim.model import coverage, schedules, step_workers, upgrade
+from sim.model import coverage, queues, schedules, step_workers, upgrade
 from sim.model.application import Application
 from sim.model.caller import Caller
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 ENCRYPTION: Final = "encryption"
 """Every fourth seed encrypts its payloads."""
-_PARTS: Final = (ENCRYPTION, upgrade.FAMILY, schedules.FAMILY, step_workers.FAMILY)
+_PARTS: Final = (ENCRYPTION, upgrade.FAMILY, schedules.FAMILY, step_workers.FAMILY, queues.FAMILY)
 FAMILIES: Final = tuple(sorted({*FEATURES, *ACTIONS, *START_OPTIONS, *_PARTS} - {"start"}))
 """The instructions and client actions that `--without` can turn off."""
 MARKS: Final = (*coverage.MARKS, *old_runs.MARKS, *SCHEDULE_MARKS, "used:remote")
@@ -66,12 +66,14 @@ class ModelWorkload:
         self._upgrade_client: upgrade.UpgradeClient | None = None
         self._schedule_client: schedules.ScheduleClient | None = None
         self._step_workers: step_workers.StepWorkers | None = None
+        self._queue_client: queues.QueueClient | None = None
 
     def workflows(self, service: Any, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Create the application, and return its workflows."""
         self._ledger = ledger
         self._application = Application(service, ledger)
-        return [self._application.workflow]
+        has_queue = queues.has_queue(self._seed, self._without)
+        return [self._application.workflow, *([queues.declare_queue] if has_queue else [])]
 
     def clients(
         self,
@@ -113,6 +115,9 @@ class ModelWorkload:
             )
         if schedules.has_schedule(self._seed, self._without):
             self.add_schedule()
+        if queues.has_queue(self._seed, self._without):
+            choices = stream(self._seed, "queue")
+            self._queue_client = queues.QueueClient(self.caller, self._clients, generator, choices)
         if step_workers.has_pool(self._seed, self._without):
             self.add_step_workers(patience_s / 50)
         return [self]
@@ -137,7 +142,7 @@ class ModelWorkload:
         """Let all clients work side by side, and wait until all runs have ended."""
         if self._step_workers is not None:
             self._step_workers.start()
-        others = (self._upgrade_client, self._schedule_client)
+        others = (self._upgrade_client, self._schedule_client, self._queue_client)
         tasks = [asyncio.ensure_future(client.work()) for client in others if client and calls]
         await self._clients.work(calls)
         for task in tasks:

@@ -1,8 +1,10 @@
-"""The rules for cancellation, pauses, delayed starts and time limits of one run."""
+"""The rules for cancellation, pauses, delayed starts, time limits and the queue of one run."""
 
 from __future__ import annotations
 
-from sim.model.semantics.events import Configured, Controlled, require
+from dataclasses import replace
+
+from sim.model.semantics.events import Configured, Controlled, Debounced, Queued, require
 
 
 class Control:
@@ -14,6 +16,7 @@ class Control:
         self.is_cancel_delivered = False
         self.reset_us = 0
         """When a reset or a retry started the run. A grace period that it copies begins anew."""
+        self.places: list[Queued] = []
 
     @property
     def deadline_us(self) -> int:
@@ -33,6 +36,24 @@ class Control:
         actions = [e.action for e in self.events if e.index <= index]
         return actions.count("pause") > actions.count("resume")
 
+    def needs_slot(self, index: float = float("inf")) -> bool:
+        """Return whether the run has a queue and no slot of it, now or at an index."""
+        stages = [place.stage for place in self.places if place.index <= index]
+        return bool(self.places) and (stages or ["outside"])[-1] not in ("admitted", "kept")
+
+    def has_waited_too_long(self, at_us: int) -> bool:
+        """Return whether the run has been in its queue for its whole `queue_timeout`."""
+        joined = [place for place in self.places if place.stage == "waiting"]
+        is_late = any(0 < one.timeout_us <= at_us - one.at_us for one in joined[-1:])
+        return is_late and self.needs_slot()
+
+    def move_start(self, event: Debounced) -> None:
+        """Follow a debounced start that has replaced the input. The time limit moves along."""
+        if (options := self.options) is not None:
+            moved_us = event.start_us - max(options.start_us, options.at_us)
+            deadline_us = options.deadline_us and options.deadline_us + moved_us
+            self.options = replace(options, start_us=event.start_us, deadline_us=deadline_us)
+
     def would_change(self, action: str, index: float = float("inf")) -> bool:
         """Return whether a request changes an open run. Otherwise it must not be recorded."""
         if action in ("pause", "resume"):
@@ -45,12 +66,14 @@ class Control:
         """Check and add a request."""
         require(self.would_change(event.action), f"the {event.action} is recorded twice")
         if event.action == "time_out" and not event.is_copy:
-            require(0 < self.deadline_us <= event.at_us, "the run times out before its limit")
+            is_due = 0 < self.deadline_us <= event.at_us or self.has_waited_too_long(event.at_us)
+            require(is_due, "the run times out before its limit")
         self.events.append(event)
 
     def require_may_advance(self, at_us: int) -> None:
         """Check that the code may take a turn. A cancellation ends the delay of a start."""
         require(not self.is_paused(), "the code of a paused run advances")
+        require(not self.needs_slot(), "the code advances without a slot of its queue")
         start_us = self.options.start_us if self.options else 0
         require(at_us >= start_us or self.cancellation(), "the code begins before its delay ends")
 
@@ -58,7 +81,7 @@ class Control:
         """Return whether the run may be closed as timed out without its code."""
         options = self.options
         time_out = self.first("time_out")
-        if options is None or time_out is None:
+        if options is None or time_out is None or not options.deadline_us:
             return False
         since_us = self.reset_us if time_out.is_copy else options.deadline_us
         return at_us >= since_us + options.grace_us

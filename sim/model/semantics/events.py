@@ -64,11 +64,35 @@ class Started(Event):
     """The key of the run whose call has started it, or ""."""
     level: int = field(default=0, repr=False)
     """The format level at which the run started, and which it keeps."""
+    first_program: Any = field(default=None, repr=False)
+    """The input of the start itself. `program` differs if a debounced start has replaced it."""
 
     @property
     def name(self) -> str:
-        """The name of the start. No two programs begin with the same label."""
-        return f"start {self.program[0]['n']}"
+        """The name of the start."""
+        return name_of_start(self.first_program)
+
+
+def name_of_start(program: Any) -> str:
+    """Return the name of the start with this input. No two programs begin with the same label."""
+    return f"start {program[0]['n']}"
+
+
+@dataclass
+class Debounced(Event):
+    """A debounced start has replaced the run's input and delay, or has asked for a next run."""
+
+    name: str
+    start_us: int
+    is_next: bool
+
+
+@dataclass
+class Queued(Event):
+    """The run's place in its queue: "outside", "waiting", "left", "admitted" or "kept"."""
+
+    stage: str
+    timeout_us: int
 
 
 @dataclass

@@ -16,6 +16,7 @@ from sim.model.semantics.code import CLEANUP_LEVEL
 from sim.model.semantics.events import (
     Closed,
     Controlled,
+    Debounced,
     Delivered,
     Finished,
     Reset,
@@ -23,6 +24,7 @@ from sim.model.semantics.events import (
     Started,
     UpdateAccepted,
     about,
+    name_of_start,
     require,
 )
 from sim.model.semantics.resets import RENEWAL_LEVEL
@@ -50,6 +52,7 @@ def check_event(run: RunModel, event: Event, reports: Reports) -> None:
             _check_timeout(run, run.operations[event.position], event)
         case Closed():
             _check_cleanup(run, event, reports)
+            _check_end_in_queue(run, event)
         case _:
             pass
 
@@ -96,7 +99,8 @@ def check_signals(system: SystemModel, reports: Reports) -> None:
 def _check_cleanup(run: RunModel, end: Closed, reports: Reports) -> None:
     """Cleanup that has begun ends in a cancelled run. Wherever it is cut off, the log says so."""
     unfinished = run.host.interpreter.cleanups
-    if not unfinished or end.reason == "reset":
+    has_not_begun = run.control.needs_slot() and not run.states
+    if not unfinished or end.reason == "reset" or has_not_begun:
         return
     is_forced = end.status == "terminated" or run.control.is_past_grace(end.at_us)
     is_promised = run.control.is_cancel_delivered and run.started.level >= CLEANUP_LEVEL
@@ -104,6 +108,57 @@ def _check_cleanup(run: RunModel, end: Closed, reports: Reports) -> None:
     if end.status != "terminated" or run.control.is_cancel_delivered:
         is_reported = reports.may_have(end, "cut off")
         require(is_reported, f"nothing reports that the cleanup of {unfinished} is cut off")
+
+
+def _check_end_in_queue(run: RunModel, end: Closed) -> None:
+    """Only a termination ends a run in its queue whose code has called an operation before."""
+    if run.control.needs_slot() and end.status != "terminated":
+        names = [op.name for op in run.operations.values()]
+        require(not names, f"the run ends in its queue, and cannot clean up after {names}")
+
+
+# ---------------------------------------------------------------- debounced starts
+
+
+def check_debounces(system: SystemModel) -> None:
+    """The input of a debounced start runs, unless a newer one has come before it is given up."""
+    starts = {one.name: one for one in system.requests if one.options.get("debounce_us")}
+    for workflow_id in dict.fromkeys(one.workflow_id for one in starts.values()):
+        runs = system.by_id[workflow_id]
+        inputs: dict[str, Event] = {}
+        for event in (event for run in runs for event in run.events):
+            if isinstance(event, Started | Debounced) and event.name in starts:
+                inputs.setdefault(event.name, event)
+        for start in (one for one in system.requests if one.workflow_id == workflow_id):
+            is_accepted = start.name in starts and start.reply and not start.reply.error
+            require(not is_accepted or start.name in inputs, f"{start.name} has left no record")
+        for name, event in inputs.items():
+            later = (one.index for one in inputs.values() if one.index > event.index)
+            with about(event):
+                _check_input(system, starts[name], event, min(later, default=0))
+
+
+def _check_input(system: SystemModel, start: Request, event: Event, newer_index: int) -> None:
+    """`newer_index` is that of the next debounced input of the ID, or 0."""
+    runs = system.by_id[start.workflow_id]
+    holders = [run for run in runs if name_of_start(run.started.program) == start.name]
+    if not holders:
+        ends = (run.closed for run in runs if run.closed and run.closed.index > event.index)
+        is_replaced = any(end.reason == "replaced" for end in ends)
+        require(newer_index or is_replaced, f"no run gets the last input, of {start.name}")
+        return
+    run, end = holders[-1], holders[-1].closed
+    assert end is not None
+    if any(one.states for one in holders) or 0 < newer_index < end.index:
+        return
+    clients = {one.name for one in system.requests if one.kind in ("cancel", "terminate")}
+    requests = (one for one in run.control.events if one.action in ("cancel", "terminate"))
+    is_stopped = end.reason == "replaced" or any(
+        one.reason in clients or not run.started.parent for one in requests
+    )
+    has_expired = 0 < start.options["queue_timeout_us"] <= end.at_us - event.at_us
+    is_late = end.status == "timed_out" and (has_expired or run.control.deadline_us)
+    require(is_stopped or is_late, f"{run.key} ends before it has run the input of {start.name}")
 
 
 # ---------------------------------------------------------------- updates

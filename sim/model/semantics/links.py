@@ -199,4 +199,4 @@ class Links:
         if not link.is_new:
             require("existing" in self._refusals(parent, op, link), "the call should start a run")
             return
-        require(child.started.program == op.details["program"], "the child has another input")
+        require(child.started.first_program == op.details["program"], "the child has another input")

@@ -30,11 +30,12 @@ def _may_be_held(run: RunModel, index: int) -> bool:
 
 
 def _may_be_suspended(run: RunModel, index: int) -> bool:
-    """Return whether an open run may be held, paused or delayed, or defers its updates."""
+    """Return whether an open run may be held, paused, delayed or queued, or defers its updates."""
     options = run.control.options
     has_begun = any(since <= index for since, _ in run.states)
     is_delayed = options is not None and options.start_us > 0 and not has_begun
     is_suspended = is_delayed or run.control.is_paused(index) or _may_be_held(run, index)
+    is_suspended |= run.control.needs_slot(index)
     is_deferring = run.deferring_index is not None and run.deferring_index <= index
     return (is_suspended or is_deferring) and run.status_at(index) == "running"
 
@@ -62,6 +63,8 @@ class ReplyChecker:
             self._check_timeout(request)
         if request.reply is None or request.kind == "delete":
             return
+        if request.options.get("debounce_us") and not request.reply.error:
+            return  # `guarantees.check_debounces` follows its input.
         is_about_gone = request.reply.error in _GONE or request.kind == "start"
         if is_about_gone and self._system.may_be_deleted(request.workflow_id, request.last_index):
             return
@@ -183,7 +186,7 @@ class ReplyChecker:
     def _query(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         states = [state for since, state in run.states if since <= index]
         is_delayed = run.control.options is not None and run.control.options.start_us > 0
-        is_suspended = is_delayed or run.control.is_paused(index)
+        is_suspended = is_delayed or run.control.is_paused(index) or run.control.needs_slot(index)
         if run.reset and (is_suspended or run.status_at(index) != "running"):
             yield Result(error="QueryFailed")  # Its code may not finish the last copied turn.
         if _may_be_held(run, index):
@@ -193,7 +196,7 @@ class ReplyChecker:
         elif run.status_at(index) != "running":
             yield Result(run.first_state)  # It follows from the input alone.
             yield Result(error="QueryFailed")
-        elif run.control.options or run.control.is_paused(index):
+        elif run.control.options or is_suspended:
             yield Result(error="QueryFailed")  # The code has not begun, and must not begin yet.
 
     def _control(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:

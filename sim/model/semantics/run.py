@@ -18,11 +18,13 @@ from sim.model.semantics.events import (
     Controlled,
     CopyEnded,
     Crashed,
+    Debounced,
     Delivered,
     Event,
     Finished,
     Heartbeat,
     Patched,
+    Queued,
     Reset,
     Result,
     Signalled,
@@ -148,6 +150,8 @@ class RunModel:
                 self._on_patched(event)
             case Configured():
                 self.control.options = event
+            case Queued() | Debounced():
+                self._on_waiting(event)
             case Controlled():
                 self.control.apply(event)
             case CancelDelivered():
@@ -158,6 +162,14 @@ class RunModel:
                 self._on_closed(event)
             case _:
                 raise AssertionError(f"the model has no rule for {event}")
+
+    def _on_waiting(self, event: Queued | Debounced) -> None:
+        if isinstance(event, Queued):
+            self.control.places.append(event)
+        elif not event.is_next:
+            has_input = self.states or self.previous or self.source
+            require(not has_input, "the input is replaced, although code may have seen it")
+            self.control.move_start(event)
 
     def continue_from(self, previous: RunModel) -> None:
         """Make this run the successor of one that has continued as new."""
@@ -176,8 +188,11 @@ class RunModel:
         self.control.reset_us = reset.at_us
 
     def fork_from(self, source: RunModel, reset: Reset) -> None:
-        """Make this run a fork. Nothing changes for its source."""
-        require(self.started.program == source.started.program, "the run has another input")
+        """Make this run a fork. Nothing changes for its source, which may get a new input later."""
+        replaced = (one for one in source.events if isinstance(one, Debounced) and not one.is_next)
+        earlier = [source.started.name, *(one.name for one in replaced)][:-1]
+        is_same = self.started.program == source.started.program or self.started.name in earlier
+        require(is_same, "the run has another input")
         require(not self.started.parent, "a fork has a parent")
         self.source, self.reset = source, reset
         self.control.reset_us = reset.at_us
@@ -494,6 +509,11 @@ class RunModel:
         if event.status == "terminated":
             return
         if event.status == "timed_out" and control.is_past_grace(event.at_us):
+            return
+        if control.needs_slot():
+            is_cancelled = event.status == "cancelled" and control.cancellation()
+            is_late = event.status == "timed_out" and control.has_waited_too_long(event.at_us)
+            require(is_cancelled or is_late, "nothing ends the run's wait in its queue")
             return
         self._on_code_event(event)
         self._require_calls_recorded()

@@ -7,7 +7,16 @@ from typing import TYPE_CHECKING
 
 from sim.model.semantics import guarantees
 from sim.model.semantics.chains import chain_of, start_refusal
-from sim.model.semantics.events import Controlled, Event, Reset, Signalled, Started, about, require
+from sim.model.semantics.events import (
+    Configured,
+    Controlled,
+    Event,
+    Reset,
+    Signalled,
+    Started,
+    about,
+    require,
+)
 from sim.model.semantics.links import Links
 from sim.model.semantics.outcomes import check_details
 from sim.model.semantics.resets import check_deadline, check_fork_request, check_request, is_cause
@@ -83,6 +92,7 @@ class SystemModel:
         self._links.check(self._received)
         guarantees.check_signals(self, self._reports)
         guarantees.check_children(self._links, self)
+        guarantees.check_debounces(self)
 
     def discard(self) -> None:
         """Unwind the code of all runs."""
@@ -208,7 +218,7 @@ class SystemModel:
                 window = self._links.window(call, call.link)
                 require(run.started.index in window, "the child and its receipt are apart")
             options = call.details
-        require(run.started.program == options["program"], "the run has another input")
+        require(run.started.first_program == options["program"], "the run has another input")
         closed = self.by_id[run.workflow_id][run.ordinal - 2].closed if run.ordinal > 1 else None
         status = closed and ("running" if closed.reason == "replaced" else closed.status)
         refusal = start_refusal(status, options)
@@ -220,13 +230,13 @@ class SystemModel:
             names = [getattr(e, "value", None) or getattr(e, "name", None) for e in events]
             require(message in names, f"the start is durable without its message {message!r}")
         times, delay_us, timeout_us = (
-            run.control.options,
+            next((event for event in run.events if isinstance(event, Configured)), None),
             options["delay_us"],
             options["timeout_us"],
         )
         self._timeouts_us[run.key] = {timeout_us}
         require(times or not (delay_us or timeout_us), "the options of the start are lost")
-        if times is not None:
+        if times is not None and not options.get("debounce_us"):
             begin_us = (times.at_us if call is None else call.called_us) + delay_us
             expected = begin_us if delay_us else 0, begin_us + timeout_us if timeout_us else 0
             require((times.start_us, times.deadline_us) == expected, f"the options are {times}")

@@ -1,0 +1,6 @@
+DESCRIPTION = "A debounced input goes to a run with a shorter queue_timeout (QU-9)."
+MODULE = "fusee.engine.commands.debounce"
+FRAGMENT = "return not own_us or (queue is not None and 0 < queue.timeout_us <= own_us)"
+INSTEAD = "return True"
+LEVEL = "model"
+SCENARIO = "the_last_debounced_input_runs"
