@@ -6,6 +6,7 @@ Like the fixture, the workflows never change.
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -112,7 +113,24 @@ async def repetitive(ctx: Context) -> list[str]:
     return [text.split()[-1] for text in stamped]
 
 
+turnstile = fusee.Queue("turnstile", concurrency=1)
+
+
+@workflow(retention=app.KEPT, queue=turnstile)
+async def delegator(ctx: Context) -> None:
+    await ctx.options(close_policy="abandon").child(payment, "delegated")
+
+
+@workflow(retention=app.KEPT, queue=turnstile)
+async def refunder(ctx: Context) -> str:
+    debit = await ctx.step(stamp, "debit")
+    with suppress(asyncio.CancelledError):
+        return await ctx.wait_for(app.go)
+    return f"{debit}, {await ctx.step(stamp, 'refund')}"
+
+
 WORKFLOWS = [payment, payroll, growing, speaker, announcer, catcher, reader, repetitive]
+WORKFLOWS += [delegator, refunder]
 
 
 async def at_rest(run):
@@ -163,6 +181,12 @@ async def record_runs(engine):
     await finish(superseded)
     await engine.delete("superseded")
 
+    late = await engine.options(queue_timeout="1s").start(refunder, "late-in-its-queue")
+    await finish(late)
+    await engine.start(delegator, "delegator")
+    late = await late.reset(to=2, reapply="none")
+    await until(late.describe, lambda info: info.cancel_requested, every_s=0.01)
+
     await at_rest(await engine.start(payment, "stalled"))
     core = engine.runtime.core
     now_us = core.log.now_us()
@@ -193,6 +217,9 @@ async def check_runs_finish(engine):
         await first_run(engine, payment, "superseded").result()
 
     assert [row.id async for row in engine.runs("dismissed = true")] == ["dismissed"]
+
+    await finish(engine.get(payment, "delegated"))
+    assert await engine.get(refunder, "late-in-its-queue").result() == "debit then, refund now"
 
     stalled = engine.get(payment, "stalled")
     with pytest.raises(fusee.RunHeld, match="stood still"):
