@@ -6,6 +6,7 @@ import threading
 import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 from typing import Annotated
 from uuid import UUID, uuid4
 
@@ -21,6 +22,7 @@ from pydantic_ai.toolsets import AbstractToolset, DynamicToolset, FunctionToolse
 from pydantic_ai.usage import RequestUsage
 
 import fusee
+from fusee.api.requests import CorrectClockRequest
 from fusee.integrations.pydantic_ai import FuseeDurability
 from fusee.record.kinds import Completed, Scheduled
 from fusee.testing import Faults, Simulator
@@ -34,7 +36,7 @@ from tests.agents.pydantic_ai_worlds import (
     steps_of,
     workflow_of,
 )
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 pytestmark = pytest.mark.usefixtures("no_warning_is_logged")
@@ -144,7 +146,7 @@ async def test_a_plain_def_runs_in_a_thread_as_a_tool_and_in_the_workflow_as_a_c
         await ctx.step(own_step)
         return result.output
 
-    assert (await outcome_of(converse))[0] == "got ['chat/1/3']"
+    assert (await outcome_of(converse))[0] == "got ['chat/1/4']"
     assert places == {
         **dict.fromkeys(["hook", "instructions", "validator", "metadata"], "workflow"),
         **dict.fromkeys(["tool", "tool of an agent in a step"], "thread"),
@@ -455,6 +457,33 @@ async def test_a_validator_and_a_count_of_tokens_are_steps():
     assert result == "got [3]"
     names = [step.name.removeprefix("helper.") for step in steps[:4]]
     assert names == ["model.count_tokens", "model", "validate.add", "tool.add"]
+
+
+@in_loop
+async def test_timestamps_are_real_after_a_correction_of_the_time_and_the_same_on_replay(
+    tmp_path, caplog
+):
+    agent, stamps = durable(scripted()), []
+
+    async def converse(ctx):
+        stamps.append((await agent.run("go")).all_messages()[0].parts[0].timestamp)
+        await ctx.wait_for("end")
+
+    chat = workflow_of(converse)
+    async with fusee.Engine.open(tmp_path, workflows=[chat]) as engine:
+        engine.runtime.core.log.recent_us += 6 * 3_600_000_000  # As if the clock had been ahead.
+        await engine.runtime.client.call(CorrectClockRequest(records=True))
+        caplog.clear()  # A correction is logged as a warning.
+        began = datetime.now(UTC)
+        await engine.start(chat, "chat")
+        await until(lambda: stamps, every_s=0.01)
+        ended = datetime.now(UTC)
+    async with fusee.Engine.open(tmp_path, workflows=[chat]) as engine:
+        await engine.get(chat, "chat").signal("end")
+        await engine.get(chat, "chat").result()
+
+    assert began <= stamps[0] <= ended + timedelta(seconds=1)
+    assert len(stamps) > len(set(stamps)) == 1
 
 
 def test_the_time_limit_of_an_agents_run_is_durable():

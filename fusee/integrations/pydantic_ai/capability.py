@@ -7,7 +7,7 @@ import asyncio
 import copy
 import sys
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from pydantic_ai import UserError, _utils, durable_exec
@@ -22,6 +22,7 @@ from fusee.integrations.pydantic_ai.agent import adapt_agent, adapt_mcp_toolset,
 from fusee.integrations.pydantic_ai.approvals import Waiter
 from fusee.integrations.pydantic_ai.backend import Backend
 from fusee.integrations.pydantic_ai.changes import ContextRules
+from fusee.integrations.pydantic_ai.clock import now, set_clock
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED
 from fusee.integrations.pydantic_ai.history import History
 from fusee.integrations.pydantic_ai.inputs import FIELD_TYPES
@@ -177,15 +178,16 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         # Every run asks for its clock before it calls a plain `def`, some of which precede
         # `wrap_run`. Both settings apply to workflow code only, although steps inherit them.
         _utils._disable_threads.set(cast("bool", _InWorkflowCode()))
-        _utils._now_utc_clock.set(_now)
+        _utils._now_utc_clock.set(now)
         HISTORIES.set((History(), History()))
         rank_run()
-        return _now
+        return now
 
     async def for_run(self, ctx: RunContext[Deps]) -> AbstractCapability[Deps]:
         """Let parallel runs begin one by one, since their hooks may call steps and set timers."""
         if self.in_durable_context:
             await wait_in_order()
+            set_clock()
         return self
 
     async def wrap_run(
@@ -277,13 +279,6 @@ class _InWorkflowCode:
 
     def __bool__(self) -> bool:
         return fusee.current_context() is not None
-
-
-def _now() -> datetime:
-    """Return the recorded time of the turn. Unlike `ctx.now()`, this is not an operation."""
-    if fusee.current_context() is None:
-        return datetime.now(UTC)
-    return datetime.fromtimestamp(asyncio.get_running_loop().time(), UTC)
 
 
 def _is_replaying() -> bool:
