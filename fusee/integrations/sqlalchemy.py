@@ -8,7 +8,6 @@ import re
 import sqlite3
 import threading
 from contextlib import asynccontextmanager, nullcontext
-from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
 
 import sqlalchemy as sa
@@ -29,6 +28,7 @@ from fusee.integrations.relay import Relay
 from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import scope_of_step
+from fusee.integrations.watchdog import WatchedPing
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
@@ -297,29 +297,6 @@ async def _run_sync(connection: Any, function: Callable[..., T], *args: Any) -> 
     return result
 
 
-_CONNECTING: ContextVar[Watch | None] = ContextVar("fusee_connecting", default=None)
-
-
-class _WatchedPing:
-    """Watches the test of `pool_pre_ping`, which comes before every event of a checkout.
-
-    It changes nothing for the application's own checkouts.
-    """
-
-    def __init__(self, dialect: Any) -> None:
-        self._dialect, self._ping = dialect, dialect.do_ping
-
-    def __call__(self, connection: Any) -> Any:
-        if (watch := _CONNECTING.get()) is None:
-            return self._ping(connection)
-        watch.expect("a connection")
-        watch.attach(self._dialect.get_driver_connection(connection))
-        try:
-            return self._ping(connection)
-        finally:
-            watch.detach()
-
-
 class _Driver(Driver):
     connection_errors = (exc.OperationalError, exc.InterfaceError, exc.TimeoutError)
 
@@ -336,15 +313,16 @@ class _Driver(Driver):
         self.sessions = getattr(sessions, "session_factory", sessions or Session)
         is_scoped = hasattr(sessions, "session_factory") and hasattr(sessions, "registry")
         self.registry = StepRegistry.install(sessions) if is_scoped else None
-        schema = (engine.get_execution_options().get("schema_translate_map") or {}).get(None)
+        schemas: Any = engine.get_execution_options().get("schema_translate_map")
+        schema: str | None = schemas.get(None) if schemas else None
         self.tables = _Tables(engine.dialect, schema) if schema and self.is_postgresql else None
         self._thread = threading.current_thread()
         if not self.is_postgresql:
             target = getattr(engine, "sync_engine", engine)
             if not event.contains(target, "savepoint", _begin_before_savepoint):
                 event.listen(target, "savepoint", _begin_before_savepoint)
-        elif not isinstance(engine.dialect.do_ping, _WatchedPing):
-            engine.dialect.do_ping = _WatchedPing(engine.dialect)
+        elif not isinstance((dialect := engine.dialect).do_ping, WatchedPing):
+            dialect.do_ping = WatchedPing(dialect.do_ping, dialect.get_driver_connection)
 
     def _check_pool(self) -> None:
         """Refuse a pool that cannot isolate transactions. In the simulator, none overlap."""
@@ -362,11 +340,8 @@ class _Driver(Driver):
         self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool
     ) -> AsyncGenerator[Connection]:
         self._check_pool()
-        _CONNECTING.set(watch)
-        try:
+        with watch.connecting():
             connection = await _result(self._engine.connect())
-        finally:
-            _CONNECTING.set(None)
         own: Any = getattr(connection, "sync_connection", connection)
         failure: BaseException | None = None
         synchronous, may_be_open = SQLITE_DURABLE, True

@@ -17,6 +17,7 @@ import sqlite3
 import threading
 import time
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from fusee.io.host import fork
@@ -32,6 +33,8 @@ SILENCE_S_MAX = 10.0
 """How long the database may take to answer one of Fusee's own statements."""
 _KEEPALIVE = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": 30_000}
 """With these options, the kernel ends a connection 30 s after its peer has vanished."""
+_CHECKOUT = "the request for a connection"
+_CONNECTING: ContextVar[Watch | None] = ContextVar("fusee_connecting", default=None)
 
 
 class Watch:
@@ -49,11 +52,20 @@ class Watch:
         """What the transaction waited for when its connection was given up."""
         self._on_slow = on_slow
         self._lock = threading.Lock()
-        self._awaited = "a connection"
+        self._awaited = _CHECKOUT
         self._waited_s = 0.0
         self._socket = -1
         """A duplicate of the driver's descriptor, which the driver may close at any time."""
         self._sqlite: sqlite3.Connection | None = None
+
+    @contextmanager
+    def connecting(self) -> Generator[None]:
+        """Watch each connection that a pool tests with a `WatchedPing` during the block."""
+        _CONNECTING.set(self)
+        try:
+            yield
+        finally:
+            _CONNECTING.set(None)
 
     def attach(self, connection: Any) -> None:
         """Begin to watch a connection of the underlying driver."""
@@ -120,6 +132,30 @@ class Watch:
                 if (option := getattr(socket, name, None)) is not None:
                     own = peer.getsockopt(socket.IPPROTO_TCP, option)
                     peer.setsockopt(socket.IPPROTO_TCP, option, min(own or value, value))
+
+
+class WatchedPing:
+    """Takes the place of a pool's test of a connection, because no pool has an event before it.
+
+    It changes nothing for the application's own checkouts.
+    """
+
+    def __init__(
+        self, ping: Callable[[Any], Any], unwrap: Callable[[Any], Any] | None = None
+    ) -> None:
+        """`unwrap` returns the driver's own connection, if the pool has another object for it."""
+        self._ping, self._unwrap = ping, unwrap
+
+    def __call__(self, dbapi_connection: Any) -> Any:
+        """Test a connection."""
+        if (watch := _CONNECTING.get()) is None:
+            return self._ping(dbapi_connection)
+        watch.expect(_CHECKOUT)
+        watch.attach(dbapi_connection if self._unwrap is None else self._unwrap(dbapi_connection))
+        try:
+            return self._ping(dbapi_connection)
+        finally:
+            watch.detach()
 
 
 def _socket_of(connection: Any) -> int:

@@ -12,6 +12,7 @@ import fusee
 from fusee import Context, Engine, Retry
 from tests.encryption.canaries import KEY
 from tests.integrations.apps import (
+    DRIVERS,
     HAS_POSTGRESQL,
     calling,
     needs_postgresql,
@@ -374,11 +375,21 @@ async def test_a_read_only_connection_is_replaced(app):
 
 
 @needs_postgresql
-@with_each_driver
+@pytest.mark.parametrize(
+    ("app", "has_django_pool"),
+    [*((one, False) for one in DRIVERS), ("django", True)],
+    indirect=["app"],
+)
 @pytest.mark.slow
 @in_loop
-async def test_a_connection_that_stops_answering_is_replaced(app):
+async def test_a_connection_that_stops_answering_is_replaced(app, has_django_pool, request):
     app = keeping_connections(app)
+    if has_django_pool:
+        from django.db import connections
+
+        pool = {"min_size": 1, "max_size": 1}
+        connections.settings[app.alias].update(CONN_MAX_AGE=0, OPTIONS={"pool": pool})
+        request.addfinalizer(connections[app.alias].close_pool)
 
     @app.step
     async def backend(sql, name: str) -> int:

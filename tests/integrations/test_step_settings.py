@@ -1,6 +1,7 @@
 """Isolation levels, schemas, roles, scoped sessions, routers and callbacks in a step."""
 
 import asyncio
+import functools
 from contextlib import closing
 
 import pytest
@@ -246,3 +247,28 @@ async def test_errors_of_callbacks_are_logged_with_the_run(app, caplog):
         one for one in caplog.records if "step 'enter' of run a/1 has committed" in one.message
     ]
     assert [one.exc_info[0] for one in logged] == [KeyError, ZeroDivisionError]
+
+
+@with_django
+@pytest.mark.parametrize("has_committed", [True, False])
+@in_loop
+async def test_callbacks_run_once_if_the_answer_of_the_commit_is_lost(app, has_committed):
+    from django.db import OperationalError, connections, transaction
+
+    calls, seen = [], []
+
+    @app.step
+    async def enter(sql, name: str) -> None:
+        def lose_the_answer():
+            del wrapper._commit
+            wrapper._commit() if has_committed else wrapper._rollback()
+            raise OperationalError("the connection is lost")
+
+        calls.append(wrapper := connections[app.alias])
+        transaction.on_commit(functools.partial(seen.append, len(calls)), using=app.alias)
+        if len(calls) == 1:
+            wrapper._commit = lose_the_answer
+
+    await run_once(enter)
+
+    assert seen == [1 if has_committed else 2]

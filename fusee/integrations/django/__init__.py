@@ -25,6 +25,7 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import LOGGER, scope_of_step
+from fusee.integrations.watchdog import WatchedPing
 from fusee.sdk.current import current_step
 
 if TYPE_CHECKING:
@@ -212,7 +213,11 @@ def _renew(wrapper: Any, watch: Watch) -> None:
         wrapper.close_if_unusable_or_obsolete()
         wrapper.close_if_health_check_failed()
         watch.detach()
-    wrapper.ensure_connection()
+    pool = getattr(wrapper, "pool", None)
+    if (check := getattr(pool, "_check", None)) is not None and not isinstance(check, WatchedPing):
+        wrapper.pool._check = WatchedPing(check)  # psycopg's pool, with `CONN_HEALTH_CHECKS`.
+    with watch.connecting():
+        wrapper.ensure_connection()
     watch.expect("a statement")
     watch.attach(wrapper.connection)
 
