@@ -24,10 +24,9 @@ async def program(engine, deliver):
     seen.append((await Order.objects.aget(pk=order_id)).parcels)
     with patch("shop.views.engine", engine):
         seen.append((await post(f"/orders/{order_id}/approval")).json())
-    await post(f"/orders/{order_id}/note", {"text": ["dra", "draf", "draft"]})
+    await post(f"/orders/{order_id}/note", {"dra": "1h", "draf": "1h", "draft": "10ms"})
     await deliver()
-    while (note := await engine.get(annotate, f"note-{order_id}").result()) != "draft":
-        assert note in ("dra", "draf")  # On a slow machine, a run begins between the starts.
+    note = await engine.get(annotate, f"note-{order_id}").result()
     return [*seen, note, (await get(f"/orders/{order_id}")).json()]
 
 

@@ -24,8 +24,8 @@ def approve(request, order_id):
 
 def edit(request, order_id):
     with transaction.atomic():
-        for text in request.POST.getlist("text"):
-            db.options(debounce="10ms").start(annotate, f"note-{order_id}", order_id, text)
+        for text, debounce in request.POST.items():
+            db.options(debounce=debounce).start(annotate, f"note-{order_id}", order_id, text)
     return JsonResponse({})
 
 
