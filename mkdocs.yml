@@ -168,6 +168,7 @@ nav:
       - docs/internals/log.md
       - docs/internals/schedules.md
       - docs/internals/database.md
+      - docs/internals/database-matrix.md
       - docs/internals/store.md
       - docs/internals/formats.md
       - docs/internals/replication.md

@@ -61,9 +61,9 @@ ROTATING = (
     Stage("bugs", 3.7, "make test-bugs", _SIMULATED),
     Stage(
         "postgresql",
-        1.8,
+        4.0,
         "make test-postgresql",
-        "fusee/integrations tests/integrations .ci/postgresql",
+        "fusee/integrations tests/integrations .ci/postgresql .ci/pgbouncer",
     ),
     Stage("s3", 0.6, "make test-s3", "fusee/archive tests/archive .ci/s3"),
     Stage(

@@ -14,7 +14,7 @@ from tests.integrations.apps import FLAVOURS, HAS_POSTGRESQL, PostgreSQL, open_a
 def pytest_collection_modifyitems(config, items):
     """On PostgreSQL, leave out the tests that need no database."""
     if HAS_POSTGRESQL:
-        here = [one for one in items if Path(__file__).parent in one.path.parents]
+        here = [one for one in items if one.path.parent == Path(__file__).parent]
         left_out = {one for one in here if "url" not in one.fixturenames}
         items[:] = [one for one in items if one not in left_out]
 
