@@ -400,3 +400,26 @@ def test_an_async_step_is_stubbed_without_its_session(app):
     sim.stub(step, lambda name: f"stubbed {name}")
 
     assert (sim.run(scenario), app.entries()) == ("stubbed a", [])
+
+
+@on_sqlite
+@pytest.mark.parametrize("app", ["aiosqlite"], indirect=True)
+def test_the_look_up_of_a_cancelled_step_calls_no_stub_that_has_not_answered(app):
+    step = entering(app, [], retry=fusee.Retry(2, initial="1h"))
+
+    def fail(name):
+        raise ConnectionError
+
+    async def scenario(sim):
+        await sim.engine.start(workflow, "a", "a")
+        await sim.advance("1m")
+        await sim.restart()
+        await (run := sim.engine.get(workflow, "a")).cancel()
+        with pytest.raises(fusee.WorkflowCancelled):
+            await run.result()
+
+    sim = Simulator([workflow := calling(step)])
+    stub = sim.stub(step, fail)
+    sim.run(scenario)
+
+    assert len(stub.calls) == 1

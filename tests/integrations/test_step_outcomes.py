@@ -153,6 +153,7 @@ async def test_a_timeout_waits_for_the_look_up_after_a_restart(app, tmp_path, ha
     assert app.entries() == ["a"] * has_committed
 
 
+@with_one_driver  # An async driver may warn of a connection that it was opening at the close.
 @pytest.mark.parametrize("has_committed", [True, False])
 @in_loop
 async def test_a_cancellation_waits_for_the_look_up_across_restarts(app, tmp_path, has_committed):
