@@ -329,6 +329,11 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     """The run's delay, timeout and memo, from format level 4 on; its other options, from 5."""
     message: StartMessage | None = None
     """A signal or an update for the run that the start creates or finds."""
+    is_id_given: bool = False
+    """The request ID is the caller's own, so another ID means another start (DB-25)."""
+    is_repeat: bool = False
+    """An attempt may have been made long ago, so a debounced start is searched in earlier runs.
+    Both fields need format level 6 (K-4)."""
 
     traits = Traits(
         changes=True,
@@ -375,8 +380,11 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
 
     def at_level(self, format_level: int) -> Self:
         self.check_level(format_level)
+        if format_level >= FormatLevel.START_ORIGINS:
+            return self
+        older = replace(self, is_id_given=False, is_repeat=False)
         is_new = format_level >= FormatLevel.START_CONTEXT
-        return self if is_new else replace(self, retention_s=None, trace_context={})
+        return older if is_new else replace(older, retention_s=None, trace_context={})
 
     def answer_of(self, result: StartReply) -> CallReply:
         return result
@@ -800,6 +808,9 @@ class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limi
 
 class NamespaceRequest(Request[str], frozen=True, tag="namespace"):
     """Return the namespace of transactional steps. The first request records it (DB-1)."""
+
+    with_group_id: bool = False
+    """Append a space and the group's present ID. An earlier release ignores this."""
 
     traits = Traits(
         changes=True,

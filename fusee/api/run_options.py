@@ -146,7 +146,22 @@ def encode_headers(headers: object) -> bytes:
 
 def decode_headers(data: bytes) -> dict[str, str]:
     """Invert `encode_headers`."""
-    return msgspec.json.decode(data, type=dict[str, str]) if data else {}
+    text = data.partition(b"\0")[0]
+    return msgspec.json.decode(text, type=dict[str, str]) if text else {}
+
+
+def with_origin(headers: bytes, request_id: bytes) -> bytes:
+    """Append the request ID that the caller of a start has given, after a zero byte (DB-25).
+
+    It then goes wherever headers go: to children, to the runs that continue a run, and to a run
+    whose input a debounced start replaces. From format level 6 on (K-4).
+    """
+    return b"%b\0%b" % (headers, request_id)
+
+
+def origin_in(headers: bytes) -> bytes:
+    """Return what `with_origin` has appended, or no bytes."""
+    return headers.partition(b"\0")[2]
 
 
 def read_only_headers(data: bytes) -> Mapping[str, str]:

@@ -159,6 +159,8 @@ class FormatLevel(IntEnum):
     """A member table may be smaller than the one before it, and give a member another slot."""
     CLOCK_CORRECTIONS = 6
     """An operator can correct group time, and a mark says which expiries it acts on."""
+    START_ORIGINS = 6
+    """A run records the request ID that its caller has given, and a start can be a late repeat."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

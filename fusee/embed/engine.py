@@ -571,6 +571,8 @@ class Engine(OpenableEngine):
             options.sent_options
             if definition.queue is None
             else definition.queue._as_default(options.run_options),  # pyright: ignore[reportPrivateUsage]
+            None,
+            options.request_id is not None and (message is None or message.is_id_given),
         )
         if message is not None:
             request = with_message(request, message)

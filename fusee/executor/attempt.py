@@ -141,6 +141,8 @@ class Attempt(ObservedStep):
     recorded_details: bytes | None = None
     namespace: str | None = None
     """The engine's namespace. Only the attempt of a transactional step gets it."""
+    group_id = ""
+    """With a namespace: the group's ID, which differs from it after a restore."""
     cipher: Cipher | None = None
     """With a namespace: the engine's key ring, if it encrypts."""
     is_in_doubt = False

@@ -58,7 +58,8 @@ class NamespaceWait:
             self._fetching.cancel()
 
     def _give(self, attempt: Attempt) -> None:
-        attempt.namespace = self._namespace
+        assert self._namespace is not None
+        attempt.namespace, _, attempt.group_id = self._namespace.partition(" ")
         if self._core.encryption.encrypts:
             attempt.cipher = self._core.table.codec.cipher
 
@@ -66,7 +67,7 @@ class NamespaceWait:
         answer: str | Exception | None = None
         while answer is None:
             try:
-                answer = await self._caller.call(NamespaceRequest())
+                answer = await self._caller.call(NamespaceRequest(with_group_id=True))
             except EngineStopped:
                 return  # The steps run again after the next open.
             except (NoQuorum, NotPrimary, OutcomeUnknown, Overloaded):

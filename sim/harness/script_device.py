@@ -112,7 +112,7 @@ def _records(batch: Batch) -> list[WrittenRecord]:
     return [
         WrittenRecord(
             f"{group.workflow_id}/{group.ordinal}",
-            type(record).__name__,
+            type(record).__name__.removesuffix("WithHeaders"),
             getattr(record, "position", 0),
         )
         for _, section in sections(batch)

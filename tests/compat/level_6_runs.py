@@ -166,7 +166,7 @@ async def record_runs(engine):
     await at_rest(await replayed.reset(to=3))
     await at_rest(await engine.get(speaker, "reset-then").reset(to=2, repeat_effects=True))
 
-    await engine.start(announcer, "continued-stream", 1)
+    await engine.options(request_id="an origin").start(announcer, "continued-stream", 1)
     await at_rest(engine.get(announcer, "continued-stream"))
 
     run = await engine.start(reader, "plain-json")

@@ -97,6 +97,8 @@ def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add
         "allow",
         retention_s=60,
         trace_context={"traceparent": "00"},
+        is_id_given=True,
+        is_repeat=True,
     )
 
     assert [msgspec.msgpack.decode(encode(one.at_level(1))) for one in (start, *ASKED[1:])] == [
@@ -115,6 +117,8 @@ def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add
             {},
             None,
             None,
+            False,
+            False,
         ],
         ["signal", "a", None, "go", b"", "s 1", 0, "", "", ""],
         ["query", "a", 3, "seen", b""],

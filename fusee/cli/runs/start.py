@@ -85,6 +85,7 @@ def start(
         on_conflict,
         reuse,
         options=options,
+        is_id_given=bool(request_id),
     )
     if options is not None:  # An engine of an earlier release would ignore them.
         info = target.info(no_engine=no_engine)

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import astuple, replace
 
 from fusee.api import requests
-from fusee.api.run_options import checked_headers
+from fusee.api.run_options import checked_headers, with_origin
 from fusee.base.errors import AlreadyRunning, FuseeError, RunHeld, UnknownWorkflow
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.base.version import __version__
@@ -78,6 +79,8 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
         following = request.options.records(started.at_us)
         if request.options.headers:  # They may have come from another process.
             started = started.with_headers(checked_headers(request.options.headers))
+    if request.is_id_given and level >= FormatLevel.START_ORIGINS:
+        started = started.with_headers(with_origin(started.headers, request.request_id))
     if request.options is not None and request.options.debounce_us:
         admitted = await _debounce(local, request, started, request.options)
     elif request.message is None:
@@ -118,8 +121,9 @@ async def _debounce(
         options.records(started.at_us),
         (options.debounce_us, options.debounce_max_us),
     )
+    asked_us = 1 if request.is_repeat else 0
     return await local.call_or_refuse(
-        debounce, local.core, request.workflow_id, started, following, *times_us
+        debounce, local.core, request.workflow_id, started, following, *times_us, asked_us
     )
 
 

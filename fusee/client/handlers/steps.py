@@ -64,7 +64,8 @@ async def get_namespace(local: LocalDispatcher, request: requests.NamespaceReque
     await local.admit()
     local.guarded(namespace.record_namespace, local.core, local.group_id)
     await local.committed(local.core.log.appended)
-    return namespace.read_namespace(local.core.table)
+    chosen = namespace.read_namespace(local.core.table)
+    return f"{chosen} {local.group_id.hex()}" if request.with_group_id else chosen
 
 
 async def keys_in_use(local: LocalDispatcher, request: requests.KeysInUseRequest) -> list[bool]:

@@ -27,7 +27,7 @@ from fusee.record.failure.recorded import STACK_MARK, FailureInfo, text_of
 from fusee.record.failure.report import FailureReader
 from fusee.web.api import PREFIX
 from fusee.web.api.openapi import openapi_document
-from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall
+from fusee.web.api.route import GENERATED_KEY_PREFIX, IDEMPOTENCY_HEADER, ApiCall
 from fusee.web.api.routes import ROUTES, steps
 from fusee.web.api.routes.completions import check_token
 from fusee.web.api.schemas import ErrorDetail, ErrorResponse
@@ -193,7 +193,7 @@ def _decoded(text: str) -> str:
 def _idempotency_key(request: Request) -> str:
     given = request.headers.get(IDEMPOTENCY_HEADER)
     if given is None:
-        return uuid.uuid4().hex
+        return GENERATED_KEY_PREFIX + uuid.uuid4().hex
     # The standard for this header writes the key in quotes, and most clients write it without.
     text = given.encode("latin-1").decode(errors="replace").strip().strip('"')
     return check_id(text, what=IDEMPOTENCY_HEADER)

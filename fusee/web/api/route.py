@@ -31,6 +31,9 @@ IDEMPOTENCY_HEADER = "Idempotency-Key"
 RUN = "/runs/{id}"
 _WAIT_S_MIN = 0.01
 
+GENERATED_KEY_PREFIX = "generated-"
+"""Begins an idempotency key that the server or an SDK has made, and not the caller (DB-25)."""
+
 
 @dataclass(frozen=True)
 class ApiCall(Generic[P, B]):

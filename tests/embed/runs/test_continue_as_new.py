@@ -24,7 +24,7 @@ from fusee.engine.commands import signal as signal_command
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.run_state import FinishedRun
-from fusee.record.kinds import Closed, Continues, SignalReceived, Started
+from fusee.record.kinds import Closed, Continues, SignalReceived, StartedWithHeaders
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import groups_of, opened, records_in
 from tests.support.prefixes import Ledger, crash_at_every_point
@@ -73,11 +73,11 @@ async def test_the_end_and_the_next_start_are_one_atomic_group() -> None:
     for ticket in world.log:
         kinds = [type(record) for _, record in records_in([ticket])]
         if Continues in kinds:
-            assert kinds == [Closed, Started, Continues]
+            assert kinds == [Closed, StartedWithHeaders, Continues]
             old, new = groups_of(ticket)
             assert new.ordinal == old.ordinal + 1
         else:
-            assert kinds.count(Started) + kinds.count(Closed) <= 1
+            assert kinds.count(StartedWithHeaders) + kinds.count(Closed) <= 1
 
 
 @in_loop

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, Engine, Run, Signal, WorkflowTerminated, workflow
-from fusee.record.kinds import Started
+from fusee.record.kinds import StartedWithHeaders
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 from tests.support.trimmed_directories import trim
@@ -60,7 +60,7 @@ async def test_a_start_repeated_after_others_used_its_id_makes_no_second_run() -
         with pytest.raises(WorkflowTerminated):
             await replaced.result()
         assert (differs.ordinal, differs.input_differs) == (1, True)
-        assert len(world.records(Started)) == 3
+        assert len(world.records(StartedWithHeaders)) == 3
         log = list(world.log)
     async with opened(waits, log=log) as later:
         assert [(await start(later.engine, f"click-{n}", n)).ordinal for n in (1, 2, 3)] == [

@@ -19,7 +19,7 @@ from fusee import (
     WorkflowTerminated,
     workflow,
 )
-from fusee.record.kinds import Closed, Started, Status
+from fusee.record.kinds import Closed, Started, StartedWithHeaders, Status
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import HeldLog, World, opened
 
@@ -153,7 +153,7 @@ async def test_the_same_request_is_the_same_run_before_any_policy() -> None:
         assert await closed.result() == "a 1"
         other_input = await engine.start(waits, "w", 9)
         assert other_input.input_differs
-        assert len(world.records(Started)) == 1
+        assert len(world.records(StartedWithHeaders)) == 1
         log = list(world.log)
     async with opened(waits, log=log) as later:
         run = await later.engine.options(request_id="click-1").start(waits, "w", 1)
@@ -173,7 +173,7 @@ async def test_a_start_repeated_by_its_client_while_the_first_is_on_its_way_make
         assert {(await task).ordinal for task in starts} == {1}
         with pytest.raises(AlreadyRunning):
             await refused
-        assert len(world.records(Started)) == 1
+        assert len(world.records(StartedWithHeaders)) == 1
 
 
 @in_loop

@@ -77,7 +77,7 @@ function requestOf(
   return {
     method,
     path: parameters.length > 0 ? `${route}?${parameters.join("&")}` : route,
-    headers: method === "POST" ? { "idempotency-key": key ?? randomUUID() } : {},
+    headers: method === "POST" ? { "idempotency-key": key ?? `generated-${randomUUID()}` } : {},
     body,
     signal,
   };

@@ -21,7 +21,7 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
 from fusee.sdk.queues import with_queue
 from fusee.telemetry.incoming import continuing_trace, trace_context_of
-from fusee.web.api.route import RUN, ApiCall, ApiRoute, wait_s_of
+from fusee.web.api.route import GENERATED_KEY_PREFIX, RUN, ApiCall, ApiRoute, wait_s_of
 from fusee.web.api.routes.messages import WaitForWorker, wait_for_update
 from fusee.web.api.routes.runs import get_result
 from fusee.web.api.schemas import (
@@ -132,6 +132,7 @@ async def _start(
         check_count(changed({}, collect(changes_of(body.search)))),
         trace_context=trace_context_of(call.headers),
         options=None if options.is_empty else options,
+        is_id_given=not call.key.startswith(GENERATED_KEY_PREFIX),
     )
     if given := body.signal or body.update:
         name, payload = (
