@@ -33,6 +33,7 @@ from fusee.integrations.connection import (
     summary_of,
     to_stored,
 )
+from fusee.integrations.origins import Origin, without_tag
 from fusee.integrations.settings import own_scope
 from fusee.integrations.watchdog import Watch
 from fusee.io.host.simulated import is_simulated
@@ -60,7 +61,7 @@ _ROW = "namespace = :namespace AND step_key = :key"
 _INSERT = """
     INSERT INTO fusee_results (namespace, step_key, check_us, unused_us)
     VALUES (:namespace, :key, :check_us, 0) ON CONFLICT DO NOTHING"""
-_SELECT = f"SELECT result FROM fusee_results WHERE {_ROW}"
+_SELECT = f"SELECT result, check_us FROM fusee_results WHERE {_ROW}"
 _UPDATE = f"UPDATE fusee_results SET result = :result WHERE {_ROW} AND result IS NULL"
 _UPSERT = """
     INSERT INTO fusee_results AS own (namespace, step_key, check_us, unused_us)
@@ -70,6 +71,7 @@ _UPSERT = """
 the index, and unrelated steps would conflict."""
 _RESTORE_LOCK_TIMEOUT = " RETURNING set_config('lock_timeout', :lock_timeout, true)"
 _TOUCH = f"UPDATE fusee_results SET check_us = check_us + 1 WHERE {_ROW}"
+_TOUCHES_MAX = 100
 _DELETE = f"DELETE FROM fusee_results WHERE {_ROW}"
 
 _INSIDE: ContextVar[TransactionalCall | None] = ContextVar("fusee_transaction", default=None)
@@ -94,7 +96,7 @@ class TransactionalCall:
         self._isolation_level = isolation_level
         self._attempt = attempt = _current_attempt(function.__qualname__)
         self._row = {"namespace": attempt.namespace, "key": attempt.key}
-        self._place = f"step {attempt.key} in namespace {attempt.namespace}"
+        self._origin = Origin(attempt)
         started = attempt.task.started
         self._check_us = started.at_us + (started.retention_s or CHECK_S) * 1_000_000
         call: Any = attempt.task.call
@@ -160,8 +162,10 @@ class TransactionalCall:
         async with self._driver.begin(
             durable=True, isolation_level=self._isolation_level, watch=self._new_watch()
         ) as connection:
-            if not (await self._insert(connection, self._row)):
+            if not await self._insert_own_key(connection):
                 return await self._stored_result(connection)
+            if (moved := await self._copy_moved_result(connection)) is not None:
+                return attempt.spec.result.decode_stored(moved)
             self._set_doubt(False)
             attempt.wait_for_database("")
             self._raise_if_stopped()
@@ -175,7 +179,7 @@ class TransactionalCall:
             value = await connection.call(self._function, *args, **kwargs)
             level, codec = attempt.task.started.format_level, attempt.spec.result
             payload, value = call_at_level(level, codec.roundtrip, value)
-            result = to_stored(self._digest + payload, attempt.cipher, self._place)
+            result = self._to_stored(payload)
             if not await self._store(connection, result):
                 raise NonRetryable(
                     f"step {attempt.key} has rolled back its transaction by itself, so its later"
@@ -291,6 +295,34 @@ class TransactionalCall:
         values["lock_timeout"] = connection.settings.lock_timeout
         return bool((await connection.execute(_INSERT + _RESTORE_LOCK_TIMEOUT, **values)).rows)
 
+    async def _insert_own_key(self, connection: Connection) -> bool:
+        """Insert the key. If another start has it, as after a restore, use another (DB-25)."""
+        is_inserted = await self._insert(connection, self._row)
+        if is_inserted or not self._origin.tag:
+            return is_inserted
+        rows = (await connection.execute(_SELECT, **self._row)).rows
+        if not rows or self._origin.is_same(rows[0][0]) is not False:
+            return False
+        self._row["key"] = self._origin.own_key
+        return await self._insert(connection, self._row)
+
+    async def _copy_moved_result(self, connection: Connection) -> bytes | None:
+        """Store and return the payload that this start has had under another ordinal (DB-25)."""
+        for key, stored in await self._origin.find_moved(connection):
+            data = from_stored(without_tag(stored), self._attempt.cipher, self._place_of(key))
+            if data.startswith(self._digest):
+                self._set_doubt(True)
+                await self._store(connection, self._to_stored(data[len(self._digest) :]))
+                return data[len(self._digest) :]
+        return None
+
+    def _to_stored(self, payload: bytes) -> bytes:
+        place = self._place_of(self._row["key"])
+        return self._origin.tag + to_stored(self._digest + payload, self._attempt.cipher, place)
+
+    def _place_of(self, key: str | None) -> str:
+        return f"step {key} in namespace {self._attempt.namespace}"
+
     async def _store(self, connection: Connection, result: bytes) -> bool:
         """Write the result, and return whether the row that this transaction inserted was there."""
         if connection.settings is None:
@@ -334,7 +366,7 @@ class TransactionalCall:
                 f"an earlier call of step {key} has committed its transaction by itself, and has"
                 " stored no result. It is not called again; check what it has written"
             )
-        data = from_stored(stored, attempt.cipher, self._place)
+        data = from_stored(without_tag(stored), attempt.cipher, self._place_of(self._row["key"]))
         if not data.startswith(self._digest):
             self._set_doubt(False)
             raise NonRetryable(
@@ -342,9 +374,24 @@ class TransactionalCall:
                 " happens after a restore, if a run takes another path or its ID is started again."
                 " The step was not called. Reconcile the earlier call, and then reset the run"
             )
+        if self._may_be_of_another_run(*rows[0]):
+            LOGGER.warning(
+                "step %s was not called, and returns a stored result, which may be the result of"
+                " another start. After a restore, check whether its work is missing. To let Fusee"
+                " tell starts apart, give each a request_id, or write it to the outbox",
+                key,
+            )
         if bytes(stored) != self._written:
             self._after_commit = None  # Another call has committed.
         return attempt.spec.result.decode_stored(data[len(self._digest) :])
+
+    def _may_be_of_another_run(self, stored: bytes, check_us: int) -> bool:
+        """The time of a row's first check shows when its run has started. A retry is a later run,
+        but has got its key from the run that it repeats."""
+        task = self._attempt.task
+        is_inherited = not task.key.startswith(f"{task.run_key}/")
+        is_own = is_inherited or 0 <= check_us - self._check_us <= _TOUCHES_MAX
+        return not (is_own or self._origin.is_same(stored))
 
 
 def scope_of_step(driver: Driver, connection: Connection) -> AbstractAsyncContextManager[None]:

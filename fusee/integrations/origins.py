@@ -1,0 +1,95 @@
+"""Tell a new start from a repeated one after a restore, which uses idempotency keys again (DB-25).
+
+The *origin* of a run is the request ID of its start, if an outbox row or the caller has given it.
+Children and the runs that continue a run inherit it. The stored results of such a run begin with a
+tag, which is never encrypted:
+
+    0xFF | origin (16 bytes) | the run's place in its chain (4) | group ID (16) | the value
+
+A result with another origin belongs to another start, so the step does its work under a key that
+ends with its own origin. A repeated start may get another ordinal than the first time, so a step of
+a restored engine also searches the keys of the neighbouring ordinals.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from fusee.api.run_options import origin_in
+from fusee.engine.run_state import AttemptState
+
+if TYPE_CHECKING:
+    from fusee.executor.attempt import Attempt
+    from fusee.integrations.connection import Connection
+
+SEARCHED_ORDINALS = 100
+"""How far, in each direction, a repeated start may have moved."""
+_TAGGED: Final = b"\xff"
+"""No other stored value begins with this byte."""
+_ORIGIN_END, _PLACE_END, _TAG_BYTES = 17, 21, 37
+_INHERITED: Final = 2**32 - 1
+"""The place of a run that another request has started, such as a child. It identifies no run,
+because one origin may start several children of one ID."""
+_FIND_MOVED = f"""
+    WITH RECURSIVE ordinals (n) AS (
+        SELECT CAST(:low AS BIGINT) UNION ALL SELECT n + 1 FROM ordinals WHERE n < :high
+    )
+    SELECT step_key, result FROM fusee_results WHERE namespace = :namespace AND step_key IN (
+        SELECT :head || CAST(n AS TEXT) || :tail FROM ordinals
+        UNION ALL SELECT :head || CAST(n AS TEXT) || :own_tail FROM ordinals
+    ) AND substr(result, 1, {_PLACE_END}) = :run AND substr(result, 1, {_TAG_BYTES}) != :tag"""
+"""The same group has the same request ID twice only if it had deleted the first run (ID-2)."""
+
+
+class Origin:
+    """The origin of one step's run, which may have none."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        task = attempt.task
+        assert type(task) is AttemptState
+        self._key, self._namespace = attempt.key, attempt.namespace
+        self._request_id = origin_in(task.started.headers)
+        self.tag = b""
+        """What the stored result begins with."""
+        self._may_have_moved = False
+        if self._request_id:
+            is_own = self._request_id == task.started.request_id
+            ordinal = int(self._key.rsplit("/", 2)[1])
+            place = (ordinal - task.run.first_ordinal) % _INHERITED if is_own else _INHERITED
+            group_id = bytes.fromhex(attempt.group_id).ljust(16, b"\0")
+            self.tag = _TAGGED + self._request_id + place.to_bytes(4) + group_id
+            self._may_have_moved = is_own and attempt.group_id != attempt.namespace
+
+    @property
+    def own_key(self) -> str:
+        """The key of the step's row if another start has the usual one."""
+        return f"{self._key}~{self._request_id.hex()}"
+
+    def is_same(self, stored: bytes | None) -> bool | None:
+        """Return whether a stored result has this origin, or None if either has none."""
+        if not self.tag or stored is None or bytes(stored[:1]) != _TAGGED:
+            return None
+        return bytes(stored[:_ORIGIN_END]) == self.tag[:_ORIGIN_END]
+
+    async def find_moved(self, connection: Connection) -> list[tuple[str, bytes]]:
+        """Return the keys and results that this start has stored under other ordinals."""
+        if not self._may_have_moved:
+            return []
+        workflow_id, ordinal, position = self._key.rsplit("/", 2)
+        found = await connection.execute(
+            _FIND_MOVED,
+            namespace=self._namespace,
+            low=max(1, int(ordinal) - SEARCHED_ORDINALS),
+            high=int(ordinal) + SEARCHED_ORDINALS,
+            head=f"{workflow_id}/",
+            tail=f"/{position}",
+            own_tail=f"/{position}~{self._request_id.hex()}",
+            run=self.tag[:_PLACE_END],
+            tag=self.tag,
+        )
+        return [(key, stored) for key, stored in found.rows]
+
+
+def without_tag(stored: bytes) -> bytes:
+    """Return the value of a stored result."""
+    return stored[_TAG_BYTES:] if bytes(stored[:1]) == _TAGGED else stored

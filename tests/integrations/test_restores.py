@@ -1,0 +1,137 @@
+"""After a restore, a new start does its work, and a repeated one does not."""
+
+from contextlib import asynccontextmanager
+
+import pytest
+
+import fusee
+from fusee import Context, Engine
+from tests.archive.helpers import archived, beside, document
+from tests.encryption.canaries import KEY
+from tests.integrations.apps import calling, on_sqlite, with_each_driver, with_one_driver
+from tests.integrations.test_namespace import check, keys
+from tests.integrations.test_steps import copied_before_any_run, entering
+from tests.support.aio import in_loop
+
+WARNING = "may be the result of another start"
+
+
+@asynccontextmanager
+async def forgetting(directory, *workflows, **options):
+    """Yield an engine, and afterwards restore the state that it had before the block."""
+    backup = fusee.BackupConfig(url=directory / "backup", interval=0.02)
+    async with Engine.open(
+        directory / "data", workflows=workflows, backup=backup, **options
+    ) as engine:
+        op = await archived(engine)
+        yield engine
+    target = directory / "restored"
+    await beside(
+        document, "backup", "restore", target, "--url", directory / "backup", "--to-op", op
+    )
+
+
+@asynccontextmanager
+async def restored(directory, *workflows, **options):
+    async with Engine.open(directory / "restored", workflows=workflows, **options) as engine:
+        await beside(document, "backup", "resume", "--dir", directory / "restored")
+        yield engine
+
+
+def run(engine, workflow, request_id, name="a"):
+    return engine.options(request_id=request_id, reuse="allow").run(workflow, "a", name)
+
+
+@with_each_driver
+@pytest.mark.slow
+@in_loop
+async def test_request_ids_tell_new_starts_from_repeated_ones_in_any_order(app, tmp_path, caplog):
+    workflow = calling(entering(app, []))
+    async with forgetting(tmp_path, workflow, key=KEY) as engine:
+        lost = [await run(engine, workflow, name) for name in ("one", "two", "three")]
+
+    async with restored(tmp_path, workflow, key=KEY) as engine:
+        names = "new", "three", "two", "newer", "one"
+        results = [await run(engine, workflow, name) for name in names]
+
+    assert lost == ["a 1", "a 2", "a 3"]
+    assert results == ["a 4", "a 3", "a 2", "a 5", "a 1"]
+    assert len(app.entries()) == 5
+    assert WARNING not in caplog.text
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_new_row_of_the_outbox_does_its_work_in_children_and_continued_runs(app, tmp_path):
+    step = entering(app, [])
+    child = calling(step)
+
+    @fusee.workflow
+    async def parent(ctx: Context, name: str) -> object:
+        assert ctx.headers == {}
+        await ctx.step(step, name)
+        if name == "first":
+            return ctx.continue_as_new("second")
+        return await ctx.child(child, "child", "of a child")
+
+    for directory in await copied_before_any_run(app, tmp_path):
+        await app.transact(lambda sql: sql.start(parent, "a", "first"))
+        async with Engine.open(directory, workflows=[parent, child]) as engine:
+            await app.db.relay(engine).drain()
+            await engine.get(parent, "a").result()
+
+    assert app.entries() == sorted(2 * ["first", "second", "of a child"])
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_debounced_run_has_the_origin_of_its_last_start(app, tmp_path):
+    workflow = calling(entering(app, []))
+
+    for directory in await copied_before_any_run(app, tmp_path):
+        async with Engine.open(directory, workflows=[workflow]) as engine:
+            await engine.options(request_id="same", debounce="1h").start(workflow, "a", "a")
+            await engine.options(request_id=directory.name, debounce=0.001).run(workflow, "a", "a")
+
+    assert app.entries() == ["a", "a"]
+
+
+@on_sqlite
+@with_one_driver
+@pytest.mark.parametrize("request_ids", [(None, None), (None, "given"), ("given", None)])
+@in_loop
+async def test_without_two_request_ids_the_stored_result_is_returned_with_a_warning(
+    app, tmp_path, caplog, request_ids
+):
+    workflow, directories = calling(entering(app, [])), await copied_before_any_run(app, tmp_path)
+
+    for directory, request_id in zip(directories, request_ids, strict=True):
+        async with Engine.open(directory, workflows=[workflow]) as engine:
+            assert await run(engine, workflow, request_id) == "a 1"
+
+    assert (app.entries(), caplog.text.count(WARNING)) == (["a"], 1)
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_restored_engine_repeats_work_for_a_reset_and_for_a_forgotten_request_id(
+    app, tmp_path
+):
+    workflow = calling(entering(app, []))
+    async with forgetting(tmp_path, workflow) as engine:
+        await run(engine, workflow, "lost", "lost")
+
+    async with restored(tmp_path, workflow) as engine:
+        await run(engine, workflow, "nightly")
+        await (await engine.get(workflow, "a").reset(to=1, repeat_effects=True)).result()
+        for ordinal in (1, 2):
+            await engine.delete("a", ordinal)
+        await run(engine, workflow, "nightly")
+        assert app.entries() == ["a", "a", "a", "lost"]
+
+        for _ in range(2):
+            await check(app, engine)
+        assert keys(app) == ["a/3/1"]
