@@ -85,6 +85,9 @@ class Connection:
             if self.watch is not None:
                 self.watch.expect("")
 
+    def keep_open(self) -> None:
+        """Keep this connection for the thread's next transaction, if no pool does."""
+
     async def _execute(self, sql: str, values: dict[str, object]) -> Result:
         raise NotImplementedError
 
@@ -105,6 +108,8 @@ class Driver:
     """Connects to one database. Each library has a subclass."""
 
     is_postgresql: bool
+    schema: str | None = None
+    """The schema to which the library maps Fusee's tables."""
     is_async = False
     """If not, the coroutines of this driver and its connections block, and never suspend."""
     connection_errors: tuple[type[Exception], ...] = ()
@@ -159,10 +164,6 @@ class Driver:
     ) -> AbstractAsyncContextManager[Connection]:
         """Return the library's transaction. Attach its connection to `watch`, and discard that
         afterwards if `must_discard` says so."""
-        raise NotImplementedError
-
-    async def connect(self) -> Any:
-        """Return a new connection of the underlying driver, outside any pool."""
         raise NotImplementedError
 
 

@@ -42,7 +42,9 @@ if TYPE_CHECKING:
     from fusee.sdk.messages import SignalSender
     from fusee.sdk.retry import Duration, Retry
 
-POLL_S, POLL_WITH_NOTIFICATIONS_S = 0.1, 1.0
+POLL_S = 0.1
+POSTGRESQL_POLL_S_MAX = 1.0
+"""Programs for earlier releases may set a long `poll`, because a commit notified their relays."""
 DEFAULT_OUTBOX = "default"
 ISOLATION_LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 OUTBOX_NAMES: WeakKeyDictionary[BaseDatabase, str] = WeakKeyDictionary()
@@ -88,8 +90,9 @@ class BaseDatabase(StartView):
 
         Args:
             engine: An engine in any mode, or a client of a server. Open it before the relay.
-            poll: How often the relay looks for rows. The default is 0.1 s, and 1 s on PostgreSQL,
-                where a commit also wakes the relay.
+            poll: The longest time between two looks for rows. The default is 0.1 s, and on
+                PostgreSQL the limit is 1 s. The relay looks sooner after its own process has
+                written a row, and after it has delivered one.
             lease: How long other relays leave the rows alone that this one has taken. After a
                 crash, those rows are delayed by this time.
             keep: The least time for which a step's result outlives its run. The result is also
@@ -111,11 +114,14 @@ class BaseDatabase(StartView):
                 " text; pass the same key as Database(key=...), in every process"
             )
         if poll is None:
-            poll = POLL_WITH_NOTIFICATIONS_S if self._outbox.driver.is_postgresql else POLL_S
+            poll = POLL_S
         if not (seconds(poll) and seconds(lease)):
             raise ValueError(f"poll={poll!r}, lease={lease!r}: both must be more than zero")
         keep_us = None if keep is None else to_us(keep)
-        return Relay(self._outbox, engine, seconds(poll), seconds(lease), keep_us)
+        poll_s = seconds(poll)
+        if self._outbox.driver.is_postgresql:
+            poll_s = min(poll_s, POSTGRESQL_POLL_S_MAX)
+        return Relay(self._outbox, engine, poll_s, seconds(lease), keep_us)
 
     def _step(self, function: Any, options: dict[str, Any], *, takes_session: bool) -> Any:
         """Return a transactional step, or without a function the decorator that makes one."""

@@ -3,14 +3,16 @@
 A row holds a whole request with its request ID, so delivering it twice changes nothing (DB-5). A
 relay leases rows, delivers them, and then deletes them.
 
-Row IDs do not commit in order, so no relay remembers how far it has come. It always takes the
-lowest rows of the workflow IDs that have no leased or postponed row (DB-6). A start in a queue
-also waits for the earlier starts of its lane, which its `action` names (DB-10).
+A row waits for the earlier rows of its workflow ID (DB-6). A start in a queue also waits for the
+earlier starts of its lane, which its `action` names (DB-10). `backlog.py` finds the rows that wait
+for nothing.
 """
 
 from __future__ import annotations
 
 import time
+from collections import defaultdict
+from contextlib import asynccontextmanager
 from itertools import accumulate
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -19,21 +21,29 @@ import msgspec
 from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.measurements import OutboxUsage
-from fusee.client.deferred_starts import check_queue, holds_lane, lane_of, undefined_queue
+from fusee.client.deferred_starts import check_queue, lane_of, undefined_queue
 from fusee.integrations.connection import from_stored, to_stored
+from fusee.integrations.outbox_scope import outbox_scope
+from fusee.integrations.redelivery import LAPSED, MARK
+from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import AsyncGenerator, Callable, Iterable
 
     from fusee.integrations.connection import Connection, Driver
     from fusee.record.encryption.cipher import Cipher
 
-CHANNEL = "fusee_outbox"
 BATCH_ROWS_MAX = 100
 BATCH_BYTES = 2 * PAYLOAD_BYTES_MAX
 """A batch takes no further row once it has this size."""
 AHEAD_US_MAX = 60_000_000
 """A row that is due this much later than a new lease would end was dated by a wrong clock."""
+RETRY_S_MIN, RETRY_S_MAX = 0.25, 30.0
+"""The delay after a failure doubles within these bounds."""
+IDLE_S_MAX = 10
+"""PostgreSQL ends a relay's transaction after this pause, so that its row locks stop no other."""
+ON_WRITE: dict[Callable[[], None], str] = {}
+"""What wakes each relay of this process, with the name of its outbox (DB-20)."""
 
 OutboxRequest = StartRequest | SignalRequest
 _decode = msgspec.msgpack.Decoder(OutboxRequest).decode
@@ -42,34 +52,25 @@ _INSERT = """
     INSERT INTO fusee_outbox (
         outbox, workflow_id, action, request, created_us, due_us, lease, attempts, error, is_refused
     ) VALUES (:outbox, :workflow_id, :action, :request, :now_us, 0, '', 0, '', false)"""
-_WAITING = "FROM fusee_outbox AS own WHERE outbox = :outbox AND is_refused = false"
-_FIND_DUE = f"""
-    SELECT id, workflow_id, action, length(request) {_WAITING} AND id > :after AND :now_us >= (
-        SELECT coalesce(max(other.due_us), 0) FROM fusee_outbox AS other
-        WHERE other.due_us <= :latest_us
-        AND other.workflow_id = own.workflow_id AND other.outbox = own.outbox
-    ) ORDER BY id LIMIT {BATCH_ROWS_MAX}"""
-"""With NOT EXISTS instead of `max`, PostgreSQL would read the whole backlog for each batch."""
-_FIND_SKIPPED = f"""
-    SELECT action, cause, min(id) FROM (
-        SELECT id, action, (
-            SELECT substr(other.error, 1, 20) FROM fusee_outbox AS other
-            WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox
-            AND other.due_us > :now_us AND other.due_us <= :latest_us
-            ORDER BY other.due_us DESC LIMIT 1
-        ) AS cause {_WAITING} AND id > :after AND id < :last AND id NOT IN ({{ids}})
-    ) AS skipped GROUP BY action, cause"""
-"""The rows that `_FIND_DUE` has passed over, with the error for which their IDs wait."""
+_WAITING = "FROM fusee_outbox WHERE outbox = :outbox AND is_refused = false"
+_READ = f"""
+    SELECT id, workflow_id, action, length(request), due_us, lease, error {_WAITING}
+    AND id > :after AND id <= :last ORDER BY id LIMIT :limit"""
 _LEASE = """
-    UPDATE fusee_outbox SET lease = :lease, due_us = :until_us, attempts = attempts + 1
+    UPDATE fusee_outbox SET lease = :lease, due_us = :until_us, attempts = attempts + 1,
+    error = CASE
+        WHEN lease = '' OR error LIKE :marked THEN error
+        ELSE :lapsed || CAST(due_us - :lease_us AS TEXT)
+    END
     WHERE id IN ({ids}) AND (due_us <= :now_us OR due_us > :latest_us) AND is_refused = false"""
+"""The relay whose lease has lapsed may have sent the row (DB-22)."""
 _READ_LEASED = """
-    SELECT id, workflow_id, action, request, attempts FROM fusee_outbox
+    SELECT id, workflow_id, action, request, attempts, error, created_us FROM fusee_outbox
     WHERE id IN ({ids}) AND lease = :lease"""
 _DELETE = "DELETE FROM fusee_outbox WHERE id IN ({ids}) AND lease = :lease"
 _REPORT = """
     UPDATE fusee_outbox SET lease = '', due_us = :due_us, error = :error, is_refused = :is_refused
-    WHERE id = :id AND lease = :lease"""
+    WHERE id IN ({ids}) AND lease = :lease"""
 _RELEASE = """
     UPDATE fusee_outbox SET lease = '', due_us = 0, attempts = attempts - 1
     WHERE id IN ({ids}) AND lease = :lease"""
@@ -82,14 +83,21 @@ _WRITE_QUEUES = """
     INSERT INTO fusee_results (namespace, step_key, result, check_us, unused_us)
     VALUES ('queues', :outbox, :names, 0, 0)
     ON CONFLICT (namespace, step_key) DO UPDATE SET result = :names"""
+_LIMIT_IDLE = f"SELECT set_config('idle_in_transaction_session_timeout', '{IDLE_S_MAX}s', true)"
+_SNAPSHOT = "SELECT CAST(txid_current_snapshot() AS TEXT)"
 _IN_QUEUE = " in queue "
 
 
-class _Due(NamedTuple):
+class Entry(NamedTuple):
+    """A row that has not been refused, without its request."""
+
     id: int
     workflow_id: str
     action: str
     size_bytes: int
+    due_us: int
+    lease: str
+    error: str
 
 
 class Row(NamedTuple):
@@ -100,6 +108,8 @@ class Row(NamedTuple):
     action: str
     request: bytes
     attempts: int
+    error: str
+    created_us: int
 
 
 class Failure(NamedTuple):
@@ -113,6 +123,7 @@ class Batch(msgspec.Struct):
     """The rows under one lease, and what has become of them."""
 
     lease: str
+    since_us: int
     until_us: int
     ids: list[int] = []
     rows: list[Row] = []
@@ -132,23 +143,25 @@ class Outbox:
     async def add(self, connection: Connection, request: OutboxRequest) -> None:
         """Write a row in the application's transaction. Raises `UnknownQueue`."""
         if isinstance(request, StartRequest):
-            if name := undefined_queue(request):
-                check_queue(name, await self._read_queues(connection) or None)
             lane = lane_of(request)
             action = f"start {request.workflow}{lane and _IN_QUEUE}{lane}"
         else:
             action = f"signal {request.name}"
-        place, notifies = self._place(request.workflow_id), self.driver.is_postgresql
-        await connection.execute(
-            _INSERT,
-            outbox=self.name,
-            workflow_id=request.workflow_id,
-            action=action,
-            request=to_stored(msgspec.msgpack.encode(request), self.cipher, place),
-            now_us=time.time_ns() // 1000,
-        )
-        if notifies:
-            await connection.execute(f"NOTIFY {CHANNEL}")  # It is sent at the commit.
+        place = self._place(request.workflow_id)
+        async with outbox_scope(connection, self.driver):
+            if isinstance(request, StartRequest) and (name := undefined_queue(request)):
+                check_queue(name, await self._read_queues(connection) or None)
+            await connection.execute(
+                _INSERT,
+                outbox=self.name,
+                workflow_id=request.workflow_id,
+                action=action,
+                request=to_stored(msgspec.msgpack.encode(request), self.cipher, place),
+                now_us=time.time_ns() // 1000,
+            )
+        for wake, name in ON_WRITE.copy().items():
+            if name == self.name:
+                wake()
 
     async def _read_queues(self, connection: Connection) -> list[str]:
         rows = (await connection.execute(f"SELECT result {_QUEUES_ROW}", outbox=self.name)).rows
@@ -173,52 +186,80 @@ class Outbox:
     def _place(self, workflow_id: str) -> str:
         return f"{workflow_id!r} in the outbox {self.name!r}"
 
-    async def lease(self, batch: Batch, now_us: int) -> None:
-        """Fill a batch with rows that are due, or whose due time no correct clock has set."""
-        times = {"now_us": now_us, "latest_us": batch.until_us + AHEAD_US_MAX}
-        due = await self._find_due(times)
+    async def read(self, after: int, last: int, limit: int) -> list[Entry]:
+        """Return the first rows with IDs above `after` and up to `last`."""
+        # Its own transaction: SQLite does not wait for a writer's lock after it has read.
+        async with self.driver.begin() as connection:
+            connection.keep_open()  # A relay asks ten times a second.
+            values = {"outbox": self.name, "after": after, "last": last, "limit": limit}
+            return [Entry(*row) for row in (await connection.execute(_READ, **values)).rows]
+
+    async def running_transactions(self) -> frozenset[int]:
+        """Return the IDs of PostgreSQL's transactions that have written, and may not have ended."""
+        async with self.driver.begin() as connection:
+            ((snapshot, own),) = (await connection.execute(f"{_SNAPSHOT}, txid_current()")).rows
+        listed, first_unlisted = _running_in(snapshot)
+        return listed.union(range(first_unlisted, own))
+
+    async def ended_transactions(self, asked: frozenset[int]) -> frozenset[int]:
+        """Return those of some transactions that have ended."""
+        async with self.driver.begin() as connection:
+            ((snapshot,),) = (await connection.execute(_SNAPSHOT)).rows
+        listed, first_unlisted = _running_in(snapshot)
+        return frozenset(one for one in asked - listed if one < first_unlisted)
+
+    @asynccontextmanager
+    async def _changing(self, *, durable: bool = False) -> AsyncGenerator[Connection]:
+        async with self.driver.begin(durable=durable) as connection:
+            if (
+                self.driver.is_postgresql and not is_simulated()
+            ):  # A test may share the transaction.
+                await connection.execute(_LIMIT_IDLE)
+            yield connection
+
+    async def lease(self, batch: Batch, due: list[Entry]) -> None:
+        """Fill a batch with the first of some rows, if they are still due.
+
+        The commit is durable, and so is then every earlier one that has written a row (DB-23).
+        """
         before = accumulate((row.size_bytes for row in due), initial=0)
         batch.ids = [row.id for row, size in zip(due, before, strict=False) if size < BATCH_BYTES]
-        if not batch.ids:
-            return
-        async with self.driver.begin() as connection:
-            lease, times = batch.lease, {**times, "until_us": batch.until_us}
-            await connection.execute(_with_ids(_LEASE, batch.ids), lease=lease, **times)
+        lease, now_us, until_us = batch.lease, batch.since_us, batch.until_us
+        async with self._changing(durable=True) as connection:
+            await connection.execute(
+                _with_ids(_LEASE, batch.ids),
+                lease=lease,
+                now_us=now_us,
+                until_us=until_us,
+                latest_us=until_us + AHEAD_US_MAX,
+                lease_us=until_us - now_us,
+                marked=f"%{MARK}%",
+                lapsed=LAPSED,
+            )
             leased = await connection.execute(_with_ids(_READ_LEASED, batch.ids), lease=lease)
         rows = {row[0]: Row(*row) for row in leased.rows}
-        order = _Order()
+        ids: set[str] = set()
+        lanes: set[str] = set()
         for one in due:
-            if one.id not in rows:  # Another relay was faster, or the batch is full.
-                order.hold(one.id, one.action, one.workflow_id)
-        batch.rows = [rows[one.id] for one in order.passing(due) if one.id in rows]
-
-    async def _find_due(self, times: dict[str, int]) -> list[_Due]:
-        """Return the lowest rows that wait for no earlier row of their IDs or their lanes."""
-        order, after = _Order(), 0
-        while True:
-            values = {"outbox": self.name, "after": after, **times}
-            # Its own transaction: SQLite does not wait for a writer's lock after it has read.
-            async with self.driver.begin() as connection:
-                page = [_Due(*row) for row in (await connection.execute(_FIND_DUE, **values)).rows]
-                if any(lane_in(one.action) for one in page) or (after and page):
-                    sql = _with_ids(_FIND_SKIPPED, [one.id for one in page])
-                    skipped = await connection.execute(sql, last=page[-1].id, **values)
-                    for action, cause, row_id in skipped.rows:
-                        if holds_lane(cause or ""):
-                            order.hold(row_id, action)
-            if (due := order.passing(page)) or len(page) < BATCH_ROWS_MAX:
-                return due
-            after = page[-1].id
+            lane = lane_in(one.action)
+            if one.id in rows and one.workflow_id not in ids and not (lane and lane in lanes):
+                batch.rows.append(rows[one.id])
+            else:  # Another relay was faster, or the batch is full.
+                ids.add(one.workflow_id)
+                lanes.add(lane)
 
     async def settle(self, batch: Batch) -> None:
         """Delete the delivered rows, note the errors of others, and release the rest."""
-        async with self.driver.begin() as connection:
+        failed: defaultdict[Failure, list[int]] = defaultdict(list)
+        for row_id, failure in batch.failed.items():
+            failed[failure].append(row_id)
+        async with self._changing() as connection:
             lease = batch.lease
             if batch.delivered:
                 await connection.execute(_with_ids(_DELETE, batch.delivered), lease=lease)
-            for row_id, (error, due_us) in batch.failed.items():
+            for (error, due_us), ids in failed.items():
                 report = {"error": error, "due_us": due_us or 0, "is_refused": due_us is None}
-                await connection.execute(_REPORT, id=row_id, lease=lease, **report)
+                await connection.execute(_with_ids(_REPORT, ids), lease=lease, **report)
             if len(batch.delivered) + len(batch.failed) < len(batch.ids):
                 await connection.execute(_with_ids(_RELEASE, batch.ids), lease=lease)
 
@@ -236,30 +277,15 @@ class Outbox:
             return bool((await connection.execute(_FIND_LEASED, outbox=self.name)).rows)
 
 
-class _Order:
-    """The workflow IDs and the lanes that wait, each with the lowest row for which it waits."""
+def retry_delay_s(failures: int) -> float:
+    """Return how long to wait after a number of failures in a row."""
+    return min(RETRY_S_MAX, RETRY_S_MIN * 2.0 ** min(failures - 1, 20))
 
-    def __init__(self) -> None:
-        self._ids: dict[str, int] = {}
-        self._lanes: dict[str, int] = {}
 
-    def hold(self, row_id: int, action: str, workflow_id: str | None = None) -> None:
-        """Make the later rows of a row's lane and ID wait for it."""
-        if lane := lane_in(action):
-            self._lanes[lane] = min(row_id, self._lanes.get(lane, row_id))
-        if workflow_id is not None:
-            self._ids[workflow_id] = min(row_id, self._ids.get(workflow_id, row_id))
-
-    def passing(self, rows: list[_Due]) -> list[_Due]:
-        """Return the rows that need not wait. Each of the others holds back those after it."""
-        passing: list[_Due] = []
-        for row in rows:
-            of_id, of_lane = self._ids.get(row.workflow_id), self._lanes.get(lane_in(row.action))
-            if any(first is not None and first < row.id for first in (of_id, of_lane)):
-                self.hold(row.id, row.action, row.workflow_id)
-            else:
-                passing.append(row)
-        return passing
+def _running_in(snapshot: str) -> tuple[frozenset[int], int]:
+    """Return the running transactions that a snapshot lists, and the ID where that list ends."""
+    _, end, listed = snapshot.split(":")
+    return frozenset(int(one) for one in listed.split(",") if one), int(end)
 
 
 def lane_in(action: str) -> str:

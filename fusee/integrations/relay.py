@@ -1,11 +1,14 @@
 """`Relay`, which delivers the outbox to an engine, and deletes results that are no longer needed.
 
-It runs as tasks on the engine's event loop. A synchronous library gets one thread.
+It runs as tasks on the engine's event loop. A synchronous library gets two threads: one delivers,
+and the other counts rows and deletes results.
 """
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
+import os
 from contextlib import suppress
 from contextvars import Context
 from enum import Enum, auto
@@ -15,27 +18,29 @@ from msgspec.structs import replace
 
 from fusee.api import requests
 from fusee.base import errors
+from fusee.base.format_levels import FormatLevel
 from fusee.base.logging import logger
+from fusee.base.measurements import OutboxUsage
 from fusee.client.deferred_starts import holds_lane
-from fusee.integrations import pruning
-from fusee.integrations.connection import is_clear, is_transient, run_inline, summary_of
-from fusee.integrations.notifications import listen
-from fusee.integrations.outbox import Batch, Failure, lane_in
-from fusee.io.host.wakeup import wake_loop
+from fusee.integrations import pruning, redelivery
+from fusee.integrations.backlog import Backlog
+from fusee.integrations.connection import is_clear, is_transient, summary_of
+from fusee.integrations.outbox import ON_WRITE, RETRY_S_MIN, Batch, Failure, lane_in, retry_delay_s
+from fusee.integrations.relay_calls import DatabaseCalls
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Coroutine
+    from collections.abc import Awaitable, Callable
 
-    from fusee.base.measurements import Measurements, OutboxUsage
+    from fusee.base.measurements import Measurements
     from fusee.embed.engine import Engine
-    from fusee.integrations.outbox import Outbox, Row
-    from fusee.io.host.environment import Threads
+    from fusee.integrations.outbox import Outbox, OutboxRequest, Row
 
 T = TypeVar("T")
 
 LOGGER = logger("fusee.database")
-RETRY_S_MIN, RETRY_S_MAX = 0.25, 30.0
-"""The delay after a failure doubles within these bounds."""
+PAUSE_S_MIN = 0.004
+"""After a write or a delivery, the pause between two looks for rows doubles from this (DB-20)."""
+DELIVERY_CALL_S_MAX, REPORT_CALL_S_MAX = 30.0, 90.0
 PRUNE_S = 60.0
 REPORT_S = 10.0
 """How often a relay publishes the names of the queues, and counts the rows for the metrics."""
@@ -46,6 +51,7 @@ REFUSALS: Final = (
     errors.AlreadyFinished,
     errors.WorkflowError,
     errors.PayloadTooLarge,
+    redelivery.MayBeDelivered,
 )
 """After any other error, time or a deploy may let the row pass."""
 _WITHOUT_DATA: Final = (*REFUSALS, errors.EngineError, errors.UnknownWorkflow, errors.KeyMissing)
@@ -85,7 +91,13 @@ class Relay:
         self._lease_s = lease_s
         self._keep_us = keep_us
         self._namespace: str | None = None
-        self._threads: Threads | None = None
+        self._on_database = DatabaseCalls(self._driver, self._environment, DELIVERY_CALL_S_MAX)
+        self._beside = DatabaseCalls(self._driver, self._environment, REPORT_CALL_S_MAX)
+        """For the reports and the results, which must not delay a delivery."""
+        self._backlog = Backlog(outbox, self._on_database)
+        self._pause_s = PAUSE_S_MIN
+        self._counted = OutboxUsage(0, 0, 0.0), 0.0
+        """The last count of the rows, and the loop's time at which it was made."""
         self._task: asyncio.Task[None] | None = None
         self._has_news = asyncio.Event()
         self._is_stopping = False
@@ -97,15 +109,15 @@ class Relay:
     async def __aenter__(self) -> Self:
         if self._task is not None:
             raise RuntimeError("this relay is running already")
-        self._engine._client()  # pyright: ignore[reportPrivateUsage]  # It must be open.
+        self._client()  # The engine must be open.
         try:
             await self._on_database(self._outbox.has_leased_rows)
         except asyncio.CancelledError:
-            self._close_thread()
+            self._close_threads()
             raise
         except Exception as error:  # Missing tables are an error now, but an outage is none.
             if not is_transient(error, (OSError, *self._driver.connection_errors)):
-                self._close_thread()
+                self._close_threads()
                 raise
         self._is_stopping, self._has_news = False, asyncio.Event()
         self._task = asyncio.create_task(self._run(), name="fusee-relay", context=Context())
@@ -122,16 +134,25 @@ class Relay:
                 await asyncio.wait((task,))
 
     async def _run(self) -> None:
-        jobs = [self._publish_and_wait, self._measure_and_wait, self._prune_and_wait]
-        jobs += [self._listen] if self._driver.is_postgresql else []
-        helpers = [asyncio.create_task(self._repeat(job)) for job in jobs]
+        loop, process = asyncio.get_running_loop(), os.getpid()
+
+        def wake() -> None:
+            if os.getpid() == process and not self._has_news.is_set():
+                with suppress(RuntimeError):  # The loop has been closed.
+                    loop.call_soon_threadsafe(self._has_news.set)
+
+        self._counted = OutboxUsage(0, 0, 0.0), loop.time()
+        jobs = self._publish_and_wait, self._measure_and_wait, self._prune_and_wait
+        helpers = [asyncio.create_task(self._repeat(job)) for job in (*jobs, self._show_delay)]
+        ON_WRITE[wake] = self._outbox.name
         try:
             await self._repeat(self._deliver_or_wait)
         finally:
+            del ON_WRITE[wake]
             self._task = None
             for helper in helpers:
                 helper.cancel()
-            self._close_thread()
+            self._close_threads()
             self._show_usage(None)
             await asyncio.wait(helpers)
 
@@ -161,9 +182,10 @@ class Relay:
 
         The relay need not be running. Results whose check is due are checked too.
         """
+        backlog = Backlog(self._outbox, self._on_database)
         try:
             while True:
-                if await self._deliver_batch():
+                if await self._deliver_batch(backlog):
                     continue
                 if not await self._on_database(self._outbox.has_leased_rows):
                     break
@@ -174,7 +196,7 @@ class Relay:
             await self._prune()
         finally:
             if self._task is None:
-                self._close_thread()
+                self._close_threads()
 
     def drain_sync(self) -> None:
         """Call `drain` from synchronous code."""
@@ -191,31 +213,17 @@ class Relay:
                 return
             except Exception as error:
                 LOGGER.warning("the relay has failed, and tries again: %s", summary_of(error))
-                await asyncio.sleep(min(_delay_s(failures := failures + 1), self._lease_s))
+                await asyncio.sleep(min(retry_delay_s(failures := failures + 1), self._lease_s))
 
-    async def _on_database(self, work: Callable[..., Coroutine[Any, Any, T]], *args: Any) -> T:
-        """Await a coroutine function that uses the database, in the thread if it would block."""
-        if self._driver.is_async:
-            return await work(*args)
-        loop = asyncio.get_running_loop()
-        future: asyncio.Future[T] = loop.create_future()
-
-        def take(value: T, error: BaseException | None) -> None:
-            if not future.done():
-                future.set_result(value) if error is None else future.set_exception(error)
-
-        if self._threads is None:
-            self._threads = self._environment.make_threads(1, wake_loop(loop))
-        self._threads.submit(lambda: run_inline(work(*args)), Context(), take)
-        return await future
-
-    def _close_thread(self) -> None:
-        if self._threads is not None:
-            self._threads.close()
-            self._threads = None
+    def _close_threads(self) -> None:
+        self._on_database.close()
+        self._beside.close()
 
     async def _call(self, request: requests.Request[T]) -> T:
-        return await self._engine._client().call(request)  # pyright: ignore[reportPrivateUsage]
+        return await self._client().call(request)
+
+    def _client(self) -> requests.Caller:
+        return self._engine._client()  # pyright: ignore[reportPrivateUsage]
 
     async def _own_namespace(self) -> str:
         """The first call also shows that the group has the format level of the rows' payloads."""
@@ -225,45 +233,38 @@ class Relay:
 
     # ------------------------------------------------------------ the outbox
 
-    async def _listen(self) -> None:
-        """Wait for notifications. If the relay stops while the thread connects, whichever of the
-        two is later closes the connection."""
-        opened: list[Any] = []
-        is_abandoned = False
-
-        def close() -> None:
-            with suppress(IndexError):
-                opened.pop().close()
-
-        async def connect() -> None:
-            opened.append(await self._driver.connect())
-            if is_abandoned:
-                close()
-
-        try:
-            await self._on_database(connect)
-        except asyncio.CancelledError:
-            is_abandoned = True
-            close()
-            raise
-        await listen(opened.pop(), self._has_news.set)
-
     async def _deliver_or_wait(self) -> None:
+        """Deliver a batch, or wait. A writer wakes the relay before it commits, so the relay then
+        looks several times in quick succession."""
         self._has_news.clear()
-        if not await self._deliver_batch():
-            with suppress(TimeoutError):
-                async with asyncio.timeout(self._poll_s):
-                    await self._has_news.wait()
+        try:
+            has_delivered = await self._deliver_batch(self._backlog)
+        except Exception:
+            # After a failover of the database, new rows may get the IDs of lost ones.
+            self._backlog = Backlog(self._outbox, self._on_database)
+            raise
+        if has_delivered:
+            self._pause_s = PAUSE_S_MIN
+            return
+        pause_s = min(self._pause_s, self._poll_s)
+        self._pause_s = 2 * pause_s
+        with suppress(TimeoutError):
+            async with asyncio.timeout(pause_s):
+                await self._has_news.wait()
+        if self._has_news.is_set():
+            self._pause_s = PAUSE_S_MIN
+            await asyncio.sleep(PAUSE_S_MIN / 2)
 
-    async def _deliver_batch(self) -> bool:
+    async def _deliver_batch(self, backlog: Backlog) -> bool:
         """Lease, deliver and settle some rows. Return whether there were any."""
         await self._own_namespace()
         self._engine.runtime.check_usable()
-        now_us = self._environment.clock.wall_us()
-        batch = Batch(self._environment.entropy(16).hex(), now_us + int(self._lease_s * 1e6))
-        await self._on_database(self._outbox.lease, batch, now_us)
-        if not batch.ids:
+        clock, lease_us = self._environment.clock, int(self._lease_s * 1e6)
+        if not (due := await backlog.find_due(clock.wall_us(), lease_us)):
             return False
+        now_us = clock.wall_us()
+        batch = Batch(self._environment.entropy(16).hex(), now_us, now_us + lease_us)
+        await self._on_database(self._outbox.lease, batch, due)
         last_of_id: dict[str, Delivery] = {}
         last_of_lane: dict[str, Delivery] = {}
         async with asyncio.TaskGroup() as group:
@@ -274,6 +275,7 @@ class Relay:
                 if lane:
                     last_of_lane[lane] = last_of_id[row.workflow_id]
         await self._on_database(self._outbox.settle, batch)
+        backlog.note(batch, clock.wall_us())
         return True
 
     async def _deliver(
@@ -284,28 +286,38 @@ class Relay:
             return _End.WAITING
         if of_id is not None and (before := await of_id) is not _End.DELIVERED:
             return before if before is _End.STUCK else _End.WAITING
+        sent_us, is_sent = redelivery.sent_since_us(row, batch.since_us), False
         try:
             async with asyncio.timeout(self._lease_s):
                 request = await self._checked_request(row)
+                if sent_us is not None:
+                    caller, registry = self._client(), self._engine.runtime.registry
+                    age_s = (batch.until_us - sent_us) / 1e6
+                    await redelivery.check_repeat(caller, registry, request, age_s)
                 if self._environment.clock.wall_us() >= batch.until_us:
                     return _End.WAITING  # Another relay may have the row by now.
-                await self._call(request)
-        except errors.EngineStopped:
-            batch.failed[row.id] = Failure("", due_us=0)
-            return _End.WAITING
+                is_sent = True
+                sending: requests.Request[Any] = request
+                await self._call(sending)
         except Exception as error:
-            batch.failed[row.id] = failure = self._report(row, error)
+            failure = self._report(row, error)
             if failure.due_us is None:
+                batch.failed[row.id] = failure
                 return _End.REFUSED
+            if sent_us is None and is_sent and redelivery.may_have_arrived(error):
+                sent_us = batch.since_us
+            mark = "" if sent_us is None else f"{redelivery.MARK}{sent_us}"
+            batch.failed[row.id] = failure._replace(error=failure.error + mark)
             return _End.WAITING if holds_lane(failure.error) else _End.STUCK
         batch.delivered.append(row.id)
         options = request.options if isinstance(request, requests.StartRequest) else None
-        if options is not None and options.debounce_us:
+        is_debounced = options is not None and options.debounce_us
+        if is_debounced and self._client().format_level < FormatLevel.START_ORIGINS:
             # Delete it first: the engine soon forgets one that the next row replaces.
             return _End.WAITING
         return _End.DELIVERED
 
-    async def _checked_request(self, row: Row) -> requests.Request[Any]:
+    async def _checked_request(self, row: Row) -> OutboxRequest:
         if self._outbox.cipher is not None and is_clear(row.request) and not self._has_seen_clear:
             self._has_seen_clear = True
             text = "row %d of fusee_outbox is not encrypted; give Database(key=...) to its writer"
@@ -313,7 +325,7 @@ class Relay:
         request = self._outbox.request_of(row)
         if isinstance(request, requests.StartRequest):
             await self._check_start(request)
-            return request
+            return replace(request, is_id_given=True, is_repeat=row.attempts > 1)
         # An earlier run of the ID may have got the signal from another relay (DB-5).
         since = 1
         if row.attempts == 1:
@@ -332,6 +344,8 @@ class Relay:
 
     def _report(self, row: Row, error: Exception) -> Failure:
         """Log a failed delivery, and decide whether and when the row is tried again."""
+        if isinstance(error, errors.EngineStopped):
+            return Failure("OutcomeUnknown: the relay's engine has stopped", due_us=0)
         text = summary_of(error)
         if self._outbox.cipher is not None and not isinstance(error, _WITHOUT_DATA):
             text = type(error).__name__
@@ -339,9 +353,10 @@ class Relay:
         if isinstance(error, REFUSALS):
             LOGGER.error("%s was refused, and is kept: %s", what, text)
             return Failure(text, None)
-        delay_s = _delay_s(row.attempts)
+        delay_s = retry_delay_s(row.attempts)
         LOGGER.warning("%s was not delivered, and is tried again in %g s: %s", what, delay_s, text)
-        return Failure(text, self._environment.clock.wall_us() + int(delay_s * 1e6))
+        due_us = self._environment.clock.wall_us() + int(delay_s * 1e6)
+        return Failure(text, due_us - due_us % 10_000)  # Equal failures share a statement.
 
     # ------------------------------------------------------------ reports
 
@@ -352,7 +367,7 @@ class Relay:
     async def _publish_queues(self) -> None:
         await self._own_namespace()
         queues = await self._call(requests.ListQueuesRequest(skips_store=True))
-        await self._on_database(self._outbox.write_queues, [queue.name for queue in queues])
+        await self._beside(self._outbox.write_queues, [queue.name for queue in queues])
 
     async def _measure_and_wait(self) -> None:
         """Count the rows without a call to the engine, which may be unable to answer."""
@@ -360,8 +375,18 @@ class Relay:
             self._measurements = self._engine.runtime.measurements
         if self._measurements is not None:
             now_us = self._environment.clock.wall_us()
-            self._show_usage(await self._on_database(self._outbox.usage, now_us))
+            usage = await self._beside(self._outbox.usage, now_us)
+            self._counted = usage, asyncio.get_running_loop().time()
+            self._show_usage(usage)
         await asyncio.sleep(REPORT_S)
+
+    async def _show_delay(self) -> None:
+        """While the rows cannot be counted, report the greatest age that one may have (DB-24)."""
+        await asyncio.sleep(REPORT_S / 5)
+        usage, counted_s = self._counted
+        if (unknown_s := asyncio.get_running_loop().time() - counted_s) > 1.5 * REPORT_S:
+            age_s = usage.oldest_age_s + unknown_s
+            self._show_usage(dataclasses.replace(usage, oldest_age_s=age_s))
 
     def _show_usage(self, usage: OutboxUsage | None) -> None:
         if (measurements := self._measurements) is not None:
@@ -381,7 +406,7 @@ class Relay:
             return
         namespace, clock = await self._own_namespace(), self._environment.clock
         due_us = clock.wall_us()
-        while rows := await self._on_database(pruning.find_due, self._driver, namespace, due_us):
+        while rows := await self._beside(pruning.find_due, self._driver, namespace, due_us):
             runs = list(dict.fromkeys(pruning.run_of(key) for key, _ in rows))
             answers = await self._call(requests.KeysInUseRequest(runs))
             in_use = dict(zip(runs, answers, strict=True))
@@ -391,8 +416,4 @@ class Relay:
                 (key, pruning.next_marks(in_use[pruning.run_of(key)], unused_us, *times))
                 for key, unused_us in rows
             ]
-            await self._on_database(pruning.write_marks, self._driver, namespace, checked)
-
-
-def _delay_s(failures: int) -> float:
-    return min(RETRY_S_MAX, RETRY_S_MIN * 2.0 ** min(failures - 1, 20))
+            await self._beside(pruning.write_marks, self._driver, namespace, checked)

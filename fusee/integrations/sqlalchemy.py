@@ -315,6 +315,7 @@ class _Driver(Driver):
         self.registry = StepRegistry.install(sessions) if is_scoped else None
         schemas: Any = engine.get_execution_options().get("schema_translate_map")
         schema: str | None = schemas.get(None) if schemas else None
+        self.schema = schema
         self.tables = _Tables(engine.dialect, schema) if schema and self.is_postgresql else None
         self._thread = threading.current_thread()
         if not self.is_postgresql:
@@ -371,12 +372,6 @@ class _Driver(Driver):
                     await _run_sync(connection, _set_synchronous, synchronous)
             finally:
                 await _result(connection.close())
-
-    async def connect(self) -> Any:
-        pooled = await _result(self._engine.raw_connection())
-        connection = pooled.driver_connection
-        pooled.detach()
-        return connection
 
 
 _statement = functools.lru_cache(maxsize=64)(sa.text)

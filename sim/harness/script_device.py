@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
-from fusee.log.batch import sections
+from fusee.log.batch import DATA, sections
 from fusee.record.group import decode_records, decode_section
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.process_device import ProcessDevice
@@ -115,7 +115,7 @@ def _records(batch: Batch) -> list[WrittenRecord]:
             type(record).__name__.removesuffix("WithHeaders"),
             getattr(record, "position", 0),
         )
-        for _, section in sections(batch)
+        for _, section in (sections(batch) if batch.kind == DATA else ())
         for group in decode_section(section)
         for record in decode_records(bytes(group.records))
     ]

@@ -6,7 +6,6 @@ import logging
 import subprocess
 import sys
 import textwrap
-import threading
 import time
 from contextlib import suppress
 
@@ -17,6 +16,7 @@ from msgspec.structs import replace
 import fusee
 from fusee import Context, Engine, SearchKey, Signal
 from fusee.api.requests import StartRequest
+from fusee.integrations.backlog import PAGE_ROWS, Backlog
 from fusee.integrations.outbox import BATCH_ROWS_MAX, Batch
 from tests.embed.hooks import tenants
 from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
@@ -62,6 +62,18 @@ async def ids_in(engine):
 
 def rows_of(app):
     return app.query("SELECT workflow_id, is_refused, error FROM fusee_outbox ORDER BY id")
+
+
+async def directly(work, *args):
+    return await work(*args)
+
+
+async def leased(app, lease="lease", until_us=2, backlog=None):
+    """Return the batch that a relay takes when its clock shows 1."""
+    outbox, batch = app.db._outbox, Batch(lease, 1, until_us)
+    if due := await (backlog or Backlog(outbox, directly)).find_due(1, until_us - 1):
+        await outbox.lease(batch, due)
+    return batch
 
 
 def copy_outbox(app):
@@ -169,8 +181,7 @@ async def test_rows_that_are_delivered_again_change_nothing_even_if_the_id_has_a
 async def test_a_leased_row_holds_back_only_its_own_id_until_the_lease_lapses(app):
     await app.transact(lambda sql: sql.start(cart, "a", "a", 1))
     in_a_minute_us = time.time_ns() // 1000 + 60_000_000
-    outbox, dead = app.db._outbox, Batch("a relay that dies", until_us=in_a_minute_us)
-    await outbox.lease(dead, now_us=1)
+    outbox, dead = app.db._outbox, await leased(app, "a relay that dies", in_a_minute_us)
     await app.transact(lambda sql: sql.signal("a", item, "tea"))
     await app.transact(lambda sql: sql.start(cart, "b", "b"))
 
@@ -217,12 +228,11 @@ async def test_a_batch_costs_the_same_behind_any_backlog_of_one_id(app):
     await app.transact(lambda sql: sql.signal("a", item, "tea"))
     columns = "outbox, workflow_id, action, request, 0, 0, '', 0, '', false"
 
-    for doublings in (7, 5):
+    for doublings in (10, 3):
         for _ in range(doublings):
             app.query(f"INSERT INTO fusee_outbox SELECT NULL, {columns} FROM fusee_outbox")
         steps.clear()
-        await app.db._outbox.lease(batch := Batch("lease", until_us=2), now_us=1)
-        await app.db._outbox.settle(batch)
+        await app.db._outbox.settle(batch := await leased(app))
         costs.append(len(steps))
 
     assert len(batch.rows) == BATCH_ROWS_MAX
@@ -311,29 +321,6 @@ async def test_the_metrics_count_waiting_and_refused_rows_while_a_relay_runs(app
 
         assert (waiting, refused, age_s // 3600) == (2, 1, 1)
         assert engine.runtime.measurements.outboxes == {}
-
-
-@needs_postgresql
-@pytest.mark.parametrize("app", ["django"], indirect=True)
-@in_loop
-async def test_a_relay_that_stops_while_it_connects_closes_the_connection(app, monkeypatch):
-    async def connect_slowly(driver):
-        connections.append(await connect(driver))
-        has_stopped.wait()
-        return connections[-1]
-
-    connections, has_stopped = [], threading.Event()
-    async with opened() as engine:
-        relay = app.db.relay(engine)
-        connect = type(relay._driver).connect
-        monkeypatch.setattr(type(relay._driver), "connect", connect_slowly)
-        monkeypatch.setattr("fusee.integrations.relay.STOP_S", 0)
-        async with relay:
-            await until(lambda: connections, every_s=0.02)
-        has_stopped.set()
-
-        await until(lambda: connections[0].closed, every_s=0.02)
-        assert len(connections) == 1
 
 
 @with_one_driver
@@ -473,7 +460,7 @@ async def test_starts_of_one_key_join_their_queue_in_order_whatever_delays_them(
 @in_loop
 async def test_a_lane_that_waits_for_a_leased_row_holds_back_nothing_else(app):
     async def write(sql):
-        for number in range(BATCH_ROWS_MAX + 5):
+        for number in range(PAGE_ROWS + 5):
             await sql.start(report, f"run-{number}", "a")
         await sql.signal("run-0", item, "behind its start")
         await sql.start(report, "other key", "a", queue=reports.key("ben"))
@@ -481,9 +468,9 @@ async def test_a_lane_that_waits_for_a_leased_row_holds_back_nothing_else(app):
         await sql.start(cart, "no queue", "a")
 
     await app.transact(lambda sql: sql.start(report, "first", "a"))
-    await app.db._outbox.lease(Batch("another relay", until_us=10_000_000), now_us=1)
+    await leased(app, "another relay", until_us=10_000_000)
     await app.transact(write)
-    await app.db._outbox.lease(batch := Batch("lease", until_us=2), now_us=1)
+    batch = await leased(app)
 
     assert [row.workflow_id for row in batch.rows] == ["other key", "other priority", "no queue"]
 
@@ -538,28 +525,6 @@ async def test_with_a_key_the_arguments_are_encrypted(app, caplog):
     assert "row 3 of fusee_outbox is not encrypted" in caplog.text
 
 
-@needs_postgresql
-@with_each_driver
-@in_loop
-async def test_a_commit_wakes_the_relay_even_after_its_connection_was_lost(app):
-    listeners = "FROM pg_stat_activity WHERE query LIKE 'LISTEN%' AND state = 'idle'"
-
-    async with opened() as engine, app.db.relay(engine, poll="1h"):
-        earlier = []
-        for name in "ab":
-            await until(
-                lambda: app.query(f"SELECT pid {listeners}") not in ([], earlier),  # noqa: B023
-                every_s=0.02,
-            )
-            await asyncio.sleep(0.05)  # Usually the relay is waiting again by now.
-            await app.transact(lambda sql, name=name: sql.start(cart, name, name))
-            await until(lambda: not rows_of(app), every_s=0.02)
-            earlier = app.query(f"SELECT pid {listeners}")
-            app.query(f"SELECT pg_terminate_backend(pid) {listeners}")
-
-        assert await ids_in(engine) == ["a", "b"]
-
-
 @pytest.mark.parametrize("app", ["django"], indirect=True)
 def test_synchronous_code_starts_a_relay_that_ends_with_its_engine(app):
     asyncio.run(app.transact(lambda sql: sql.start(cart, "a", "anna")))
@@ -573,7 +538,7 @@ def test_synchronous_code_starts_a_relay_that_ends_with_its_engine(app):
         assert engine.sync.get(cart, "a").result() == ["anna"]
     relay.stop()
 
-    assert relay._threads is None
+    assert relay._on_database._threads is relay._beside._threads is None
 
 
 @with_one_driver

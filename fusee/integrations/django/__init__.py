@@ -201,10 +201,6 @@ class _Driver(Driver):
                 _set_synchronous(wrapper, synchronous)
             wrapper.close_if_unusable_or_obsolete()
 
-    async def connect(self) -> Any:
-        wrapper: Any = connections[self._using]
-        return wrapper.Database.connect(**wrapper.get_connection_params())
-
 
 def _renew(wrapper: Any, watch: Watch) -> None:
     """Replace the thread's connection as Django does before a request, and watch the result."""
@@ -242,6 +238,11 @@ class _Connection(Connection):
     def __init__(self, using: str, *, is_nested: bool = False) -> None:
         self._using = using
         self._is_nested = is_nested
+
+    def keep_open(self) -> None:
+        wrapper: Any = connections[self._using]
+        if wrapper.vendor == "postgresql" and not (wrapper.pool or self._is_nested):
+            wrapper.close_at = None  # It is closed when its thread ends.
 
     async def _execute(self, sql: str, values: dict[str, Any]) -> Result:
         with connections[self._using].cursor() as cursor:
