@@ -10,7 +10,7 @@ def play(play: ServerGroupHarness) -> None:
         first, second = await play.settle()
         # One function ends while there is no primary, and the other after the failover.
         ids = [await play.start_on(first, [["slow", 800]])]
-        ids.append(await play.start_on(second, [["slow", 20]]))
+        ids.append(await play.start_on(second, [["slow", 5]]))
         play.group.primary.die()
         for workflow_id in ids:
             await play.result(play.group.client, workflow_id)
