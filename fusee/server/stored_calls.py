@@ -30,6 +30,7 @@ from fusee.base.limits import MIB
 from fusee.base.logging import logger
 from fusee.client.deferred_starts import holds_lane
 from fusee.client.forwarding import value_of
+from fusee.engine.commands.start import storage_full_error
 from fusee.engine.encryption import has_marker
 from fusee.engine.hidden_runs import hidden_groups
 from fusee.engine.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
@@ -143,7 +144,10 @@ class StoredCalls:
     # ------------------------------------------------------------ clients and operators
 
     def check(self, request: StoreCallRequest) -> None:
-        """Raise `Overloaded` or `KeyMissing` if a call must not be acknowledged."""
+        """Raise `StorageFull`, `Overloaded` or `KeyMissing` if a call must not be acknowledged."""
+        # A repeated start may be stored already, and a refusal would say that it is not.
+        if self._core.storage_full and request.version is not None and not request.is_retry:
+            raise storage_full_error()
         if self.count >= WAITING_MAX or self._size_bytes + len(request.call) > WAITING_BYTES_MAX:
             raise Overloaded(
                 f"{self.count:,} stored calls with {self._size_bytes:,} bytes wait for a worker,"

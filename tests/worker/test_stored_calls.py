@@ -211,6 +211,22 @@ async def test_a_full_server_refuses_calls_until_some_are_discarded(tmp_path, mo
 
 
 @with_manual_time
+async def test_a_nearly_full_disk_refuses_stored_starts_and_keeps_signals(tmp_path, monkeypatch):
+    async with deployed(tmp_path) as site:
+        client = await site.join()
+        run = await send(client, "run", "a")
+        with monkeypatch.context() as patch:
+            patch.setattr(site.server.runtime.core, "storage_full", True)
+            with pytest.raises(fusee.StorageFull, match="nearly full"):
+                await send(client, "refused", "a")
+            await run.signal("item", "end")
+        await site.workers(1, collect)
+
+        assert await in_time(run.result()) == ["a"]
+        assert await client.count() == 1
+
+
+@with_manual_time
 async def test_bad_input_is_refused_before_it_is_stored(tmp_path):
     async with deployed(tmp_path) as site:
         (worker,) = await site.workers(1, collect, keys=[KEY])

@@ -276,9 +276,13 @@ def unknown_queue(name: str, known: Iterable[str]) -> UnknownQueue:
     )
 
 
-def _storage_full(core: Core) -> CommandRefusal:
-    error = StorageFull(
+def storage_full_error() -> StorageFull:
+    """Return the error of a start that finds the disk nearly full (DR-5)."""
+    return StorageFull(
         "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
         f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"
     )
-    return CommandRefusal(error, core.gate.committed)
+
+
+def _storage_full(core: Core) -> CommandRefusal:
+    return CommandRefusal(storage_full_error(), core.gate.committed)
