@@ -91,6 +91,16 @@ def test_the_overview_offers_no_dismissal_of_a_group_with_several_causes(served)
     ]
 
 
+def test_the_overview_offers_no_dismissal_if_no_pattern_has_a_group_of_its_own():
+    with Engine.open(":memory:", workflows=[order], config=ACTS) as engine:
+        for name in "abcdefghij":
+            fail(engine, f"cause {name}", name)
+
+        page = browser_of(engine).text("overview")
+
+    assert re.findall(r">(\d+ runs|Dismiss)</a>", page) == ["10 runs"]
+
+
 def test_a_dismissal_hides_no_later_failure_of_its_id(served):
     engine, browser = served
     followed(browser, browser.form("bulk", do="dismiss", query="")())

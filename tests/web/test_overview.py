@@ -145,6 +145,25 @@ async def test_a_retrying_run_that_is_paused_stays_in_sight():
 
 
 @in_loop
+async def test_a_run_that_has_timed_out_stays_in_sight():
+    @workflow
+    async def waiting(ctx: Context) -> None:
+        await ctx.wait_for("never")
+
+    async with Engine.open(":memory:", workflows=[waiting]) as engine:
+        browser = browser_of(engine)
+        before = await asyncio.to_thread(browser.text, "overview")
+        with pytest.raises(fusee.FuseeError, match="time"):
+            await engine.options(timeout="1ms").run(waiting, "late")
+        after = await asyncio.to_thread(browser.text, "overview")
+        linked = await asyncio.to_thread(browser.ids, state="timed_out")
+
+    assert 'id="timed-out"' not in before
+    assert '<a href="./?state=timed_out">1 run</a> has timed out' in after
+    assert linked == ["late"]
+
+
+@in_loop
 async def test_with_encryption_the_problems_are_grouped_by_step(tmp_path):
     web = fusee.EngineConfig(web=WebConfig(decrypt=True))
     async with Engine.open(tmp_path, workflows=[job], key=bytes(range(32)), config=web) as engine:

@@ -115,6 +115,7 @@ ERRORS = {
     "b": "Bad Gateway",
     "c": "the account is closed: code=7, user 'O'Hara' <b>100%</b>",
     "gate-1": "no stock. " * 50,
+    "lines": "1 validation error\nqty\n  not an integer",
 }
 
 
@@ -143,6 +144,8 @@ def failures():
         ("code=7", ["c"]),
         ("'O'Hara' <b>100%", ["c"]),
         (ERRORS["gate-1"], ["gate-1"]),
+        ("1 validation error qty not an integer", ["lines"]),
+        ("validation error price", []),
         ("%", ["c"]),
         ("_", []),
         ("gate\0way", []),

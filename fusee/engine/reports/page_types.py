@@ -157,6 +157,11 @@ class ProblemGroup(msgspec.Struct, frozen=True):
     other_patterns: list[str] = []
     """The patterns that are left out, because they have groups of their own."""
 
+    @property
+    def may_mix_patterns(self) -> bool:
+        """Whether the group has the remaining patterns of its type of error, or all of them."""
+        return bool(self.error_type) and self.error_pattern is None and not self.has_one_text
+
 
 class Overview(msgspec.Struct, frozen=True):
     """The open problems, and the activity of some workflows in a period that begins at `since`."""
@@ -177,3 +182,5 @@ class Overview(msgspec.Struct, frozen=True):
     """The number of paused runs. They are in no group, even if a step of theirs is failing."""
     dismissed: int = 0
     """The number of failed runs that are in no group only because they are dismissed."""
+    timed_out: int = 0
+    """The number of runs that have timed out, with or without a later run. They are in no group."""

@@ -193,6 +193,7 @@ class RollupReader:
             is_encrypted,
             paused=_by_kind(self._states, self.workflows())[OpenState.PAUSED],
             dismissed=sum(count for *_, count in dismissed),
+            timed_out=_by_kind(self._statuses, self.workflows())[Status.TIMED_OUT],
         )
 
     def _activity(self, names: list[str], period: Period, begin: int) -> list[WorkflowActivity]:

@@ -18,7 +18,7 @@ from fusee.web.ui.run_filter import PERIODS, RunFilter, narrowed
 from fusee.web.ui.search_field import (
     Meaning,
     as_error_text,
-    error_query,
+    error_queries,
     is_query,
     meaning_of,
     newest,
@@ -62,7 +62,7 @@ async def list_page(call: PageCall) -> Page:
         "problem": None,
         "query": narrowed(meaning.query, scope + selection),
         "meaning": meaning,
-        "error_query": error_query(wanted.q),
+        "error_query": error_queries(wanted.q)[0],
         "rows": rows,
         "next_cursor": page.cursor,
         "counts": counts,

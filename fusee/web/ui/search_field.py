@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 ERROR_CHARS_MAX = 200
 """How much of a pasted message is searched for. The store has only the start of a long one."""
+WORDS_MAX = 16
 _QUERY_SYNTAX = re.compile(
     r"[=<>≠≤≥]|\s(IN|IS|BETWEEN|STARTS|CONTAINS|BY)\b|\s['\"‘“„]", re.IGNORECASE
 )
@@ -64,21 +65,33 @@ async def as_error_text(call: PageCall, typed: str) -> Meaning:
     """Take a text for a part of an error, if any run has such an error."""
     otherwise = typed if _QUERY_SYNTAX.search(typed) else _begins_with(typed.strip())
     try:
-        if len(typed) < QUERY_BYTES_MAX and await newest(call, error_query(typed)):
-            return Meaning(error_query(typed), is_error_text=True)
+        for query in error_queries(typed) if len(typed) < QUERY_BYTES_MAX else ():
+            if await newest(call, query):
+                return Meaning(query, is_error_text=True)
     except BadQuery as refusal:  # A primary of an early release has no field for errors either.
         return Meaning(otherwise, has_encrypted_errors=ERRORS_ARE_ENCRYPTED in str(refusal))
     return Meaning(otherwise)
 
 
-def error_query(typed: str) -> str:
-    """Return the query for the errors that contain a text, in any of its usual capitalisations."""
+def error_queries(typed: str) -> list[str]:
+    """Return the query for the errors that contain a text, and then one for all of its words.
+
+    The first accepts the usual capitalisations. The second finds a message of several lines, which
+    pages show on one line, and whose line breaks the field cannot hold.
+    """
     text = typed.strip()
     if in_quotes := _IN_QUOTES.fullmatch(text):
         text = in_quotes[1]
     text = text[:ERROR_CHARS_MAX]
     spellings = dict.fromkeys((text, text.lower(), text.capitalize(), text.title(), text.upper()))
-    return " OR ".join(f"run.error CONTAINS {quoted(one)}" for one in spellings)
+    queries = [" OR ".join(map(_error_contains, spellings))]
+    if len(words := text.split()) > 1:
+        queries.append(" AND ".join(map(_error_contains, [*dict.fromkeys(words)][:WORDS_MAX])))
+    return queries
+
+
+def _error_contains(text: str) -> str:
+    return f"run.error CONTAINS {quoted(text)}"
 
 
 def _begins_with(text: str) -> str:
