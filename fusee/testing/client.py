@@ -11,18 +11,26 @@ the step makes a new call when it runs again.
 from __future__ import annotations
 
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
 from fusee.api.requests import ReadItemsRequest, Request, ResultRequest
 from fusee.base.durations import to_us
-from fusee.base.errors import AlreadyFinished, AlreadyRunning, EngineStopped, QueryFailed
+from fusee.base.errors import (
+    AlreadyFinished,
+    AlreadyRunning,
+    EngineStopped,
+    QueryFailed,
+    RunStoreDamaged,
+)
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.embed.calls import EngineCalls
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
+from fusee.engine.lookup import committed_ordinal
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
@@ -147,6 +155,29 @@ def _handle_for(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) ->
     )
 
 
+def _newest_run(engine: Engine, request: Request[Any]) -> int:
+    """Return the run that a request without an ordinal reaches now, or 0 if that is uncertain."""
+    workflow_id, core = request.routing_id, engine.runtime.core
+    if request.retry not in ("since", "same_run") or getattr(request, "ordinal", 0) is not None:
+        return 0
+    assert workflow_id is not None, request
+    with suppress(RunStoreDamaged):  # The call itself reports that.
+        ordinal = committed_ordinal(core, workflow_id)
+        if request.retry == "since":
+            return max(1, ordinal)
+        return ordinal if ordinal == core.table.last_ordinal(workflow_id) else 0
+    return 0
+
+
+def _for_same_run(request: Request[T], newest: int) -> Request[T]:
+    """Return a retry that cannot reach a later run, as a real client's cannot (CA-7)."""
+    if not newest:
+        return request
+    return (
+        request.for_retry(newest) if request.retry == "since" else replace(request, ordinal=newest)
+    )
+
+
 class SimClient:
     """Sends requests to the current simulated process. Implements `api.requests.Caller`."""
 
@@ -177,8 +208,17 @@ class SimClient:
         return await self._ask(lambda: request)
 
     async def _ask(self, request: Callable[[], Request[T]]) -> T:
+        newest: int | None = None
+
+        def send(engine: Engine) -> Awaitable[T]:
+            nonlocal newest
+            if newest is not None:
+                return engine.runtime.client.call(_for_same_run(request(), newest))
+            newest = _newest_run(engine, first := request())
+            return engine.runtime.client.call(first)
+
         try:
-            return await self._world.call(lambda engine: engine.runtime.client.call(request()))
+            return await self._world.call(send)
         except QueryFailed as error:
             if error.__cause__ is not None:
                 # A cold process raised its own copy of the class.

@@ -96,6 +96,32 @@ def test_a_program_gets_the_same_result_on_both(program, expected):
         assert Simulator([reindex], seed=seed, faults=faults).run(scenario) == expected, seed
 
 
+async def signal_that_ends_the_run(engine):
+    await begun(engine)
+    later = await engine.options(debounce="1ms").start(reindex, "a", "first")
+    await engine.get(reindex, "a").signal(go)
+    with pytest.raises(TimeoutError):
+        await later.result(timeout="1m")
+
+
+async def result_of_the_newest_run(engine):
+    first = await begun(engine)
+    await engine.options(debounce="1ms").start(reindex, "a", "b")
+    result = asyncio.ensure_future(engine.get(reindex, "a").result())
+    await asyncio.sleep(60)
+    await first.signal(go)
+    assert await result == "first"
+
+
+@pytest.mark.parametrize("program", [signal_that_ends_the_run, result_of_the_newest_run])
+def test_a_call_that_a_crash_repeats_does_not_reach_the_next_run(program):
+    async def scenario(sim):
+        await program(sim.engine)
+
+    for seed in range(12):
+        Simulator([reindex], seed=seed, faults=Faults(crash=0.3)).run(scenario)
+
+
 def test_a_function_for_a_thread_runs_in_the_thread_of_the_test_without_a_loop():
     def where():
         with pytest.raises(RuntimeError, match="no running event loop"):
