@@ -375,6 +375,7 @@ class NodeThread:
                 rpc=self.calls,
             )
             self.node.tracker.refused = self._peers.refused
+            self.node.tracker.certificate_ends_s = self._peers.certificate_ends_s
             self._stalls = StallDetector(opened.state, self.node.tracker.heard_ns, self._peers)
             try:
                 bound = await self.addresses.listen(self._peers, host, port)

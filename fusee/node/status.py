@@ -57,6 +57,8 @@ class StatusTracker:
         self.connected: set[int] = set()
         self.refused: dict[str, int] = {}
         """Refused connections by reason, as counted by `Peers`."""
+        self.certificate_ends_s: dict[bytes, float] = {}
+        """When the certificates of the members expire, by incarnation, as `Peers` saw them."""
         self.unbound_address = ""
         """The recorded address at which this process could not listen, if any (L-9)."""
         self.asked_by = ""
@@ -333,6 +335,7 @@ class StatusTracker:
             echo_ms=max(0, self._clock.monotonic_ns() - echo_ns) / MS if is_primary else None,
             name=str(slot) if row is None else row.name,
             has_room=is_primary and slot in state.roomy,
+            certificate_end_s=None if row is None else self.certificate_ends_s.get(row.incarnation),
         )
 
     def _behind(self, op: int) -> tuple[int | None, float | None]:

@@ -73,6 +73,8 @@ class PeerStatus(msgspec.Struct, frozen=True):
     name: str = ""
     has_room: bool = False
     """Its last ack in this view said that it can keep writing. Only the primary knows."""
+    certificate_end_s: float | None = None
+    """The Unix time at which the last chain of certificates that it presented expires."""
 
     def has_acked(self, head_op: int) -> bool:
         """Return whether it has sent an ack in this view. If not, `lag` is the whole log."""

@@ -285,6 +285,8 @@ class PeerReport(AdminMessage, frozen=True):
     """How far its wall clock is ahead of the group's median. Only the primary knows it."""
     echo_ms: Number | None = None
     """Age of the newest heartbeat that it has answered. Only the primary knows."""
+    certificate_end_s: float | None = None
+    """The Unix time at which the last chain of certificates that it presented expires."""
 
 
 class MemberBatchState(AdminMessage, frozen=True):

@@ -93,6 +93,8 @@ def _of_peer(peer: PeerStatus, status: NodeStatus) -> Iterator[ReasonCode]:
     if peer.fault:
         yield ReasonCode.REPLICA_SET_BACK
     elif not peer.is_connected:
+        if peer.certificate_end_s is not None and peer.certificate_end_s <= status.at_us / 1e6:
+            yield ReasonCode.CERTIFICATE_EXPIRED
         is_between_backups = status.primary not in (status.slot, peer.slot)
         yield (
             ReasonCode.REPLICA_UNCONNECTED if is_between_backups else ReasonCode.REPLICA_UNREACHABLE

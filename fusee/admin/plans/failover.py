@@ -82,7 +82,7 @@ def view_change_targets(view: GroupView) -> list[ReplicaView]:
         raise FailoverRefused(
             f"{view.primary.replica} is the primary and answers: leave out --unplanned"
         )
-    if (first := view.reasons[0]).code is ReasonCode.CERTIFICATE_EXPIRED:
+    if (first := view.reasons[0]).code is ReasonCode.CERTIFICATE_EXPIRED or first.remedy:
         raise FailoverRefused(f"{first.text}. {remedy_of(first)}")
     if view.answering < view.quorum:
         raise FailoverRefused(

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from fusee.admin.status.group_view import Reason, ReasonCode
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from fusee.base.certificate_expiry import CertificateExpiry
 
@@ -24,7 +24,7 @@ def certificate_problems(expiry: CertificateExpiry | None, replica: str | None) 
     which = f"certificate of {replica or 'the server'}"
     if expiry.is_due:
         first = f"issuer {expiry.issuer_name!r} of the {which}" if expiry.issuer_name else which
-        at = datetime.fromtimestamp(expiry.expires_at_s, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+        at = _time_text(expiry.expires_at_s)
         if expiry.has_expired:
             yield Reason(ReasonCode.CERTIFICATE_EXPIRED, f"{first} expired {at}", replica)
         else:
@@ -32,3 +32,23 @@ def certificate_problems(expiry: CertificateExpiry | None, replica: str | None) 
     if expiry.rejection:
         text = f"renewed {which} rejected ({expiry.rejection})"
         yield Reason(ReasonCode.CERTIFICATE_REJECTED, text, replica)
+
+
+def stopped_replica_problem(name: str, expired_at_s: float) -> Reason:
+    """Describe a replica that does not answer, and that cannot start with its last certificate."""
+    text = f"{name} unreachable, and its certificate expired {_time_text(expired_at_s)}"
+    return Reason(ReasonCode.CERTIFICATE_EXPIRED, text, name, renew_and_start([name]))
+
+
+def renew_and_start(names: Sequence[str]) -> str:
+    """Return the remedy for such replicas."""
+    return "\n".join(
+        f"{name} cannot start with an expired certificate or issuer, but loses no data. Replace"
+        f" the files, and start {name} on its directory. To check the files on its host: fusee"
+        " config check"
+        for name in names
+    )
+
+
+def _time_text(at_s: float) -> str:
+    return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%d %H:%M:%SZ")

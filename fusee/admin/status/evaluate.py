@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.admin.status.certificates import renew_and_start
 from fusee.admin.status.group_view import (
     HAS_LOG,
     SET_BACK,
@@ -76,6 +77,13 @@ class _Answers(msgspec.Struct, frozen=True):
         peers = [peer for heard in self.by_slot.values() for peer in heard.report.peers]
         ages_ms = [peer.heard_ms for peer in peers if peer.slot == slot]
         return min((age for age in ages_ms if age is not None), default=None)
+
+    def certificate_expired_at_s(self, slot: int) -> float | None:
+        """Return when the newest certificate that a member has shown its peers expired, if so."""
+        peers = [peer for heard in self.by_slot.values() for peer in heard.report.peers]
+        ends_s = filter(None, (peer.certificate_end_s for peer in peers if peer.slot == slot))
+        end_s = max(ends_s, default=None)
+        return end_s if end_s is not None and end_s <= self.newest.report.at_us / 1e6 else None
 
     def fault_of(self, slot: int) -> str:
         """Return why a member has barred itself, as it reported to any responding member."""
@@ -311,7 +319,11 @@ def _silent(
         )
     elif there is not None:
         found = replace(
-            found, trouble=there.trouble, text=there.text, has_expired_certificate=there.is_expired
+            found,
+            trouble=there.trouble,
+            text=there.text,
+            has_expired_certificate=there.is_expired,
+            certificate_expired_at_s=answers.certificate_expired_at_s(member.slot),
         )
     else:
         found = replace(found, trouble="not_asked", text=f"{member.address} was not polled in time")
@@ -348,6 +360,9 @@ def _without_a_primary(
 ) -> list[Reason]:
     """Return the reasons, led by the one that says why the poll has found no primary."""
     first = _no_primary_reason(answers, claims)
+    stopped = [one.name for one in replicas if one.certificate_expired_at_s is not None]
+    if first.code is ReasonCode.NO_QUORUM and len(answers.by_slot) + len(stopped) >= answers.quorum:
+        first = msgspec.structs.replace(first, remedy=renew_and_start(stopped))
     hidden = [one.name for one in replicas if one.has_expired_certificate]
     if claims or not hidden or first.code is ReasonCode.UNDECIDED:
         return [first, *reasons]

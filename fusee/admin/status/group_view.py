@@ -225,6 +225,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """The newest format level that it reads; None unless it has answered as this member."""
     has_expired_certificate: bool = False
     """It is running, but this command has refused its certificate for its dates."""
+    certificate_expired_at_s: float | None = None
+    """Set if it does not answer, and the last certificate that its peers saw has expired."""
     unconnected: tuple[str, ...] = ()
     """For a backup, the active members to which it has no connection."""
     log_fault: str = ""

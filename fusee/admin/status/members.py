@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from fusee.admin.health.checks import LAG_MS_MAX
 from fusee.admin.plans.init import may_finish
+from fusee.admin.status.certificates import stopped_replica_problem
 from fusee.admin.status.group_view import (
     BEHIND,
     CUT_OFF,
@@ -196,6 +197,8 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
         return Reason(ReasonCode.REPLICA_SET_BACK, text, name)
     if replica.has_expired_certificate:
         return Reason(ReasonCode.CERTIFICATE_EXPIRED, f"certificate of {name} out of date", name)
+    if replica.certificate_expired_at_s is not None:
+        return stopped_replica_problem(name, replica.certificate_expired_at_s)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
     if replica.status != ReplicaCondition.NORMAL:

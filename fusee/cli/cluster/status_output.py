@@ -292,7 +292,7 @@ def advice_on(view: GroupView) -> list[str]:
     gone = [one.name for one in silent if one.trouble != SET_BACK]
     if any(RESERVED in one.flags for one in view.replicas):
         lines.append(_interrupted_init_advice(view))
-    elif ReasonCode.NO_QUORUM in codes:
+    elif ReasonCode.NO_QUORUM in codes and not view.reasons[0].remedy:
         who = " or ".join(gone) or "the lost directories"
         lines.append(
             f"Bring back {who}; no data is lost as long as their disks are intact. Do not run init."

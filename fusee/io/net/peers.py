@@ -35,7 +35,7 @@ from fusee.io.net.cert_rotation import CertRotation
 from fusee.io.net.listener import Listener
 from fusee.io.net.peer_connection import HELLO_S, PeerConnection
 from fusee.io.net.refusal_counter import RefusalCounter
-from fusee.io.net.tls import reason_of
+from fusee.io.net.tls import peer_expires_at_s, reason_of
 from fusee.vr.messages import encode
 from fusee.vr.reconfig.members import FIRST_EPOCH, GUESTS_FROM
 from fusee.wire.hello import Purpose, in_epoch, number_of
@@ -105,6 +105,8 @@ class Peers:
         """The identity sent in future hellos. Changing it does not close existing connections."""
         self.refused = RefusalCounter()
         """Connections that were refused or ended by a fault, by reason."""
+        self.certificate_ends_s: dict[bytes, float] = {}
+        """When the last certificate that each member presented expires, by incarnation (AD-23)."""
         self.dropped: Counter[int] = Counter()
         """Messages dropped for lack of a connection or of buffer space, by slot."""
         self._traffic: PeerTraffic | None = None
@@ -209,6 +211,8 @@ class Peers:
         self._up = {}
         moved: list[tuple[int, int]] = []
         known = {row.incarnation for row in (*table.members, *guests)}
+        for gone in self.certificate_ends_s.keys() - known:
+            del self.certificate_ends_s[gone]
         for connection in list(self._all):
             connection.session.me = self.me
             before = connection.session.peer
@@ -413,6 +417,8 @@ class Peers:
                 self.refused.note(connection.address, "no calls here")
                 connection.abort()
             return
+        if connection.tls is not None:
+            self.certificate_ends_s[peer.incarnation] = peer_expires_at_s(connection.tls)
         before = self._up.get(peer.slot)
         self._up[peer.slot] = connection
         if before is not None:

@@ -192,6 +192,11 @@ def names_of(certificate: dict[str, Any]) -> frozenset[str]:
     return frozenset(name for kind, name in found if kind == "DNS")
 
 
+def peer_expires_at_s(connection: ssl.SSLObject) -> float:
+    """Return the Unix time at which the first certificate of a peer's chain expires."""
+    return min(map(_end_of, _verified_chain(connection)))
+
+
 def is_out_of_date(error: Exception) -> bool:
     """Return whether a handshake failed because a certificate is expired or not yet valid."""
     return isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in _OUT_OF_DATE
@@ -315,5 +320,9 @@ def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> Chain:
             except ssl.SSLWantReadError:
                 continue
             waiting.remove(side)
+    return _verified_chain(server)
+
+
+def _verified_chain(connection: ssl.SSLObject) -> Chain:
     # The public `get_verified_chain` needs Python 3.13, and returns bytes that `ssl` cannot parse.
-    return [one.get_info() for one in vars(server)["_sslobj"].get_verified_chain()]
+    return [one.get_info() for one in vars(connection)["_sslobj"].get_verified_chain()]

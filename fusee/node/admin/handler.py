@@ -289,6 +289,7 @@ def _peer(peer: PeerStatus, head_op: int) -> PeerReport:
         fault=peer.fault[:400],
         clock_ms=_whole(peer.clock_ms),
         echo_ms=_whole(peer.echo_ms),
+        certificate_end_s=peer.certificate_end_s,
     )
 
 

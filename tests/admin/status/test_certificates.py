@@ -28,7 +28,7 @@ from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
 from fusee.wire.admin_messages import PeerReport
 from tests.support.aio import in_loop
-from tests.support.replica_statuses import heard, standing, table
+from tests.support.replica_statuses import NOW_US, heard, standing, table
 
 DAY_S = 86_400
 
@@ -173,3 +173,38 @@ def test_an_unplanned_failover_advises_no_recovery_either():
         view_change_targets(view)
 
     assert "recover" not in str(refused.value)
+
+
+def refused(slot: int) -> NoReply:
+    return NoReply(table()[slot].address, PollFailure.CONNECTION_REFUSED, "refused", 1)
+
+
+def remembering(slot: int, days_left: dict[int, int]):
+    """Return the reply of a replica that has seen these certificates of its peers."""
+    ends_s = {peer: NOW_US / 1e6 + days * DAY_S for peer, days in days_left.items()}
+    peers = tuple(PeerReport(peer, certificate_end_s=end_s) for peer, end_s in ends_s.items())
+    return heard(standing(slot, peers=peers))
+
+
+@pytest.mark.parametrize(
+    ("days_left", "code"), [(-1, "certificate_expired"), (1, "replica_unreachable")]
+)
+def test_replicas_that_cannot_start_for_their_certificates_need_no_recovery(days_left, code):
+    view = evaluate_group([remembering(0, {1: days_left, 2: 1}), refused(1), refused(2)])
+
+    with click.Context(cli), pytest.raises(FailoverRefused) as unplanned:
+        view_change_targets(view)
+    with click.Context(cli):
+        advice = "\n".join(advice_on(view))
+
+    assert view.state == "unavailable"
+    assert [one.code for one in view.reasons] == ["no_quorum", code, "replica_unreachable"]
+    for said in (advice, remedy_of(view.reasons[0]), str(unplanned.value)):
+        assert ("recover" in said) == (days_left > 0)
+        assert ("r1 cannot start with an expired certificate" in said) == (days_left < 0)
+
+
+def test_a_peer_that_has_missed_a_renewal_does_not_make_a_certificate_expire():
+    view = evaluate_group([remembering(0, {2: 90}), remembering(1, {2: -1}), refused(2)])
+
+    assert [one.code for one in view.reasons if one.replica == "r2"] == ["replica_unreachable"]

@@ -175,6 +175,7 @@ async def _talk_and_renew(path) -> None:
         shown = b.peers._up[0]._transport.get_extra_info("ssl_object").getpeercert()
         assert ssl.cert_time_to_seconds(shown["notAfter"]) > time.time() + 499 * DAY_S
         assert own["a"].expires_at_s < time.time() + 366 * DAY_S  # Its authority ends first.
+        assert b.peers.certificate_ends_s == {a.peers.me.incarnation: own["a"].expires_at_s}
         a.peers.send(1, view(2))
         await until(lambda: b.heard == [(0, view(1)), (0, view(2))])
 
