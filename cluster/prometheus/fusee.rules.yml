@@ -108,11 +108,13 @@ groups:
           summary: 'The clock of {{ $labels.cluster }} has jumped ahead: if it is wrong, repair it within ten minutes'
           runbook: docs/monitoring.md#fuseeclockjumped
       - alert: FuseeCertificateExpiring
-        expr: fusee_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          fusee_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          or ignoring (code) max without (code) (fusee_problem{code=~"certificate_expiring|certificate_expired"}) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'The certificate of {{ $labels.replica }} ends soon: renew its files'
+          summary: '{{ or $labels.replica $labels.instance }} reports a certificate that ends soon or has ended: see fusee cluster status'
           runbook: docs/monitoring.md#fuseecertificateexpiring
       - alert: FuseeCertificateRejected
         expr: fusee_tls_renewal_rejected == 1 or ignoring (code) fusee_problem{code="certificate_rejected"} == 1

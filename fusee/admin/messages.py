@@ -10,6 +10,7 @@ from enum import StrEnum
 import msgspec
 
 from fusee.api.requests import By, ClientRequest, Reason
+from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.worker_report import WorkerReport
 from fusee.engine.command_types import Deleted
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
@@ -157,6 +158,7 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """How many runs it suspects of stalling their primaries (CL-6)."""
     deadlocks: list[str] = []
     """The members of each cycle of runs that wait for each other's slots (QU-16)."""
+    certificates: PortCertificates = PortCertificates()
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

@@ -17,3 +17,11 @@ class CertificateExpiry(msgspec.Struct, frozen=True):
     has_expired: bool
     rejection: str = ""
     """Why the files that are now on disk are unusable, if they are. The next start would fail."""
+
+
+class PortCertificates(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The certificates that a process has besides that of its replica."""
+
+    web: CertificateExpiry | None = None
+    server: CertificateExpiry | None = None
+    """The one that a server shows its workers."""

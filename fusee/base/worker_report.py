@@ -5,8 +5,6 @@ These structs are sent to commands of other releases. Only append fields, each w
 
 import msgspec
 
-from fusee.base.certificate_expiry import CertificateExpiry
-
 
 class WorkerInfo(msgspec.Struct, frozen=True):
     """One connected worker."""
@@ -77,8 +75,6 @@ class WorkerReport(msgspec.Struct, frozen=True):
     """How many stored calls wait for a worker."""
     refused_calls: int = 0
     """How many stored calls were refused since this server became the primary."""
-    certificate: CertificateExpiry | None = None
-    """The certificate that workers are shown, unless it is that of the server's replica."""
 
     @property
     def shards_text(self) -> str:

@@ -341,6 +341,7 @@ class Engine(OpenableEngine):
             self._serve_health()
             if self.config.ui is not False or self.config.api is not False:
                 self.frontend.open()
+                self._state.runtime.web_chain_end = self.frontend.chain_end
             await self._open(self._state.runtime)
         except BaseException as error:
             self._stop_health_reports()

@@ -83,6 +83,7 @@ class OwnerTarget:
             backup_failing_s=0.0 if archive is None else archive.failing_s,
             backup_error=runtime.archive_error,
             backup_loss_age_s=None if archive is None else archive.loss_age_s,
+            certificates=runtime.port_certificates(),
         )
 
     def finalize_upgrade(self) -> None:

@@ -67,6 +67,7 @@ class HealthMonitor:
             stage=EngineStage.CLOSING if runtime.core.closing else EngineStage.OPEN,
             stopped=_why_stopped(runtime, status),
             status=status,
+            port_certificates=runtime.port_certificates(),
             measurements=runtime.measurements,
             archive=runtime.archive_measurements,
             is_paused=runtime.core.is_paused,

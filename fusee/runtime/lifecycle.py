@@ -14,6 +14,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.errors import EngineStopped, NotPrimary
 from fusee.base.limits import STEP_THREADS_PER_SLOT_MAX
 from fusee.base.logging import logger
@@ -36,6 +37,7 @@ from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
+from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.loader import Loader
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
@@ -51,6 +53,7 @@ if TYPE_CHECKING:
     from fusee.base.measurements import ArchiveMeasurements, Measurements
     from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
+    from fusee.io.net.tls import ChainEnd
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.backends.interface import Backend, Controller
     from fusee.runtime.config import EngineConfig
@@ -117,6 +120,16 @@ class Runtime:
         self._end: asyncio.Future[None] = loop.create_future()
         self.was_opened = False
         """Whether opening has succeeded. It stays true after closing."""
+        self.web_chain_end: ChainEnd | None = None
+        """When the certificate of the web port expires, if the engine serves HTTPS."""
+
+    def port_certificates(self) -> PortCertificates:
+        """Any thread: judge the certificates that the engine shows to others than its peers."""
+        web, backend = self.web_chain_end, self.backend
+        return PortCertificates(
+            None if web is None else web.expiry(self.environment.clock.wall_us() / 1e6),
+            backend.own_certificate() if isinstance(backend, WorkerHost) else None,
+        )
 
     async def open(self) -> None:
         """Open the backend, wire the core, and start the services."""

@@ -21,6 +21,7 @@ from fusee.server.coordinator import Coordinator
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from fusee.base.certificate_expiry import CertificateExpiry
     from fusee.base.clock import Clock
     from fusee.client.local import LocalDispatcher
     from fusee.io.net.tls import Tls
@@ -150,10 +151,11 @@ class ServerBackend:
             key_refusal=coordinator.reign.outages.key_refusal,
             stored_calls=coordinator.reign.stored.count,
             refused_calls=coordinator.reign.stored.refused_count,
-            certificate=None
-            if self._tls is None
-            else self._tls.expiry(self._clock.wall_us() / 1e6),
         )
+
+    def own_certificate(self) -> CertificateExpiry | None:
+        """See `WorkerHost.own_certificate`."""
+        return None if self._tls is None else self._tls.expiry(self._clock.wall_us() / 1e6)
 
     def finalize_upgrade(self) -> None:
         """See `WorkerHost.finalize_upgrade`."""

@@ -16,6 +16,7 @@ from fusee.web.ui.app import create_ui
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
 
+    from fusee.io.net.tls import ChainEnd
     from fusee.runtime.config import EngineConfig
     from fusee.web.target import WebTarget
 
@@ -56,6 +57,11 @@ class WebFrontend:
         for address in dict.fromkeys((ui_address, api_address)):
             if address is not None:
                 self.serve(address, ui=address == ui_address, api=address == api_address)
+
+    @property
+    def chain_end(self) -> ChainEnd | None:
+        """When the certificate of its ports expires; None unless it serves HTTPS."""
+        return self._servers[0].chain_end if self._servers else None
 
     def serve_ui(self, address: tuple[str, int]) -> str:
         """Serve the web UI alone; see `serve`."""

@@ -16,6 +16,7 @@ import uvicorn
 from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
 from fusee.base.limits import WEB_CONNECTIONS_MAX
+from fusee.io.net.tls import presented_chain_end
 from fusee.web.access import AUTHENTICATION_SETTINGS, is_loopback
 from fusee.web.events import THREAD
 from fusee.web.guard import CERTIFICATE_KEY
@@ -24,6 +25,7 @@ from fusee.web.listener import WebListener
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
 
+    from fusee.io.net.tls import ChainEnd
     from fusee.runtime.config import WebConfig
     from fusee.web.access import AccessPolicy
 
@@ -51,7 +53,7 @@ class WebServer:
                 f"other machines can reach {join_address(*address)}, and no authentication is"
                 f" configured; set {AUTHENTICATION_SETTINGS}, or use 127.0.0.1"
             )
-        tls = _tls_context(config)
+        tls, self.chain_end = _load_tls(config)
         settings = uvicorn.Config(
             app,
             interface="asgi3",
@@ -127,15 +129,16 @@ def _name_in(certificate: dict[str, Any]) -> str:
     return str(next(iter(common + alternative), ""))
 
 
-def _tls_context(config: WebConfig) -> ssl.SSLContext | None:
+def _load_tls(config: WebConfig) -> tuple[ssl.SSLContext | None, ChainEnd | None]:
     if not (config.cert_file or config.key_file or config.client_ca_file):
-        return None
+        return None, None
     if not (config.cert_file and config.key_file):
         raise ConfigError("HTTPS and client certificates need both web.cert_file and web.key_file")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     files = f"web.cert_file {config.cert_file} and web.key_file {config.key_file}"
     try:
         context.load_cert_chain(config.cert_file, config.key_file, password="")
+        chain_end = presented_chain_end(context)
         if config.client_ca_file:
             files = f"web.client_ca_file {config.client_ca_file}"
             context.load_verify_locations(config.client_ca_file)
@@ -145,4 +148,4 @@ def _tls_context(config: WebConfig) -> ssl.SSLContext | None:
             f"cannot load {files} ({error.strerror}); use PEM files, and a key without a password"
             " that belongs to the certificate"
         ) from None
-    return context
+    return context, chain_end

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.certificate_expiry import CertificateExpiry
+from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.base.limits import LAG_SAMPLES_MAX
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.vr.status import Condition, NodeStatus
@@ -62,6 +62,7 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     group_id: str = ""
     """In hexadecimal, once it belongs to a group."""
     certificate: Certificate | None = None
+    port_certificates: PortCertificates = PortCertificates()
     stopped: str = ""
     """Why the engine has stopped permanently; empty while it runs."""
     loop_silent_ms: float = 0.0

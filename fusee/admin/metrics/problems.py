@@ -48,6 +48,7 @@ def _of_engine(vitals: Vitals) -> Iterator[ReasonCode]:
         failing_schedules=vitals.measurements.failing_schedules,
         stall_suspects=vitals.measurements.stall_suspects,
         deadlocks=vitals.measurements.deadlocks,
+        certificates=vitals.port_certificates,
         workers=vitals.measurements.workers,
         backup_failing_s=0.0 if vitals.archive is None else vitals.archive.failing_s,
         backup_loss_age_s=vitals.archive.loss_age_s if vitals.archive and vitals.leads else None,

@@ -23,15 +23,19 @@ def certificate_problems(expiry: CertificateExpiry | None, replica: str | None) 
         return
     which = f"certificate of {replica or 'the server'}"
     if expiry.is_due:
-        first = f"issuer {expiry.issuer_name!r} of the {which}" if expiry.issuer_name else which
-        at = _time_text(expiry.expires_at_s)
-        if expiry.has_expired:
-            yield Reason(ReasonCode.CERTIFICATE_EXPIRED, f"{first} expired {at}", replica)
-        else:
-            yield Reason(ReasonCode.CERTIFICATE_EXPIRING, f"{first} expires {at}", replica)
+        is_over = expiry.has_expired
+        code = ReasonCode.CERTIFICATE_EXPIRED if is_over else ReasonCode.CERTIFICATE_EXPIRING
+        yield Reason(code, _expiry_text(expiry, which), replica)
     if expiry.rejection:
         text = f"renewed {which} rejected ({expiry.rejection})"
         yield Reason(ReasonCode.CERTIFICATE_REJECTED, text, replica)
+
+
+def web_certificate_problems(expiry: CertificateExpiry | None) -> Iterator[Reason]:
+    """Yield the problem of the chain that the web port presents, if it has one."""
+    if expiry is not None and expiry.is_due:
+        text = _expiry_text(expiry, "certificate of the web port")
+        yield Reason(ReasonCode.WEB_CERTIFICATE_EXPIRING, text)
 
 
 def stopped_replica_problem(name: str, expired_at_s: float) -> Reason:
@@ -48,6 +52,13 @@ def renew_and_start(names: Sequence[str]) -> str:
         " config check"
         for name in names
     )
+
+
+def _expiry_text(expiry: CertificateExpiry, which: str) -> str:
+    if expiry.issuer_name:
+        which = f"issuer {expiry.issuer_name!r} of the {which}"
+    verb = "expired" if expiry.has_expired else "expires"
+    return f"{which} {verb} {_time_text(expiry.expires_at_s)}"
 
 
 def _time_text(at_s: float) -> str:

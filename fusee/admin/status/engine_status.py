@@ -71,6 +71,7 @@ async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> Engine
     facts = replace(
         _facts_of(info, runs),
         is_storage_full=info.is_storage_full,
+        certificates=info.certificates,
         failing_schedules=await failing_schedules(find),
     )
     return EngineStatus(info, runs, problems_of(facts))
@@ -93,9 +94,10 @@ async def with_engine_status(view: GroupView, tls: Tls | None) -> GroupView:
     if runs is not None:
         facts = replace(facts, failing_schedules=await failing_schedules(find))
     reasons = problems_of(facts)
-    if info is not None and info.backup_failing_s < BACKUP_FAILING_S:
+    if info is not None:
+        reasons += _problems_on(view.primary.replica, EngineFacts(certificates=info.certificates))
         backups = [one for one in view.replicas if one.role is ReplicaRole.BACKUP]
-        for found in await asyncio.gather(*(_backup_problems(one, tls) for one in backups)):
+        for found in await asyncio.gather(*(_backup_problems(one, info, tls) for one in backups)):
             reasons += found
     return replace(
         view,
@@ -151,15 +153,24 @@ async def _ask_info(
     return answer if isinstance(answer, OwnerInfo) else None, False
 
 
-async def _backup_problems(replica: ReplicaView, tls: Tls | None) -> tuple[Reason, ...]:
-    """Report a replica that cannot read the archive, and so could not continue it as primary."""
+async def _backup_problems(
+    replica: ReplicaView, primary: OwnerInfo, tls: Tls | None
+) -> tuple[Reason, ...]:
+    """Report a replica's certificates, and an archive that only the primary can continue."""
     info, _ = await _ask_info(replica, tls, MEMBER_S)
     if info is None:
         return ()
-    facts = EngineFacts(backup_failing_s=info.backup_failing_s, backup_error=info.backup_error)
+    facts = EngineFacts(certificates=info.certificates)
+    if primary.backup_failing_s < BACKUP_FAILING_S:
+        facts = replace(
+            facts, backup_failing_s=info.backup_failing_s, backup_error=info.backup_error
+        )
+    return _problems_on(replica.name, facts)
+
+
+def _problems_on(name: str, facts: EngineFacts) -> tuple[Reason, ...]:
     return tuple(
-        replace(one, text=f"{one.text} on {replica.name}", replica=replica.name)
-        for one in problems_of(facts)
+        replace(one, text=f"{one.text} on {name}", replica=name) for one in problems_of(facts)
     )
 
 

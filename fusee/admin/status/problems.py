@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.certificates import certificate_problems
+from fusee.admin.status.certificates import certificate_problems, web_certificate_problems
 from fusee.admin.status.group_view import Reason, ReasonCode
+from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
 from fusee.base.worker_report import WorkerReport
 
@@ -38,6 +39,7 @@ ENGINE_CODES = (
     ReasonCode.SETTINGS_DIFFER,
     ReasonCode.CODE_MISSING,
     ReasonCode.CERTIFICATE_EXPIRING,
+    ReasonCode.WEB_CERTIFICATE_EXPIRING,
     ReasonCode.LOG_DAMAGED,
     ReasonCode.RESTORE_PAUSED,
     ReasonCode.TIME_AHEAD,
@@ -124,6 +126,9 @@ _REMEDIES = {
     ReasonCode.CERTIFICATE_REJECTED: "The process still uses its old certificate, but could not"
     " start again, so do not restart it. Correct the files in place; they are used without a"
     " restart. To check them on their host: fusee config check",
+    ReasonCode.WEB_CERTIFICATE_EXPIRING: "Renew web.cert_file and web.key_file, then restart the"
+    " process, which reads them only when it starts. To see their paths on its host: fusee config"
+    " show",
     ReasonCode.SCHEDULE_CANNOT_START: "Deploy the workflow that the schedule starts, make room in"
     " its queue, or replace its definition. It tries again at least every 5 minutes. To see the"
     " error: fusee schedule show NAME",
@@ -180,6 +185,7 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     without_code: Sequence[str] = ()
     """The workflows that have open runs of a version that is not loaded."""
     failing_schedules: Sequence[str] = ()
+    certificates: PortCertificates = PortCertificates()
     workers: WorkerReport | None = None
     backup_failing_s: float = 0.0
     backup_error: str = ""
@@ -223,6 +229,8 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
         subject = "schedule" if len(names) == 1 else "schedules"
         text = f"{subject} {_listed(names)} cannot start a run"
         yield Reason(ReasonCode.SCHEDULE_CANNOT_START, text)
+    yield from certificate_problems(facts.certificates.server, None)
+    yield from web_certificate_problems(facts.certificates.web)
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
     if facts.backup_failing_s >= BACKUP_FAILING_S:
@@ -275,7 +283,6 @@ def _missing_code_remedy(code: MissingCode) -> str:
 
 
 def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
-    yield from certificate_problems(report.certificate, None)
     if not report.workers and report.key_refusal:
         yield Reason(
             ReasonCode.NO_WORKERS,

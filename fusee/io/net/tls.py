@@ -56,6 +56,30 @@ _WRONG_PURPOSE = 26
 """X509_V_ERR_INVALID_PURPOSE."""
 
 
+class ChainEnd(msgspec.Struct, frozen=True):
+    """The certificate of a chain that expires first. Its times are Unix times."""
+
+    issuer_name: str
+    """Its name, or "" if it is the chain's own certificate."""
+    expires_at_s: float
+    soon_s: float
+    """When the expiry warnings start."""
+
+    @staticmethod
+    def of(chain: Chain) -> ChainEnd:
+        """Return the end of a chain."""
+        first = min(chain, key=_end_of)
+        end_s = _end_of(first)
+        lifetime_s = end_s - ssl.cert_time_to_seconds(first["notBefore"])
+        name = "" if first is chain[0] else _common_name_of(first)
+        return ChainEnd(name, end_s, end_s - min(SOON_S, lifetime_s / _SOON_PART))
+
+    def expiry(self, now_s: float, rejection: str = "") -> CertificateExpiry:
+        """Judge it at a time."""
+        end_s, is_due = self.expires_at_s, now_s >= self.soon_s
+        return CertificateExpiry(self.issuer_name, end_s, is_due, now_s >= end_s, rejection)
+
+
 class Tls:
     """The TLS contexts of a replica, reloaded when their files change."""
 
@@ -66,21 +90,21 @@ class Tls:
         self._rejection = ""
         """Why the files on disk were rejected, if they were."""
         self.names: frozenset[str]
-        self.expires_at_s: float
-        """The Unix time at which the first certificate of the chain expires."""
-        self._issuer_name: str
-        """The name of that certificate, or "" if it is this process's own."""
+        self._end: ChainEnd
         self._files = files
         self._fingerprint = _fingerprint_of(files)
         self._calling: ssl.SSLContext
         self._current: ssl.SSLContext
-        self._soon_s: float
-        """The Unix time at which the expiry warnings start."""
         self._checked_at_s = self._warned_at_s = 0.0
         self._take(*_load(files))
         self.listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
         """The listener's permanent context. It switches each handshake to the newest context."""
         self.listening.sni_callback = self._hand_over
+
+    @property
+    def expires_at_s(self) -> float:
+        """The Unix time at which the first certificate of the chain expires."""
+        return self._end.expires_at_s
 
     @property
     def is_rejected(self) -> bool:
@@ -116,8 +140,7 @@ class Tls:
 
     def expiry(self, now_s: float) -> CertificateExpiry:
         """Any thread: return the end of the chain that is in use, as of a Unix time."""
-        end_s, is_due = self.expires_at_s, now_s >= self._soon_s
-        return CertificateExpiry(self._issuer_name, end_s, is_due, now_s >= end_s, self._rejection)
+        return self._end.expiry(now_s, self._rejection)
 
     def refresh(self) -> None:
         """Reload the files if they have changed. Unusable files are logged once."""
@@ -144,12 +167,12 @@ class Tls:
             self._fingerprint = []  # A corrected permission, or a date that has come, changes none.
         self.refresh()
         # abs() allows for a clock that was set back.
-        if now_s >= self._soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
+        if now_s >= self._end.soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
             self._warned_at_s = now_s
             LOGGER.warning(
                 "%s%s expires at %s: renew it, or no replica will connect to this one. Renewed"
                 " files are used without a restart",
-                self._issuer_name and f"the issuer {self._issuer_name!r} of ",
+                self._end.issuer_name and f"the issuer {self._end.issuer_name!r} of ",
                 self._files.certificate,
                 datetime.fromtimestamp(self.expires_at_s, UTC).isoformat(" ", "seconds"),
             )
@@ -174,11 +197,7 @@ class Tls:
     def _take(self, listening: ssl.SSLContext, calling: ssl.SSLContext, chain: Chain) -> None:
         self._current, self._calling = listening, calling
         self.names = names_of(chain[0])
-        first = min(chain, key=_end_of)
-        self.expires_at_s = _end_of(first)
-        self._issuer_name = "" if first is chain[0] else _common_name_of(first)
-        lifetime_s = self.expires_at_s - ssl.cert_time_to_seconds(first["notBefore"])
-        self._soon_s = self.expires_at_s - min(SOON_S, lifetime_s / _SOON_PART)
+        self._end = ChainEnd.of(chain)
         self._warned_at_s = 0.0
 
     def _hand_over(self, handshake: Any, name: str | None, context: ssl.SSLContext) -> None:
@@ -195,6 +214,14 @@ def names_of(certificate: dict[str, Any]) -> frozenset[str]:
 def peer_expires_at_s(connection: ssl.SSLObject) -> float:
     """Return the Unix time at which the first certificate of a peer's chain expires."""
     return min(map(_end_of, _verified_chain(connection)))
+
+
+def presented_chain_end(listening: ssl.SSLContext) -> ChainEnd:
+    """Return the end of the chain that a context presents. It must not ask for a client's."""
+    calling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    calling.check_hostname, calling.verify_mode = False, ssl.CERT_NONE  # It only reads the chain.
+    client, _ = _shake_hands(listening, calling)
+    return ChainEnd.of([one.get_info() for one in vars(client)["_sslobj"].get_unverified_chain()])
 
 
 def is_out_of_date(error: Exception) -> bool:
@@ -233,7 +260,7 @@ def _load(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext, Chain]:
     listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
     calling = _context(ssl.PROTOCOL_TLS_CLIENT, files)
     try:
-        chain = _shake_hands(listening, calling)
+        chain = _verified_chain(_shake_hands(listening, calling)[1])
     except ssl.SSLCertVerificationError as error:
         advice = _advice(files, error)
         raise TlsRefused(f"{files.certificate}: {error.verify_message}. {advice}") from None
@@ -307,8 +334,10 @@ def _no_password() -> str:
     raise ValueError
 
 
-def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> Chain:
-    """Run a handshake between both contexts in memory, and return the chain that it verifies."""
+def _shake_hands(
+    listening: ssl.SSLContext, calling: ssl.SSLContext
+) -> tuple[ssl.SSLObject, ssl.SSLObject]:
+    """Run a handshake between both contexts in memory, and return its client and its server."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     server = listening.wrap_bio(to_server, to_client, server_side=True)
     client = calling.wrap_bio(to_client, to_server, server_side=False)
@@ -320,7 +349,7 @@ def _shake_hands(listening: ssl.SSLContext, calling: ssl.SSLContext) -> Chain:
             except ssl.SSLWantReadError:
                 continue
             waiting.remove(side)
-    return _verified_chain(server)
+    return client, server
 
 
 def _verified_chain(connection: ssl.SSLObject) -> Chain:

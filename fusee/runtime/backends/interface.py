@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.api.requests import Caller
+    from fusee.base.certificate_expiry import CertificateExpiry
     from fusee.base.errors import EngineStopped
     from fusee.base.measurements import Measurements
     from fusee.base.worker_report import WorkerReport
@@ -120,6 +121,10 @@ class WorkerHost(Protocol):
 
     def report_workers(self) -> WorkerReport | None:
         """Return a snapshot that other threads may read; None unless this is the primary."""
+        ...
+
+    def own_certificate(self) -> CertificateExpiry | None:
+        """Any thread: judge the certificate that workers are shown, unless it is the replica's."""
         ...
 
     def finalize_upgrade(self) -> None:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.admin.status.group_view import ReasonCode
-from fusee.base.certificate_expiry import CertificateExpiry
+from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.base.worker_report import LostWorker, WorkerInfo, WorkerReport
 from fusee.vr.status import Condition
@@ -91,6 +91,9 @@ EXAMPLES = {
     ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.CERTIFICATE_REJECTED: certificate(rejection="a.key: Permission denied"),
+    ReasonCode.WEB_CERTIFICATE_EXPIRING: engine(
+        port_certificates=PortCertificates(web=CertificateExpiry("", 2e9, True, False))
+    ),
     ReasonCode.RESTORE_PAUSED: engine(is_paused=True),
     ReasonCode.CLOCK_JUMPED: engine(ignored_jump_us=3 * 86_400_000_000),
     ReasonCode.TIME_AHEAD: engine(time_ahead_us=60_000_000),

@@ -13,6 +13,8 @@ import pytest
 
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
+from cluster.local.ports import free_ports
+from fusee import Engine, WebConfig
 from fusee.admin.plans.failover import FailoverRefused, view_change_targets
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.certificates import certificate_problems
@@ -20,14 +22,16 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
 from fusee.admin.status.replies import NoReply, PollFailure
-from fusee.base.worker_report import WorkerReport
+from fusee.base.certificate_expiry import PortCertificates
 from fusee.cli.cluster.status_output import advice_on
 from fusee.cli.main import cli
 from fusee.cli.target.group import unreachable_failure
 from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
+from fusee.runtime.config import EngineConfig
 from fusee.wire.admin_messages import PeerReport
 from tests.support.aio import in_loop
+from tests.support.problems import Surfaces
 from tests.support.replica_statuses import NOW_US, heard, standing, table
 
 DAY_S = 86_400
@@ -115,9 +119,28 @@ def test_rejected_files_are_tried_again_although_they_look_unchanged(tmp_path):
 def test_the_certificate_that_a_server_shows_its_workers_is_reported(tmp_path):
     expiry = issued(tmp_path, "server", own_days=365).expiry(time.time() + 360 * DAY_S)
 
-    first, *_ = problems_of(EngineFacts(workers=WorkerReport([], 0, {}, 1, {}, certificate=expiry)))
+    first, *_ = problems_of(EngineFacts(certificates=PortCertificates(server=expiry)))
 
     assert first.text.startswith("certificate of the server expires")
+
+
+@pytest.mark.parametrize(("age_days", "said"), [(0, ""), (360, "expires"), (370, "expired")])
+@in_loop
+async def test_the_certificate_of_the_web_port_is_reported(tmp_path, age_days, said):
+    authority = Authority.at(tmp_path, "orders", days=365)
+    authority._now = datetime.now(UTC) - timedelta(days=age_days)
+    files = authority.issue(tmp_path, "web")
+    web = WebConfig(cert_file=files.certificate, key_file=files.key, client_ca_file=files.authority)
+    api, health = free_ports(2)
+    ports = {"api": f"127.0.0.1:{api}", "health": f"127.0.0.1:{health}"}
+
+    async with Engine.open(tmp_path / "data", workflows=[], web=web, **ports) as engine:
+        engine.frontend._config = EngineConfig()  # The test reads the pages without TLS.
+        engine.frontend._policies.clear()
+        surfaces = Surfaces(engine, health, "--dir", tmp_path / "data")
+        text = await surfaces.agree_on(*(["web_certificate_expiring"] if said else []))
+
+    assert (f"certificate of the web port {said}" in text) == bool(said)
 
 
 @in_loop

@@ -20,6 +20,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.admin.status.poll import poll_group
 from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
+from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.cli.main import cli
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
 from tests.admin.scrapes import scrape
@@ -141,6 +142,9 @@ def answering(group, **by_name):
 
 
 FAILING = {"backup_failing_s": 60.0, "backup_error": "access denied"}
+DUE = CertificateExpiry("", 2e9, True, False)
+OLD_WEB = {"certificates": PortCertificates(web=DUE)}
+OLD_SERVER = {"certificates": PortCertificates(server=DUE)}
 
 
 @pytest.mark.parametrize(
@@ -148,6 +152,8 @@ FAILING = {"backup_failing_s": 60.0, "backup_error": "access denied"}
     [
         ({"r0": FAILING, "r1": FAILING}, "backup failing for 60 s"),
         ({"r1": FAILING}, "backup failing for 60 s on r1"),
+        ({"r0": OLD_WEB}, "certificate of the web port expires 2033-05-18 03:33:20Z on r0"),
+        ({"r2": OLD_SERVER}, "certificate of the server expires 2033-05-18 03:33:20Z on r2"),
         ({"r0": {"is_paused": True}}, "paused after a restore"),
         ({"r0": {"held_runs": 2}}, "2 runs held"),
     ],
