@@ -27,7 +27,6 @@ RULES_WITHOUT_A_BUG = {
     "E-3": "`tests/engine/test_roles.py` moves the primary back and forth without loss.",
     "GN-6": "Nothing breaks while N-12 holds: a node that stalled extends its wait by the stall.",
     "GN-7": "It affects speed only; see `tests/node/test_log_owner.py`.",
-    "GN-8": "`tests/node/test_group_node.py` elects a drained member.",
     "GN-9": "It affects speed only, because callers retry by themselves.",
     "GN-11": "It affects speed only; see `tests/runtime/test_flush_coalescer.py`.",
     "GN-12": "The protocol never reads this status history, so no guarantee depends on it.",

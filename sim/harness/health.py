@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from sim.health.succession import SuccessionTrial
 from sim.health.trial import Trial
 from sim.levels.health import play
 from sim.scenarios import ScenarioFailed
@@ -46,6 +47,16 @@ class HealthHarness:
         if codes != list(expected):
             wrong.append(f"the status has the codes {codes}")
         self._wrong += [f"{conditions}: {text}" for text in wrong]
+
+    def succeed(self, handicaps: tuple[str, str], ending: str) -> None:
+        """Require that the best backup succeeds the primary. The first is the next in line."""
+        trial = SuccessionTrial(0)
+        try:
+            trial.world.run(trial.play(handicaps, ending))
+        finally:
+            trial.end()
+        wrong = [*trial.group.ledger.violations, *map(repr, trial.world.bugs)]
+        self._wrong += [f"{handicaps}: {text}" for text in wrong]
 
     def check(self) -> None:
         """Raise `ScenarioFailed` if a case has failed."""

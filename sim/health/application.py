@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee import Context, Query, workflow
+from fusee import Context, Query, step, workflow
 from fusee.sdk.registry import Registry
 from sim.cluster.group import SimCluster
 from sim.cluster.machine import Machine
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 
 TEXT: Final = Query[None, str]("text")
 DEPTH: Final = 2
+LINGER_S: Final = 600.0
 
 
 @workflow
@@ -45,7 +47,23 @@ async def unused(ctx: Context) -> None:
     """Belong to the next release of the application. Nobody starts it."""
 
 
-WORKFLOWS: Final[tuple[Workflow[Any, Any], ...]] = (echo, waits, nested)
+@step
+async def linger() -> None:
+    """Outlast a trial, so that a replica with a long drain time stays closing."""
+    try:
+        await asyncio.sleep(LINGER_S)
+    except asyncio.CancelledError:  # Its primary was deposed.
+        await asyncio.sleep(LINGER_S)
+        raise
+
+
+@workflow
+async def lingers(ctx: Context) -> None:
+    """Run that step."""
+    await ctx.step(linger)
+
+
+WORKFLOWS: Final[tuple[Workflow[Any, Any], ...]] = (echo, waits, nested, lingers)
 
 
 class ConfiguredMachine(Machine):

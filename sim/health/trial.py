@@ -25,7 +25,7 @@ from sim.cluster.loops import ThreadLoop
 from sim.health.application import TEXT, WORKFLOWS, ConfiguredCluster, echo, nested, waits
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Coroutine
 
     from fusee.admin.status.group_view import GroupView
     from fusee.embed.engine import Engine
@@ -109,7 +109,10 @@ class Trial:
             view = evaluate_group(await poll_group([one.address for one in self.machines]))
             return None if view is None else await with_engine_status(view, None)
 
-        task = self._operator.create_task(ask())
+        return await self._as_operator(ask())
+
+    async def _as_operator(self, command: Coroutine[Any, Any, T]) -> T:
+        task = self._operator.create_task(command)
         while not task.done():
             await self.world.sleep(0.01)
         return task.result()

@@ -2,28 +2,34 @@
 
 A seed gives a group a history of keys and open runs. It draws differences of configuration and
 faults, lets them settle, and compares the status with what starts and failovers really do.
+Every third seed instead handicaps the backups, and checks which of them succeeds the primary.
 """
 
 from __future__ import annotations
 
 import traceback
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.seeds import stream
 from sim.health.conditions import DIFFERENCES, FAULTS, KEY, OLD_KEY
+from sim.health.succession import ENDINGS, HANDICAPS, SuccessionTrial
 from sim.health.trial import Trial
 from sim.tracebacks import portable_tracebacks
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Coroutine, Iterable
 
     from fusee.admin.status.group_view import GroupView
 
 NAME: Final = "health"
 FAMILIES: Final = (*DIFFERENCES, *FAULTS)
-MARKS: Final = (*(f"fault:{name}" for name in FAMILIES), "healthy", "degraded", "unavailable")
+MARKS: Final = (
+    *(f"fault:{name}" for name in FAMILIES),
+    *(f"succession:{name}" for name in (*HANDICAPS, *ENDINGS)),
+    *("healthy", "degraded", "unavailable"),
+)
 HISTORIES: Final = (((),), ((KEY,),), ((OLD_KEY,), (KEY, OLD_KEY)), ((KEY, OLD_KEY),))
 """The key files that all replicas have had, the oldest first. A run begins under each."""
 
@@ -64,10 +70,19 @@ def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     history = random.choice(HISTORIES)
     drawn = [(random.choice(FAMILIES), random.randrange(3)) for _ in range(random.randint(1, 3))]
     conditions = [(name, slot) for name, slot in drawn if name not in without]
-    trial = Trial(seed)
+    trial: Trial
+    story: Coroutine[Any, Any, object]
+    if seed % 3 == 2:
+        handicaps, ending = random.choices(HANDICAPS, k=2), random.choice(ENDINGS)
+        trial = succession = SuccessionTrial(seed)
+        story, where = succession.play(handicaps, ending), f"backups: {handicaps}, {ending}"
+    else:
+        trial = Trial(seed)
+        story = play(trial, history, conditions)
+        where = f"keys: {[len(keys) for keys in history]}, conditions: {conditions}"
     world, verdict, violations = trial.world, SeedVerdict.CLEAN, []
     try:
-        world.run(play(trial, history, conditions))
+        world.run(story)
     except Stuck as stuck:
         verdict, violations = SeedVerdict.STUCK, [f"{stuck}: {trial.group.describe()}"]
     except Exception as error:
@@ -77,11 +92,10 @@ def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
         verdict, violations = SeedVerdict.CRASHED, [*violations, *map(repr, world.bugs)]
     if blamed := trial.group.ledger.violations:
         verdict, violations = SeedVerdict.VIOLATION, [*blamed, *violations]
-    where = (f"keys: {[len(keys) for keys in history]}, conditions: {conditions}",)
     outcome = SeedOutcome(
         seed,
         verdict,
-        (*violations, *where) if violations else (),
+        (*violations, where) if violations else (),
         world.trace.hash,
         {"conditions": len(conditions), "events": world.scheduler.events_run},
         world.marks.names(),
