@@ -86,11 +86,14 @@ class HandoverPolicy:
     def hands_over_at_once(self) -> bool:
         """Return whether this newly elected primary hands over at once.
 
-        A drained one does. So does one whose engine could not lead, if another's could (GN-21), and
-        one that nobody chose, if another has more of the code that the group needs (GN-23).
+        A drained one does, unless its successor is unfit (GN-8). So does one whose engine could not
+        lead, if another's could (GN-21), and one that nobody chose, if another has more of the code
+        that the group needs (GN-23).
         """
-        self._was_elected_drained = self._state.is_drained
-        is_unwilling = (self._state.is_drained and bool(self._state.others)) or (
+        state = self._state
+        self._was_elected_drained = state.is_drained
+        has_fit_peer = bool(state.others) and self.best() not in state.unfit
+        is_unwilling = (state.is_drained and has_fit_peer) or (
             self._state.is_unfit and self._good_successor() is not None
         )
         if self.target is None and (is_unwilling or self._lacks_code()) and self._may_hand_over():
