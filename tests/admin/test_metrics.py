@@ -47,6 +47,8 @@ OF_A_REPLICA = {
     "flags": "fusee_replica_flag",
     "has_expired_certificate": "fusee_tls_certificate_expiry_timestamp_seconds",
     "log_fault": "fusee_problem",
+    "missing_code": "fusee_problem",
+    "certificate_expired_at_s": "fusee_problem",
     "key_id": "fusee_problem",  # Only `grow` and `replace` read it. A lacked key is `keys_differ`.
     "unconnected": "fusee_peer_connected",
     "trouble": "fusee_peer_flag",
