@@ -81,6 +81,11 @@ def plan_recovery(remains: Mapping[str, ReadOnlyLog], asked: Sequence[PollResult
     ours = [one for one in heard if one.members and one.group_id == superblock.group_id]
     others = [one for path, one in remains.items() if path != best]
     last_op = log.last_op(others)
+    if superblock.role is Role.LEARNER and not last_op:
+        raise CannotRecover(
+            f"{best} belongs to a replica that had not joined the group yet, and has none of its"
+            " data. Give another replica's directory, or restore a backup"
+        )
     # The newest member table may be in a different directory than the newest log.
     latest = max((one.superblock for one in (log, *others)), key=lambda one: one.epoch)
     # A committed batch that no replica can read blocks a group forever, even with a quorum.

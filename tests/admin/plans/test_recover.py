@@ -92,6 +92,13 @@ def test_a_quorum_that_cannot_read_what_it_has_decided_is_lost():
         plan_recovery(rotten, [running(2)])
 
 
+def test_a_replica_that_has_copied_nothing_makes_no_empty_group():
+    log = read_replica_log(MemberLog(member_device()).device)
+    log.superblock = replace(log.superblock, role=Role.LEARNER)
+    with pytest.raises(CannotRecover, match="had not joined"):
+        plan_recovery({"here": log}, [silent(0), silent(2)])
+
+
 def test_two_copies_of_one_directory_are_one():
     copies = {"old": left(1, count=4), "new": left(1)}
     assert plan_recovery(copies, []).best == "new"
