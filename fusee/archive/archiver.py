@@ -418,7 +418,8 @@ class Archiver:
         return ArchiveForked(
             f"{archive.url} ends with {end}, which is not in this engine's log. Either this"
             " replica is no longer the primary, or its directory is a copy of another one. Give a"
-            " copy its own identity with `fusee cluster new-id`"
+            " copy its own identity with `fusee cluster new-id`. If `fusee cluster decide` has"
+            " dropped that batch, give every replica another backup.url"
         )
 
     # ------------------------------------------------------------ bases

@@ -18,9 +18,11 @@ from fusee.admin.plans.unreadable_batch import (
 )
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.cli.cluster.handover import operator_name
+from fusee.cli.cluster.recover_backup import end_of_backup
 from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.host_config import config_defaults
 from fusee.cli.options import output_option, waiting_option
-from fusee.cli.output import JSON, print_json
+from fusee.cli.output import JSON, print_json, print_warning
 from fusee.cli.target.group import GroupTarget, group_options, require_initialised
 
 if TYPE_CHECKING:
@@ -64,6 +66,7 @@ def decide(
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     if found is None:
         raise _nothing_open(view)
+    is_in_backup = _warn_of_backup(view, found)
     if drop_op is None:
         _show(found, output)
         return
@@ -72,7 +75,34 @@ def decide(
             ExitCode.REFUSED, f"refused: the unreadable batch is op {found.op:,}, not {drop_op:,}"
         )
     now = asyncio.run(_drop(target, view, found, timeout_s))
-    _print_outcome(found, now, outcome_of(found, now, (time.monotonic() - began) * 1000), output)
+    outcome = outcome_of(found, now, (time.monotonic() - began) * 1000)
+    _print_outcome(found, now, outcome, output)
+    if is_in_backup and outcome.is_dropped:
+        print_warning(
+            f"the backup has op {found.op:,}, so the group cannot continue it. Keep that backup,"
+            " give every replica another backup.url, and restart them one at a time"
+        )
+
+
+def _warn_of_backup(view: GroupView, found: UnreadableBatch) -> bool:
+    """Return whether the configured backup has the batch. Warn if it has, or if that is unknown."""
+    config = config_defaults().backup
+    if config is None:
+        return False
+    end = end_of_backup(config, view.group_id)
+    if isinstance(end, str):
+        print_warning(
+            f"the backup may have op {found.op:,}, but cannot be read: {end}. Once it can, compare:"
+            " fusee backup status"
+        )
+        return False
+    if end.op >= found.op:
+        print_warning(
+            f"the backup has op {found.op:,}, so that batch was committed. The backup ends at"
+            f" {end}. To lose less, stop the group and restore it instead: fusee backup restore"
+            " NEWDIR"
+        )
+    return end.op >= found.op
 
 
 def _nothing_open(view: GroupView) -> CommandFailed:

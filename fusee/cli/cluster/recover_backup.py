@@ -1,4 +1,4 @@
-"""Compare the log that `fusee cluster recover` would keep with the group's configured backup."""
+"""Compare what `fusee cluster recover` or `decide` would keep with the configured backup."""
 
 from __future__ import annotations
 
@@ -56,22 +56,25 @@ def compare_with_backup(
     config: BackupConfig, log: ReadOnlyLog, last_op: int, wait_s: float = WAIT_S
 ) -> BackupComparison:
     """Compare a log up to `last_op` with its group's backup."""
-    found: list[Position | str] = []
-    group_id = log.superblock.group_id
-    reader = threading.Thread(
-        target=lambda: found.append(_end_of(config, group_id)), name="fusee-backup", daemon=True
-    )
-    reader.start()
-    reader.join(wait_s)
-    end = found[0] if found else f"the object store has not answered within {wait_s:g} s"
+    end = end_of_backup(config, log.superblock.group_id, wait_s)
     if isinstance(end, str):
         return BackupComparison(error=end)
     # A log can be longer and still older, if it ends with batches that the group has discarded.
     return BackupComparison(end, end.op > last_op or log.hash_of(end.op) not in (None, end.hash))
 
 
-def _end_of(config: BackupConfig, group_id: bytes) -> Position | str:
+def end_of_backup(config: BackupConfig, group_id: bytes, wait_s: float = WAIT_S) -> Position | str:
     """Return the last batch of a group's backup with its real time, or why it cannot be read."""
+    found: list[Position | str] = []
+    reader = threading.Thread(
+        target=lambda: found.append(_end_of(config, group_id)), name="fusee-backup", daemon=True
+    )
+    reader.start()
+    reader.join(wait_s)
+    return found[0] if found else f"the object store has not answered within {wait_s:g} s"
+
+
+def _end_of(config: BackupConfig, group_id: bytes) -> Position | str:
     try:
         head = Location(config, None).open(group_id).require_head()
     except (FuseeError, OSError) as error:

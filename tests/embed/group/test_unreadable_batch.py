@@ -7,13 +7,16 @@ import shutil
 
 import pytest
 
-from fusee import RunNotFound
+from fusee import BackupConfig, RunNotFound
+from fusee.archive.layout import Archive
+from fusee.archive.objects import open_objects
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.read_only import read_replica_log
 from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
 from fusee.log.segment import segment_name
-from fusee.offline.directory import closed_directory
+from fusee.offline.directory import closed_directory, read_superblock
+from fusee.runtime.archive_service import address_of
 from fusee.vr.state import ProtocolTiming
 from tests.real.lives import calibrate_as
 from tests.support.aio import in_loop, until
@@ -45,14 +48,23 @@ def rot_end(directory) -> int:
 
 
 @in_loop
-async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
-    async with replicas(tmp_path, added) as group:
+async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path, monkeypatch):
+    backup = BackupConfig(url=str(tmp_path / "store"))
+    (tmp_path / "store").mkdir()
+    async with replicas(tmp_path, added, backup=backup) as group:
         engine = group.engines[await group.primary()]
         await engine.start(added, "order-1", 5)
         await engine.start(added, "order-2", 7)
         await group.until_equal()
         for each in group.engines.values():
             await until_stored(each, (await group.standing("a")).head_op)
+        archive = Archive(
+            open_objects(address_of(backup)), read_superblock(tmp_path / "a").group_id
+        )
+        head_op = (await group.standing("a")).head_op
+        await until(
+            lambda: archive.read_head() and archive.require_head().end.op >= head_op, every_s=0.05
+        )
     op = rot_end(tmp_path / "a")
     assert rot_end(tmp_path / "b") == op
     shutil.rmtree(tmp_path / "c")
@@ -76,6 +88,9 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
             "b  damaged",
             "c  does not answer",
         ]
+        assert "backup" not in shown.stderr
+        monkeypatch.setenv("FUSEE_BACKUP_URL", backup.url)
+        assert f"the backup has op {op}, so that batch" in (await fusee("decide", *seed)).stderr
         look = await fusee("status", *seed)
         assert (look.exit_code, "fusee cluster decide" in look.stdout) == (4, True)
         other = await fusee("decide", *seed, "--drop-op", op + 1, "--accept-data-loss")
@@ -83,6 +98,7 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
 
         given_up = await fusee("decide", *seed, "--drop-op", op, "--accept-data-loss")
         assert given_up.exit_code == 0, given_up.stderr
+        assert "another backup.url" in given_up.stderr
         engine = group.engines[await group.primary()]
         run = engine.get(added, "order-1")
         await run.signal(go, 2)
