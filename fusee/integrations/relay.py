@@ -12,7 +12,7 @@ import os
 from contextlib import suppress
 from contextvars import Context
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -297,8 +297,7 @@ class Relay:
                 if self._environment.clock.wall_us() >= batch.until_us:
                     return _End.WAITING  # Another relay may have the row by now.
                 is_sent = True
-                sending: requests.Request[Any] = request
-                await self._call(sending)
+                await self._call(cast("requests.Request[Any]", request))
         except Exception as error:
             failure = self._report(row, error)
             if failure.due_us is None:

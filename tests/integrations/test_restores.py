@@ -7,11 +7,13 @@ import pytest
 import fusee
 from fusee import Context, Engine
 from tests.archive.helpers import archived, beside, document
+from tests.embed.group.test_calls import three
 from tests.encryption.canaries import KEY
 from tests.integrations.apps import calling, on_sqlite, with_each_driver, with_one_driver
 from tests.integrations.test_namespace import check, keys
 from tests.integrations.test_steps import copied_before_any_run, entering
 from tests.support.aio import in_loop
+from tests.worker.deployment import deployed
 
 WARNING = "may be the result of another start"
 
@@ -82,6 +84,28 @@ async def test_a_new_row_of_the_outbox_does_its_work_in_children_and_continued_r
             await engine.get(parent, "a").result()
 
     assert app.entries() == sorted(2 * ["first", "second", "of a child"])
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_the_origin_reaches_workers_and_is_absent_below_its_format_level(app, tmp_path):
+    def is_tagged():
+        rows = app.query("SELECT step_key, result FROM fusee_results WHERE namespace != 'queues'")
+        return {key.partition("/")[0]: result[0] == 0xFF for key, result in rows}
+
+    workflow = calling(entering(app, []))
+    async with three(workflow) as (_, (primary, *_)):
+        primary.format_level = 5
+        await primary.engine.options(request_id="r").run(workflow, "old", "a")
+    async with deployed(tmp_path / "site") as site:
+        await site.workers(1, workflow)
+        client = await site.join()
+        await client.run(workflow, "generated", "a")
+        await client.options(request_id="r").run(workflow, "given", "a")
+        await client.options(request_id="r", wait_for_worker=False).run(workflow, "stored", "a")
+
+    assert is_tagged() == {"old": False, "generated": False, "given": True, "stored": True}
 
 
 @on_sqlite
