@@ -226,8 +226,8 @@ async def park_all(world):
 
 async def deadlocks(world):
     queues = await park_all(world)
-    while at_once(queues.search_deadlocks()):
-        pass
+    at_once(queues.search_deadlocks())
+    assert not at_once(queues.search_deadlocks()), "the second search confirms the first"
     return list(queues.deadlocks())
 
 
