@@ -120,6 +120,10 @@ class AttemptHost(Protocol):
         """Begin to watch the heartbeats of an attempt."""
         ...
 
+    def may_act(self) -> bool:
+        """Return whether no other process can have taken this one's runs yet."""
+        ...
+
     def review_wait_soon(self, attempt: Attempt) -> None:
         """Note that an attempt has begun or ceased to wait for its database."""
         ...
@@ -215,6 +219,12 @@ class Attempt(ObservedStep):
     def is_lost(self) -> bool:
         """Whether the engine no longer wants the result of this attempt."""
         return is_lost(self.task)
+
+    @property
+    def may_act(self) -> bool:
+        """Whether its function may be called now. That of an abandoned step may outlive its run."""
+        is_wanted = not self.is_lost or self.task.call.on_cancel == "abandon"
+        return is_wanted and self._host.may_act()
 
     def request_stop(self) -> None:
         """Ask the function to stop: cancel its task, or set the flag that a thread reads."""

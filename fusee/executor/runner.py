@@ -364,7 +364,7 @@ class StepRunner:
     def start_waiting(self) -> None:
         """Start the waiting attempts that may begin now."""
         for waiting in self._queues:
-            while waiting and self._may_act():
+            while waiting and self.may_act():
                 attempt = waiting[0]
                 database = self._database_of(attempt) if attempt.spec.is_transactional else None
                 if database is not None and database.holds(attempt):
@@ -537,7 +537,8 @@ class StepRunner:
         is_alone = all(other.is_lost for other in self._in_threads)
         return self._admission.admit(attempt.spec.name, is_alone=is_alone)
 
-    def _may_act(self) -> bool:
+    def may_act(self) -> bool:
+        """Return whether no other process can have taken this one's runs yet (E-2). Thread-safe."""
         return self._monotonic_ns() < self._log.may_act_until_ns
 
     def _begin(self, attempt: Attempt, queue: deque[Attempt]) -> None:
@@ -640,7 +641,7 @@ class StepRunner:
 
     def _may_call(self, attempt: Attempt) -> bool:
         """Whether a sync function may be called now; asked in its thread."""
-        return not (self.closing or attempt.is_lost) and self._may_act()
+        return not (self.closing or attempt.is_lost) and self.may_act()
 
     def _call(self, attempt: Attempt) -> Any:
         """Call a sync function; in its thread."""

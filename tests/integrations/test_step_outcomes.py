@@ -215,6 +215,40 @@ async def test_a_result_that_cannot_be_read_leaves_the_step_pending(app, tmp_pat
         assert await engine.get(right, "a").result() == "a 1"
 
 
+@with_one_driver
+@in_loop
+async def test_a_step_whose_right_to_act_has_ended_during_its_wait_is_not_called(app):
+    workflow = calling(entering(app, calls := []))
+
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        log = engine.runtime.core.log
+        with refusing_keys(app):
+            await reason_of(run := await engine.start(workflow, "a", "a"))
+            log.may_act_until_ns = 0
+        await reason_of(run, "lost its quorum")
+        assert calls == []
+        del log.may_act_until_ns
+
+        assert await run.result() == "a 1"
+
+
+@with_one_driver
+@in_loop
+async def test_an_abandoned_step_goes_on_waiting_after_its_run(app):
+    step = entering(app, [], on_cancel="abandon")
+
+    async with Engine.open(":memory:", workflows=[workflow := calling(step)]) as engine:
+        with refusing_keys(app):
+            await reason_of(run := await engine.start(workflow, "a", "a"))
+            await run.cancel()
+            with pytest.raises(fusee.WorkflowCancelled):
+                await run.result()
+            await asyncio.sleep(0.1)  # It usually tries again by now; the result is the same.
+        await engine.runtime.runner.idle(600)
+
+    assert app.entries() == ["a"]
+
+
 # ---------------------------------------------------------------- durability
 
 
