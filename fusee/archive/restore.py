@@ -21,15 +21,13 @@ from fusee.archive.repeated_steps import RepeatedSteps, write_repeated_steps
 from fusee.base.checksum import shard_of
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
-from fusee.base.ids import OpNumber
 from fusee.base.limits import STORE_TRANSACTION_BYTES
 from fusee.engine.commands.namespace import namespace_groups
-from fusee.engine.commands.restore_pause import PAUSE_ID, RESTORED, means_paused, pause_groups
+from fusee.engine.commands.restore_pause import RESTORED
 from fusee.engine.run_table import NAMESPACE_ID
-from fusee.log.batch import build_batch
 from fusee.log.superblock import Origin
 from fusee.offline.clone import create_from_store
-from fusee.record.group import encode_section
+from fusee.offline.pause import apply_groups, level_with_pause, pause_store
 from fusee.store.checkpoint.export import StoreBuilder
 from fusee.store.location import FileLocation
 from fusee.store.reader import Reader
@@ -88,7 +86,7 @@ def restore(
                 directory, store, archive, head, segment, restored.at, progress
             )
             _keep_namespace(store, head)
-            _pause(store, head.shard_count)
+            pause_store(store, head.shard_count)
         except BaseException as error:
             builder.close()
             if isinstance(error, sqlite3.OperationalError):
@@ -100,9 +98,7 @@ def restore(
         return store
 
     origin = Origin(RESTORED, now_us, head.group_id)
-    # The source's workers must keep working, but a release that does not know the pause must
-    # refuse the directory.
-    level = max(head.format_level, FormatLevel.BACKUP_CALLS.value)
+    level = level_with_pause(head.format_level)  # The source's workers must keep working.
     created = create_from_store(path, build, origin, head.shard_count, format_level=level)
     restored.group_id = created.group_id
     return restored
@@ -160,29 +156,4 @@ def _keep_namespace(store: Database, head: Head) -> None:
     is_recorded = Reader(store.connection, store.state).last_ordinal(NAMESPACE_ID)
     if not is_recorded and head.format_level >= FormatLevel.DATABASE:
         groups = namespace_groups(head.group_id, store.state.ts_us)
-        _apply_groups(store, shard_of(NAMESPACE_ID, head.shard_count), groups)
-
-
-def _pause(store: Database, shard_count: int) -> None:
-    """Apply one more batch, which pauses the directory, unless it is paused already."""
-    state = store.state
-    last_ordinal = Reader(store.connection, state).last_ordinal(PAUSE_ID)
-    if not means_paused(last_ordinal):
-        groups = pause_groups(last_ordinal, state.ts_us)
-        _apply_groups(store, shard_of(PAUSE_ID, shard_count), groups)
-
-
-def _apply_groups(store: Database, shard: int, groups: list[bytes]) -> None:
-    state = store.state
-    batch = build_batch(
-        state.group_id,
-        epoch=state.epoch,
-        view=0,
-        op=OpNumber(state.applied_op + 1),
-        prev=state.applied_hash,
-        commit_op=state.applied_op,
-        ts_us=state.ts_us,
-        sections=[(shard, encode_section(groups))],
-        group_count=1,
-    )
-    store.apply([batch])
+        apply_groups(store, shard_of(NAMESPACE_ID, head.shard_count), groups)

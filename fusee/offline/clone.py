@@ -24,6 +24,7 @@ from fusee.io.disk.directory import sync_directory
 from fusee.io.disk.new_directory import create_directory
 from fusee.io.wal.clone import write_log
 from fusee.io.wal.files import NewGroup
+from fusee.offline.pause import level_with_pause, pause_store, with_pause
 from fusee.store.catch_up import apply_missing_batches
 from fusee.store.checkpoint.export import (
     StoreBuilder,
@@ -69,17 +70,27 @@ def cover(source: Path, replica_log: ReadOnlyLog) -> ReadOnlyLog:
     return replica_log
 
 
-def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> CloneResult:
+def copy_directory(
+    path: Path, source: Path, log: WholeLog, origin: Origin, *, is_paused: bool = False
+) -> CloneResult:
     """Create a directory from another's log, and from its run store if the log was trimmed.
+
+    With `is_paused`, the copy starts paused like a restored directory (AR-8).
 
     Raises `DirectoryRefused` if the run store is unusable, and the errors of `create_directory`.
     """
     shard_count, level = log.superblock.shard_count, log.superblock.format_level
+    if is_paused:
+        level = level_with_pause(level)
     if log.begin.op == 0:
-        return copy_log(path, log.batches, origin, shard_count, format_level=level)
+        group_id = log.superblock.group_id
+        batches = with_pause(log.batches, group_id, shard_count) if is_paused else log.batches
+        return copy_log(path, batches, origin, shard_count, format_level=level)
     with closing(open_copy(source, log.superblock, log.begin.op)) as store:
         apply_missing_batches(store, log.begin, log.batches)
         try:
+            if is_paused:
+                pause_store(store, shard_count)
             return copy_store(path, store, origin, shard_count, format_level=level)
         except RunStoreDamaged as error:
             raise DirectoryRefused(

@@ -25,6 +25,8 @@ def backup() -> None:
 def resume(target: Target, output: str) -> None:
     """Let a restored engine or group run its workflows, steps, timers and schedules.
 
+    This also ends the pause after `fusee cluster recover --paused`.
+
     Make sure first that the original engine is stopped for good, or both will call the same steps.
     Repeating the command is harmless.
     """

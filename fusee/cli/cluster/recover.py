@@ -49,6 +49,18 @@ if TYPE_CHECKING:
 
 _COLUMNS = ("", "REPLICA", "DIRECTORY", "EPOCH", "LOG VIEW", "HEAD", "COMMIT", "NEWEST RECORD")
 _NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")
+_REPEATED_STEPS = (
+    "Steps whose results are lost run again. Such a step may get its old idempotency key with"
+    " ANOTHER input, for example if it takes the result of an earlier step that is lost too"
+)
+_PAUSED = (
+    "The recovered data is paused: no workflow code, step or timer runs. Reconcile the open runs"
+    " with the services that their steps call, and then run: fusee backup resume"
+)
+_NOT_PAUSED = (
+    "Runs continue as soon as the recovered data is opened. To reconcile them first with the"
+    " services that their steps call, recover with --paused"
+)
 
 
 @click.command("recover")
@@ -66,6 +78,12 @@ _NUMBERS = ("EPOCH", "LOG VIEW", "HEAD", "COMMIT")
     is_flag=True,
     help="Perform the recovery. Without this flag, only the plan is shown.",
 )
+@click.option(
+    "--paused",
+    "is_paused",
+    is_flag=True,
+    help="Run nothing on the recovered data until `fusee backup resume`. Recommended.",
+)
 @output_option
 @seeded_options
 def recover(
@@ -74,6 +92,7 @@ def recover(
     directories: tuple[Path, ...],
     to: Path | None,
     accept_data_loss: bool,
+    is_paused: bool,
 ) -> None:
     """Recover the data of a group that has permanently lost its quorum.
 
@@ -83,6 +102,9 @@ def recover(
 
     The command first shows what may be lost, and whether the configured backup is newer. It
     refuses while a quorum could still be restored.
+
+    A step whose result is lost runs again, and may get its old idempotency key with another input.
+    With --paused you can reconcile the open runs before that happens.
     """
     if accept_data_loss != (to is not None):
         raise click.UsageError("--accept-data-loss and --to NEWDIR must be given together")
@@ -105,14 +127,19 @@ def recover(
             print_warning(backup.text)
         elif backup is not None and output not in (JSON, TSV):
             click.echo(backup.text)
-        copied = None if to is None else _carry_out(to, plan, remains)
+        copied = None if to is None else _carry_out(to, plan, remains, is_paused=is_paused)
     if output == JSON:
-        print_json(_document(plan, remains, backup, copied))
+        print_json(_document(plan, remains, backup, copied, is_paused=is_paused))
+    if copied is not None:
+        print_warning(f"{_REPEATED_STEPS}. {_PAUSED if is_paused else _NOT_PAUSED}")
+    elif output in (JSON, TSV):
+        print_warning(_REPEATED_STEPS)
     if copied is None:
         raise CommandFailed(
             ExitCode.REFUSED,
             "nothing was changed. To recover from this log, repeat the command with --to NEWDIR"
-            " --accept-data-loss",
+            " --accept-data-loss. Add --paused, so that no step runs until you have reviewed the"
+            " runs",
         )
     if output != JSON:
         name = _name_of(remains[plan.best])
@@ -170,7 +197,9 @@ def _in_real_time(plan: RecoveryPlan, corrections: ClockCorrections) -> Recovery
     )
 
 
-def _carry_out(to: Path, plan: RecoveryPlan, remains: dict[str, ReadOnlyLog]) -> CloneResult:
+def _carry_out(
+    to: Path, plan: RecoveryPlan, remains: dict[str, ReadOnlyLog], *, is_paused: bool
+) -> CloneResult:
     best = remains[plan.best]
     others = {path: log for path, log in remains.items() if path != plan.best}
     origin = Origin("recovered", time.time_ns() // 1000, plan.group_id)
@@ -179,7 +208,7 @@ def _carry_out(to: Path, plan: RecoveryPlan, remains: dict[str, ReadOnlyLog]) ->
         batches = best.batches(list(others.values()))
         try:
             log = WholeLog(owner.superblock, best.begin, batches)
-            return copy_directory(to, Path(path), log, origin)
+            return copy_directory(to, Path(path), log, origin, is_paused=is_paused)
         except DirectoryRefused as error:
             refusals.append(error)
         if not best.begin.op:
@@ -245,10 +274,7 @@ def _lines_of(plan: RecoveryPlan) -> list[str]:
             f" {plan.last_op:,}{_moment(last_us)}"
         )
     since = f" since {timestamp(time_of(commit_us))}" if commit_us else ""
-    lines.append(
-        f"may be lost: anything else that the group acknowledged{since}. Steps whose results are"
-        " lost run again, with the same keys"
-    )
+    lines.append(f"may be lost: anything else that the group acknowledged{since}")
     if plan.damaged_op is not None:
         lines.append(
             f"lost: op {plan.damaged_op:,} and all later ops; it is damaged in every directory"
@@ -256,7 +282,7 @@ def _lines_of(plan: RecoveryPlan) -> list[str]:
         )
     if plan.is_end_unclear:
         lines.append("may be lost: the end of this log, which cannot be read")
-    return lines
+    return [*lines, _REPEATED_STEPS]
 
 
 def _moment(at_us: int | None) -> str:
@@ -271,6 +297,8 @@ def _document(
     remains: dict[str, ReadOnlyLog],
     backup: BackupComparison | None,
     copied: CloneResult | None,
+    *,
+    is_paused: bool,
 ) -> dict[str, Any]:
     logs = [
         {
@@ -297,4 +325,5 @@ def _document(
         "missing": plan.missing,
         "backup": None if backup is None else backup.document(),
         "recovered": new,
+        "paused": is_paused,
     }

@@ -30,8 +30,8 @@ PAUSE_ID = " "
 RESTORED = "restored"
 """The cause in the `Origin` of a restored directory."""
 PAUSED_TEXT = (
-    "this engine was restored from a backup and is paused: no workflow code, step or timer runs"
-    " until an operator runs `fusee backup resume`"
+    "this engine was restored from a backup or recovered, and is paused: no workflow code, step or"
+    " timer runs until an operator runs `fusee backup resume`"
 )
 
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
 
+from fusee import Engine
 from tests.support.trimmed_directories import founded, killed, trim
 
 
@@ -49,6 +51,48 @@ def test_a_lost_group_whose_log_was_let_go_of_goes_on_with_any_run_store(fusee, 
     recovered = fusee("cluster", "recover", shop_dir, clone, *options)
     assert recovered.exit_code == 0, recovered.stderr
     assert runs_in(fusee, tmp_path / "new") == runs
+
+
+def was_paused(fusee, directory):
+    """Open a directory, resume it, and return whether it was paused."""
+
+    async def resume():
+        async with Engine.open(directory, workflows=[]):
+            arguments = ("backup", "resume", "--dir", directory, "-o", "json")
+            return await asyncio.to_thread(fusee, *arguments)
+
+    return json.loads(asyncio.run(resume()).stdout)["was_paused"]
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("is_trimmed", [False, True])
+def test_a_recovery_is_paused_only_on_request(fusee, shop_dir, tmp_path, is_trimmed):
+    def recover(source, name, *options):
+        new = tmp_path / name
+        done = fusee("cluster", "recover", source, "--to", new, "--accept-data-loss", *options)
+        assert (done.exit_code, "ANOTHER input" in done.stderr) == (0, True), done.stderr
+        assert runs_in(fusee, new) == runs
+        return done.stderr
+
+    runs = runs_in(fusee, shop_dir)
+    if is_trimmed:
+        trim(shop_dir)
+    founded(shop_dir)
+    assert "ANOTHER input" in fusee("cluster", "recover", shop_dir).stdout
+    assert "ANOTHER input" in fusee("cluster", "recover", shop_dir, "-o", "json").stderr
+
+    assert "recover with --paused" in recover(shop_dir, "running")
+    assert "fusee backup resume" in recover(shop_dir, "paused", "--paused", "-o", "json")
+    founded(tmp_path / "paused")
+    recover(tmp_path / "paused", "twice", "--paused")
+
+    assert not was_paused(fusee, tmp_path / "running")
+    assert was_paused(fusee, tmp_path / "twice")
+
+    founded(tmp_path / "twice")
+    runs = runs_in(fusee, tmp_path / "twice")
+    recover(tmp_path / "twice", "after-a-resume", "--paused")
+    assert was_paused(fusee, tmp_path / "after-a-resume")
 
 
 @pytest.mark.parametrize(
