@@ -393,6 +393,10 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """Whether it is a server without `server.listen`, in a group where a quorum has one."""
     key_id: Text = ""
     """The key with which it encrypts as the primary; empty if it would not encrypt."""
+    damaged_ops: tuple[Number, ...] = ()
+    """The first ops of its log that it cannot read, and that its checkpoint does not cover."""
+    views_failed: Number = 0
+    """How many views in a row it has entered without joining them; 0 in status normal."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

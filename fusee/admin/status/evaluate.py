@@ -28,6 +28,7 @@ from fusee.admin.status.group_view import (
     State,
     flags_of,
 )
+from fusee.admin.status.lost_batches import lost_committed_op, with_lost_batch
 from fusee.admin.status.members import (
     as_backup,
     as_blank,
@@ -49,6 +50,8 @@ if TYPE_CHECKING:
 
     from fusee.log.superblock import Member
     from fusee.wire.admin_messages import StatusReply
+
+_JOINING_A_VIEW = ReplicaCondition.VIEW_CHANGE, ReplicaCondition.SYNCING
 
 
 class _Answers(msgspec.Struct, frozen=True):
@@ -118,6 +121,10 @@ def evaluate_group(
     reasons += takeover_problems(replicas, answers.by_slot)
     if leader is None:
         reasons = _without_a_primary(answers, claims, replicas, reasons)
+    reports = [one.report for one in answers.by_slot.values()]
+    if (lost_op := lost_committed_op(reports, answers.quorum)) is not None:
+        waiting = [one.name for one in replicas if one.status in _JOINING_A_VIEW]
+        reasons = with_lost_batch(reasons, lost_op, waiting)
     reasons = with_moved(reasons, answers.members, answers.by_slot)
     newest = answers.newest.report
     return GroupView(

@@ -16,6 +16,7 @@ from fusee.admin.plans.unreadable_batch import (
     outcome_of,
     question_of,
 )
+from fusee.admin.status.group_view import ReasonCode
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.cli.cluster.handover import operator_name
 from fusee.cli.cluster.recover_backup import end_of_backup
@@ -106,6 +107,10 @@ def _warn_of_backup(view: GroupView, found: UnreadableBatch) -> bool:
 
 
 def _nothing_open(view: GroupView) -> CommandFailed:
+    for reason in view.reasons:
+        if reason.code is ReasonCode.UNDECIDED and reason.remedy:
+            text = f"refused: {reason.text}, so it cannot be dropped. {reason.remedy}"
+            return CommandFailed(ExitCode.UNAVAILABLE, text)
     if view.primary is not None:
         text = f"refused: there is nothing to decide, because {view.primary.replica} is the primary"
         return CommandFailed(ExitCode.REFUSED, text)

@@ -55,6 +55,9 @@ if TYPE_CHECKING:
     from fusee.vr.status import PeerStatus
     from fusee.wire.hello import LocalIdentity
 
+DAMAGED_OPS_MAX = 32
+"""The most damaged ops in one status reply."""
+
 
 class AdminHandler:
     """Implements `fusee.io.net.admin_connection.RequestHandler`."""
@@ -169,6 +172,8 @@ class AdminHandler:
             missing_code=status.missing_code,
             certificate=None if self._tls is None else self._tls.expiry(status.at_us / 1e6),
             settings=self._node.replica.state.settings,
+            damaged_ops=_damaged_ops(self._node.replica.state),
+            views_failed=_views_failed(self._node.replica.state),
         )
 
     def _history(self) -> ViewHistoryReply:
@@ -269,6 +274,15 @@ def _undecided(state: ReplicaState) -> BlockingBatch | None:
         return None
     opinions = [MemberBatchState(slot, said) for slot, said in state.opinions.items()]
     return BlockingBatch(found.op, found.hash, tuple(opinions), state.unknown_op_max)
+
+
+def _damaged_ops(state: ReplicaState) -> tuple[int, ...]:
+    ops = {*state.lost, *(entry.op for entry in state.tail.damaged())}
+    return tuple(sorted(op for op in ops if op > state.checkpoints.own.op)[:DAMAGED_OPS_MAX])
+
+
+def _views_failed(state: ReplicaState) -> int:
+    return 0 if state.is_normal else state.views_failed
 
 
 def _copied(origin: Origin, slot: int) -> ViewBegun:

@@ -292,3 +292,27 @@ def test_run_stores_that_differ_are_something_to_be_done():
     view = look(*(heard(standing(slot, is_disputed=slot == 0)) for slot in range(3)))
     assert codes(view) == [(ReasonCode.STORES_DIFFER, "r0")]
     assert view.replicas[0].flags == ("disputed",)
+
+
+def after_damage(**behind):
+    """r0 has the only copy of op 40, which is damaged; r1 is behind; r2 has lost its disk."""
+    damaged = standing(0, is_leading=False, is_repairing=True, damaged_ops=(40,))
+    changes = {"op": 39, "status": ReplicaCondition.VIEW_CHANGE} | behind
+    return look(heard(damaged), heard(standing(1, **changes)), heard(blank(2)))
+
+
+@pytest.mark.parametrize("behind", [{}, {"head_op": 41, "views_failed": 3}])
+def test_a_committed_batch_that_no_replica_can_read_leads_to_a_recovery(behind):
+    view = after_damage(**behind)
+
+    assert codes(view) == [(ReasonCode.UNDECIDED, None), (ReasonCode.REPLICA_BLANK, "r2")]
+    assert view.reasons[0].text == "no replica can read op 40, which is committed"
+    assert "fusee cluster recover" in view.reasons[0].remedy
+    assert "replace" not in view.reasons[1].remedy
+
+
+@pytest.mark.parametrize(
+    "behind", [{"op": 40}, {"head_op": 41, "views_failed": 1}, {"op": 40, "damaged_ops": (40,)}]
+)
+def test_no_recovery_is_advised_while_the_replicas_may_still_elect_a_primary(behind):
+    assert codes(after_damage(**behind))[0] == (ReasonCode.NO_PRIMARY, None)

@@ -49,3 +49,13 @@ def test_a_batch_is_called_dropped_only_if_nobody_can_have_brought_it(
     assert ("the log continues after op 8" in result.stdout) == is_dropped
     assert ("r2 came back meanwhile, so op 9 may have been kept" in result.stdout) != is_dropped
     assert ("start r2 on its directory again" in result.stderr) == is_warned_of
+
+
+def test_a_committed_batch_is_not_dropped_and_the_way_out_is_named(fusee):
+    with staged(op=8, status=ReplicaCondition.VIEW_CHANGE, is_leading=False, peers=()) as group:
+        group.change([0], head_op=11, commit_op=11, damaged_ops=(9,))
+        group.kill(2)
+        result = fusee(*DROP, "--seed", group.addresses[0])
+    assert result.exit_code == 4
+    assert "no replica can read op 9, which is committed" in result.stderr
+    assert "fusee cluster recover" in result.stderr
