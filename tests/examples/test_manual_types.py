@@ -39,6 +39,8 @@ from fusee.testing import Simulator
 Simulator([print])
 """
 WRONG_FRAGMENT = 'print("first")\nawait engine.start(checkout, "id", "no order")\n'
+READERS_MODULES = {"chat_views": "worker: object = None\n"}
+"""The modules of the reader's own application that an example imports."""
 MYPY_CONFIG = f"""\
 [mypy]
 mypy_path = {ROOT}
@@ -107,6 +109,8 @@ def complaints(folder: Path, examples: list[Example]) -> dict[str, list[str]]:
     modules = {module_of(example): example for example in examples}
     for name, example in modules.items():
         (folder / f"{name}.py").write_text(source_of(example))
+    for name, source in READERS_MODULES.items():
+        (folder / f"{name}.py").write_text(source)
     (folder / "mypy.ini").write_text(MYPY_CONFIG)
     pyright_config = {"typeCheckingMode": "standard", "extraPaths": [str(ROOT)]}
     (folder / "pyrightconfig.json").write_text(json.dumps(pyright_config))
