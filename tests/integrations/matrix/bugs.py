@@ -32,7 +32,7 @@ BUGS = {
         "return is_transient(",
     ),
     "a_look_up_only_reads": _bug(
-        "test_failovers.py::test_a_commit_that_the_standby_lacks_is_not_acted_on",
+        "test_failovers.py::test_a_commit_that_the_standby_lacks_is_not_acted_on[sessions_end]",
         "steps",
         "await connection.execute(_TOUCH, **self._row)",
         "pass",

@@ -79,9 +79,13 @@ async def test_steps_and_relays_at_each_statement_survive_a_promotion(cluster, d
         assert payments.violations() + await orders.violations(engine) == []
 
 
+@pytest.mark.parametrize("event", ["sessions_end", "runs_are_cancelled"])
 @in_loop
-async def test_a_commit_that_the_standby_lacks_is_not_acted_on(cluster):
-    """PostgreSQL shows a commit to others if its session ends while it waits for the standby."""
+async def test_a_commit_that_the_standby_lacks_is_not_acted_on(cluster, event):
+    """PostgreSQL shows a commit to others if its wait for the standby is ended or cancelled.
+
+    An async driver cancels the statement when its task is cancelled.
+    """
     async with site_of(cluster, Setup(DRIVERS[0])) as site:
         await asyncio.to_thread(cluster.add_standby, is_synchronous=True)
         payers, orders = [Payments(site, driver) for driver in DRIVERS], Orders(site)
@@ -96,6 +100,11 @@ async def test_a_commit_that_the_standby_lacks_is_not_acted_on(cluster):
             sessions = await until(
                 lambda: site.query(WAITING_FOR_STANDBY), lambda all: len(all) == len(runs) + 1
             )
+            if event == "runs_are_cancelled":
+                for one, run in zip(payers, runs, strict=True):
+                    one.is_cancelled = True
+                    await run.cancel()
+                await asyncio.sleep(0.2)
             for pid in sessions:
                 site.query(f"SELECT pg_terminate_backend({pid}, 60000)")
             await writer
@@ -113,7 +122,7 @@ async def test_a_commit_that_the_standby_lacks_is_not_acted_on(cluster):
                 await asyncio.to_thread(cluster.standby.start)
                 await asyncio.to_thread(cluster.promote)
                 site.reconnect()
-                await asyncio.gather(*(run.result() for run in runs))
+                await asyncio.gather(*(run.result() for run in runs), return_exceptions=True)
                 await until(orders.is_delivered, every_s=0.01)
 
             assert [text for one in payers for text in one.violations()] == []
@@ -153,7 +162,7 @@ async def violations_after_a_crash(cluster, setup, work):
             return payments.violations() + await orders.violations(engine)
 
 
-@pytest.mark.parametrize("work", ["step"])
+@pytest.mark.parametrize("work", ["step", "relay"])
 @with_setups(zip(DRIVERS[::2]))
 @in_loop
 async def test_a_crash_loses_nothing_although_commits_are_asynchronous(cluster, setup, work):

@@ -18,6 +18,7 @@ from tests.integrations.matrix.setups import (
     with_setups,
 )
 from tests.integrations.matrix.workloads import Payments, reason_of
+from tests.support import children
 from tests.support.aio import in_loop, until
 
 WRITES = ("INSERT INTO FUSEE_RESULTS", "INSERT INTO ENTRIES", "COMMIT")
@@ -123,3 +124,13 @@ async def test_a_step_stays_pending_and_says_why_while_its_commit_is_unknown(clu
             await run.result()
 
         assert payments.violations() == []
+
+
+def test_django_on_psycopg2_passes_too():
+    """Django chooses its driver once in a process."""
+    plugin = ("-p", "tests.integrations.matrix.django_on_psycopg2")
+    chosen = ("-k", "(django-no_timeout or django-statement_timeout) and not pending")
+
+    done = children.run("pytest", "--tb=short", *plugin, *chosen, __file__)
+
+    assert done.returncode == 0, done.stdout + done.stderr

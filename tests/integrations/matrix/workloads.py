@@ -1,11 +1,13 @@
 """The programs of the matrix, each with the check that compares its runs with the rows."""
 
+import asyncio
 from contextlib import suppress
 from itertools import count
 
 import fusee
 from fusee import Context, Retry, Signal
 from tests.integrations.matrix.setups import BY_OPTION, NO_TIMEOUT
+from tests.support.waiting import until
 
 
 class Payments:
@@ -17,6 +19,8 @@ class Payments:
         """What each workflow was told: the step's result, or "failed" and the error."""
         self.causes = {}
         """What was done to each run."""
+        self.is_cancelled = False
+        """Whether the test has cancelled a run."""
         self._calls, self._names = count(), count()
         self.connect()
 
@@ -24,7 +28,7 @@ class Payments:
         async def pay(ctx: Context) -> str:
             try:
                 self.outcomes[ctx.info.id] = await ctx.step(self._debit, ctx.info.id)
-            except Exception as error:
+            except (Exception, asyncio.CancelledError) as error:
                 self.outcomes[ctx.info.id] = f"failed: {error!r}"
             return self.outcomes[ctx.info.id]
 
@@ -63,6 +67,7 @@ class Payments:
             rows = [one for one in entries if one.startswith(f"{name} ")]
             # Only on a slow machine does a timeout end the function's own statements.
             may_fail = self.site.setup.timeout != NO_TIMEOUT and "timeout" in outcome
+            may_fail |= "CancelledError" in outcome and self.is_cancelled
             if rows != ([] if outcome.startswith("failed") and may_fail else [outcome]):
                 found.append(f"{name} was told {outcome!r}, and has the rows {rows}: {cause}")
         return found
@@ -98,7 +103,7 @@ class Orders:
         self.workflows = self._ship, self._notify = ship, notify
 
     async def place(self, app, cause=None, db=None):
-        """Write an order. After an error, only its row says whether it has committed."""
+        """Write an order. If this returns False, only its row says whether it has committed."""
         name = f"order-{next(self._names)}"
         self.causes[name] = cause
 
@@ -111,6 +116,12 @@ class Orders:
 
         with suppress(Exception):
             await app.transact(write, db)
+            return True
+        return False
+
+    async def place_until_committed(self, app):
+        """Write orders until one has met no timeout."""
+        await until(lambda: self.place(app))
 
     @staticmethod
     def first_relay(db, engine):
