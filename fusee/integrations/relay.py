@@ -24,7 +24,7 @@ from fusee.base.measurements import OutboxUsage
 from fusee.client.deferred_starts import holds_lane
 from fusee.integrations import pruning, redelivery
 from fusee.integrations.backlog import Backlog
-from fusee.integrations.connection import is_clear, is_transient, summary_of
+from fusee.integrations.connection import code_of, is_clear, is_transient, summary_of
 from fusee.integrations.outbox import ON_WRITE, RETRY_S_MIN, Batch, Failure, lane_in, retry_delay_s
 from fusee.integrations.relay_calls import DatabaseCalls
 
@@ -54,6 +54,8 @@ REFUSALS: Final = (
     redelivery.MayBeDelivered,
 )
 """After any other error, time or a deploy may let the row pass."""
+_TIMEOUT_CODES: Final = ("55P03", "57014")
+"""PostgreSQL's `lock_timeout` and `statement_timeout`, as while a migration locks the table."""
 _WITHOUT_DATA: Final = (*REFUSALS, errors.EngineError, errors.UnknownWorkflow, errors.KeyMissing)
 """The messages of these errors quote no payload, so they may be shown despite encryption."""
 
@@ -116,7 +118,8 @@ class Relay:
             self._close_threads()
             raise
         except Exception as error:  # Missing tables are an error now, but an outage is none.
-            if not is_transient(error, (OSError, *self._driver.connection_errors)):
+            is_outage = is_transient(error, (OSError, *self._driver.connection_errors))
+            if not is_outage and code_of(error) not in _TIMEOUT_CODES:
                 self._close_threads()
                 raise
         self._is_stopping, self._has_news = False, asyncio.Event()

@@ -48,7 +48,7 @@ async def violations_of_the_relay(cluster, setup):
                 await orders.place(app, one)
                 await let_arrive(one)
             for _ in range(2):  # The first delivery has further statements.
-                await orders.place(app)
+                await orders.place_until_committed(app)
                 await relay_with(Break(setup.when, "NO STATEMENT"), engine, orders, app)
             for one in (breaks := breaks_of([*site.proxy.statements], setup.when)):
                 await orders.place(app, one)
@@ -62,3 +62,18 @@ async def violations_of_the_relay(cluster, setup):
 @in_loop
 async def test_a_committed_order_has_its_runs_whichever_statement_breaks(cluster, setup):
     assert await violations_of_the_relay(cluster, setup) == []
+
+
+@with_setups([(driver, "statement_timeout") for driver in ("asyncpg", "pg8000", "django")])
+@in_loop
+async def test_a_relay_starts_although_a_migration_has_locked_its_table(cluster, setup):
+    async with site_of(cluster, setup) as site:
+        orders, app = Orders(site), site.open_app()
+        async with Engine.open(":memory:", workflows=orders.workflows) as engine:
+            site.query("BEGIN; LOCK fusee_outbox")
+            async with orders.next_relay(app.db, engine):
+                site.query("COMMIT")
+                await orders.place_until_committed(app)
+                await until(orders.is_delivered, every_s=0.01)
+
+            assert await orders.violations(engine) == []
