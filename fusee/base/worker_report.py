@@ -5,6 +5,8 @@ These structs are sent to commands of other releases. Only append fields, each w
 
 import msgspec
 
+from fusee.base.certificate_expiry import CertificateExpiry
+
 
 class WorkerInfo(msgspec.Struct, frozen=True):
     """One connected worker."""
@@ -54,6 +56,16 @@ class MissingCode(msgspec.Struct, frozen=True):
     """Whether a worker that is not leaving has it."""
 
 
+class SessionCertificate(msgspec.Struct, frozen=True):
+    """What a connected worker or client has found in its last check of its certificates."""
+
+    name: str
+    is_worker: bool
+    expiry: CertificateExpiry
+    refusal: str = ""
+    """A server with which certificates would prevent its next session, and why."""
+
+
 class WorkerReport(msgspec.Struct, frozen=True):
     """The workers, clients and shards of a server that is the primary."""
 
@@ -75,6 +87,10 @@ class WorkerReport(msgspec.Struct, frozen=True):
     """How many stored calls wait for a worker."""
     refused_calls: int = 0
     """How many stored calls were refused since this server became the primary."""
+    certificates: list[SessionCertificate] = []
+    """Those that need attention, the earliest expiry first."""
+    expired_caller: str = ""
+    """The address of a caller that was refused for the dates of its certificate a moment ago."""
 
     @property
     def shards_text(self) -> str:

@@ -151,6 +151,8 @@ class ServerBackend:
             key_refusal=coordinator.reign.outages.key_refusal,
             stored_calls=coordinator.reign.stored.count,
             refused_calls=coordinator.reign.stored.refused_count,
+            certificates=coordinator.reign.certificates.troubled(),
+            expired_caller=coordinator.reign.outages.expired_caller(),
         )
 
     def own_certificate(self) -> CertificateExpiry | None:

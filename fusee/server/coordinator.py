@@ -28,7 +28,7 @@ from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.server.handshake import check_level
 from fusee.server.hangs import blockage_text
 from fusee.server.reign import Reign
-from fusee.server.session import Session, SessionError
+from fusee.server.session import Session, SessionError, printable
 from fusee.wire import worker_messages as messages
 from fusee.wire.frame import BadFrame, WireFrameFault
 from fusee.wire.packets import encode_hello
@@ -163,7 +163,7 @@ class Coordinator:
                 "the new directory gets format level %d, because %s reads no later one. When all"
                 " workers and clients run this release, run `fusee cluster upgrade --finalize`",
                 hello.readable_level,
-                _printable(hello.name),
+                printable(hello.name),
             )
 
     # ------------------------------------------------------------ called by transports
@@ -272,11 +272,11 @@ class Coordinator:
             return False
         if isinstance(hello, messages.Blocked):
             if (worker := self.sessions.get(hello.worker_id)) is not None:
-                worker.blockage = replace(hello, text=_printable(hello.text))
+                worker.blockage = replace(hello, text=printable(hello.text))
             self._end(session, None)
             return False
         if isinstance(hello, messages.WorkerHello):
-            session.name = _printable(hello.name) or session.name
+            session.name = printable(hello.name) or session.name
         refusal = hello if isinstance(hello, SessionEnd) else self._refusal_of(hello)
         if refusal is not None:
             self._end(session, refusal)
@@ -287,7 +287,7 @@ class Coordinator:
             self._end(previous, SessionEnd(EndReason.REPLACED, "this worker has connected again"))
         del self._unidentified[session]
         self.sessions[hello.worker_id], self._has_admitted = session, True
-        session.worker_id, session.version = hello.worker_id, _printable(hello.version)
+        session.worker_id, session.version = hello.worker_id, printable(hello.version)
         session.workflows, session.code = hello.workflows, frozenset(hello.workflows)
         session.retentions_s = dict(zip(hello.workflows, hello.retentions_s, strict=False))
         session.takes_shards, session.has_key = hello.takes_shards, hello.has_key
@@ -299,6 +299,8 @@ class Coordinator:
         self._follow_keys(self.reign)
         if hello.takes_shards:
             session.decoder.packet_bytes_max = WORKER_PACKET_BYTES_MAX
+        if hello.checks_certificates:
+            self.reign.certificates.add(session)
         log = self._core.log
         welcome = WorkerWelcome(
             WORKER_FORMAT,
@@ -484,8 +486,3 @@ def _reason_of(error: BadFrame, session: Session) -> EndReason:
     if error.fault is WireFrameFault.OTHER_VERSION and not session.is_admitted:
         return EndReason.OTHER_FORMAT
     return EndReason.BAD_MESSAGE if error.fault is WireFrameFault.BAD_BODY else EndReason.BAD_FRAME
-
-
-def _printable(text: str) -> str:
-    """Return a worker's own description in a form that is safe in a log line or a table."""
-    return "".join(character if character.isprintable() else "?" for character in text[:200])

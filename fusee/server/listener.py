@@ -18,7 +18,7 @@ from fusee.base.errors import ConfigError
 from fusee.base.limits import SESSION_BACKLOG_BYTES, WAITING_FOR_HELLO_MAX
 from fusee.io.host import fork
 from fusee.io.net.listener import Listener
-from fusee.io.net.tls import names_of
+from fusee.io.net.tls import EXPIRED, names_of
 from fusee.server.busy_poll import BusyPoller
 from fusee.server.session import Peer
 from fusee.wire.certificate_roles import check_worker_certificate
@@ -126,12 +126,17 @@ class WorkerListener:
             await asyncio.sleep(0)
 
     def drop_distrusted(self) -> None:
-        """After a reload of the certificates, end the sessions that the new ones may not admit."""
+        """After a reload of the certificates, end the sessions that the new ones may not admit.
+
+        The other sessions are asked whether they accept the new ones (SV-22).
+        """
         tls = self._tls
         if tls is not None and tls.reloads["ok"] != self._checked_reloads:
             self._checked_reloads = tls.reloads["ok"]
             for connection in list(self.connections):
                 connection.check_trust(tls)
+            if (coordinator := self.coordinator()) is not None and coordinator.reign is not None:
+                coordinator.reign.certificates.repeat_all()
 
     def peer_of(self, transport: asyncio.Transport) -> Peer:
         """Identify the other end of a connection, and check its credentials."""
@@ -163,6 +168,8 @@ class WorkerListener:
     def _on_refused(self, address: str, reason: str, text: str) -> None:
         if (coordinator := self.coordinator()) is not None:
             coordinator.refused.note(address, reason, text)
+            if reason == EXPIRED and coordinator.reign is not None:
+                coordinator.reign.outages.on_expired_caller(address)
 
 
 def _check_unused(path: Path) -> None:

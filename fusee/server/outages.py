@@ -2,7 +2,7 @@
 
 Neither shows in a snapshot of the leases. A hung worker has no session, and the others soon hold
 its shards. A shard that moves has no owner for a moment, which only matters if it lasts. A
-worker that was refused for its keys never appears in the leases at all.
+worker that was refused for its keys or its certificate never appears in the leases at all.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 LOST_NS = 3600 * 1_000_000_000
 """A lost worker that nothing replaces is forgotten after this: it may have been scaled down."""
 LOST_WORKERS_MAX = 64
+EXPIRED_CALLER_NS = 60 * 1_000_000_000
+"""A worker tries again several times a second, so an older refusal explains nothing."""
 _TIMEOUTS = (EndReason.SILENT, EndReason.NOT_READING, EndReason.RELEASE_TIMEOUT)
 _KEY_REFUSALS = (EndReason.WRONG_KEY, EndReason.KEY_MISSING)
 
@@ -44,6 +46,7 @@ class Outages:
         self._timing = timing
         self.key_refusal = ""
         """See `WorkerReport.key_refusal`."""
+        self._expired_caller: tuple[str, int] = "", 0
         self._losses: list[_Loss] = []
         self._unowned_since_ns: dict[int, int] = {}
 
@@ -60,9 +63,18 @@ class Outages:
         if end.reason in _KEY_REFUSALS:
             self.key_refusal = f"{session.name} at {session.peer.address}: {end.text}"
 
+    def on_expired_caller(self, address: str) -> None:
+        """Note a TLS handshake that has failed for the dates of the caller's certificate."""
+        self._expired_caller = address, self._clock.monotonic_ns()
+
+    def expired_caller(self) -> str:
+        """See `WorkerReport.expired_caller`."""
+        address, at_ns = self._expired_caller
+        return address if self._clock.monotonic_ns() - at_ns < EXPIRED_CALLER_NS else ""
+
     def on_joined(self, session: Session) -> None:
         """Forget the lost worker that a worker is, has the name of, or makes up for."""
-        self.key_refusal = ""
+        self.key_refusal, self._expired_caller = "", ("", 0)
         losses, count = self._losses, len(self._leases.workers)
         replaced = (
             [one for one in losses if one.worker_id == session.worker_id]

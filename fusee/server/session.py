@@ -192,3 +192,8 @@ class Session:
                 self.transport.resume_reading()
             else:
                 self.transport.pause_reading()
+
+
+def printable(text: str) -> str:
+    """Return a worker's own description in a form that is safe in a log line or a table."""
+    return "".join(character if character.isprintable() else "?" for character in text[:200])

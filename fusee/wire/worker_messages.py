@@ -4,7 +4,8 @@
 
 One connection is one session. After the handshake both sides send packets, which are lists of
 messages (`fusee.wire.packets`). A client is a worker that takes no shards: it sends only
-`Heartbeat`, `Call` and `Forget`. docs/internals/worker-protocol.md is the specification.
+`Heartbeat`, `Call`, `Forget` and `CertificatesChecked`. docs/internals/worker-protocol.md is the
+specification.
 
 Messages are msgpack arrays that begin with a tag. Tags are never reused, and fields are only
 appended, with a default.
@@ -45,6 +46,8 @@ STRAGGLERS_MAX = 100_000
 Shard = Annotated[int, Meta(ge=0, lt=SHARD_COUNT)]
 Shards = Annotated[list[Shard], Meta(max_length=SHARD_COUNT)]
 Count = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+UnixSeconds = Annotated[int, Meta(ge=0, le=253_402_300_799)]
+"""Up to the end of the year 9999, which is the last date that a certificate can have."""
 Leases = dict[Shard, Number]
 """Lease numbers by shard."""
 Code = tuple[Name, Name]
@@ -134,6 +137,8 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     and calls without an ID (SV-18)."""
     is_host: bool = False
     """Another process begins its steps, so its death does not prove that none begins (SV-3)."""
+    checks_certificates: bool = False
+    """It answers `CheckCertificates` (SV-22)."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):
@@ -197,6 +202,24 @@ class SessionEnd(Message, frozen=True, tag="end"):
 
     reason: str
     text: str
+
+
+class CheckCertificates(Message, frozen=True, tag="check_certificates"):
+    """Asks a worker or client to test its certificate files against every server (SV-22)."""
+
+
+class CertificatesChecked(Message, frozen=True, tag="certificates_checked"):
+    """The answer to `CheckCertificates`. It describes the chain that a new connection presents."""
+
+    expires_at_s: UnixSeconds
+    due_at_s: UnixSeconds
+    """From when on its renewal is overdue."""
+    issuer_name: Text = ""
+    """The name of the certificate that expires first, unless that is the sender's own."""
+    rejection: Text = ""
+    """Why the files on disk are unusable, if they are."""
+    refusal: Text = ""
+    """A server with which certificates prevent a new session, and why."""
 
 
 # ---------------------------------------------------------------- leases
@@ -544,6 +567,7 @@ class PlaceAnswer(Message, frozen=True, tag="place"):
 
 ToServer = (
     Heartbeat
+    | CertificatesChecked
     | Released
     | Leave
     | Stragglers
@@ -570,6 +594,7 @@ ToWorker = (
     ServerState
     | RemoteCode
     | SessionEnd
+    | CheckCertificates
     | HeartbeatAck
     | Grant
     | Hangs

@@ -24,6 +24,7 @@ from fusee.runtime.service import Service
 from fusee.runtime.store_sync.eviction import EvictionScanner
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.worker_messages import WORKER_FORMAT, WorkerHello
+from fusee.worker.certificate_check import CertificateCheck
 from fusee.worker.commit_log import RemoteCommitLog
 from fusee.worker.controller import WorkerController
 from fusee.worker.hang_monitor import HangMonitor
@@ -91,7 +92,11 @@ async def open_worker_backend(
     if cipher is not None:
         begins, key_ids = not config.defer_encryption, list(cipher.key_ids)
         hello = replace(hello, has_key=True, begins_encryption=begins, key_ids=key_ids)
-    link = ServerLink(connector, hello, environment)
+    certificates = None
+    if opening.tls is not None:
+        certificates = CertificateCheck(connector, opening.tls, hello, environment.entropy(16))
+        hello = replace(hello, checks_certificates=True)
+    link = ServerLink(connector, hello, environment, certificates)
     opening.server_trouble = lambda: link.trouble
     await link.open(waits=config.wait == "ready")
     opening.group_id = link.group_id

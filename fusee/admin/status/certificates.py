@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from fusee.base.certificate_expiry import CertificateExpiry
+    from fusee.base.worker_report import SessionCertificate
+
+_NAMES_SHOWN = 3
 
 
 def certificate_problems(expiry: CertificateExpiry | None, replica: str | None) -> Iterator[Reason]:
@@ -29,6 +32,25 @@ def certificate_problems(expiry: CertificateExpiry | None, replica: str | None) 
     if expiry.rejection:
         text = f"renewed {which} rejected ({expiry.rejection})"
         yield Reason(ReasonCode.CERTIFICATE_REJECTED, text, replica)
+
+
+def session_certificate_problems(found: Sequence[SessionCertificate]) -> Iterator[Reason]:
+    """Yield one problem of each kind for a server's workers and clients (SV-22)."""
+    expired = [one for one in found if one.expiry.has_expired]
+    valid = [one for one in found if not one.expiry.has_expired]
+    if expired:
+        text = _expiry_text(expired[0].expiry, f"certificate of {_sessions_text(expired)}")
+        yield Reason(ReasonCode.CERTIFICATE_EXPIRED, text)
+    if due := [one for one in valid if one.expiry.is_due]:
+        text = _expiry_text(due[0].expiry, f"certificate of {_sessions_text(due)}")
+        yield Reason(ReasonCode.CERTIFICATE_EXPIRING, text)
+    if rejected := [one for one in found if one.expiry.rejection]:
+        which, cause = _sessions_text(rejected), rejected[0].expiry.rejection
+        text = f"renewed certificate of {which} rejected ({cause})"
+        yield Reason(ReasonCode.CERTIFICATE_REJECTED, text)
+    if refused := [one for one in valid if one.refusal]:
+        text = f"{_sessions_text(refused)} could not connect again ({refused[0].refusal})"
+        yield Reason(ReasonCode.CERTIFICATE_UNTRUSTED, text)
 
 
 def web_certificate_problems(expiry: CertificateExpiry | None) -> Iterator[Reason]:
@@ -52,6 +74,12 @@ def renew_and_start(names: Sequence[str]) -> str:
         " config check"
         for name in names
     )
+
+
+def _sessions_text(found: Sequence[SessionCertificate]) -> str:
+    names = [f"{'worker' if one.is_worker else 'client'} {one.name}" for one in found]
+    more = f" and {len(names) - _NAMES_SHOWN:,} more" if len(names) > _NAMES_SHOWN else ""
+    return ", ".join(names[:_NAMES_SHOWN]) + more
 
 
 def _expiry_text(expiry: CertificateExpiry, which: str) -> str:

@@ -120,6 +120,8 @@ class ReasonCode(StrEnum):
     """New connections are refused. Those that are open still work."""
     CERTIFICATE_REJECTED = "certificate_rejected"
     """The files on disk are unusable. The process works with the old ones until it restarts."""
+    CERTIFICATE_UNTRUSTED = "certificate_untrusted"
+    """A connected worker or client and a server would refuse each other in a new handshake."""
     WEB_CERTIFICATE_EXPIRING = "web_certificate_expiring"
     """The certificate of the web port expires soon or has expired. Only a restart renews it."""
     SCHEDULE_CANNOT_START = "schedule_cannot_start"

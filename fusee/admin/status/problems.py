@@ -14,7 +14,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.admin.status.certificates import certificate_problems, web_certificate_problems
+from fusee.admin.status.certificates import (
+    certificate_problems,
+    session_certificate_problems,
+    web_certificate_problems,
+)
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
@@ -126,6 +130,10 @@ _REMEDIES = {
     ReasonCode.CERTIFICATE_REJECTED: "The process still uses its old certificate, but could not"
     " start again, so do not restart it. Correct the files in place; they are used without a"
     " restart. To check them on their host: fusee config check",
+    ReasonCode.CERTIFICATE_UNTRUSTED: "The open sessions still work, so restart nothing and cause"
+    " no failover. Put the authorities of both sides into the ca.pem of every server, worker and"
+    " client; the files are used without a restart. To see their paths on a host: fusee config"
+    " show",
     ReasonCode.WEB_CERTIFICATE_EXPIRING: "Renew web.cert_file and web.key_file, then restart the"
     " process, which reads them only when it starts. To see their paths on its host: fusee config"
     " show",
@@ -233,6 +241,7 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     yield from web_certificate_problems(facts.certificates.web)
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
+        yield from session_certificate_problems(facts.workers.certificates)
     if facts.backup_failing_s >= BACKUP_FAILING_S:
         error = f"The backup's last error: {facts.backup_error}\n" if facts.backup_error else ""
         yield Reason(
@@ -289,6 +298,15 @@ def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
             "no worker: the last one was refused for its encryption key",
             remedy=f"The server refused {report.key_refusal}\nNo run makes progress without a"
             f" worker. Start one with the right key file: {_RUN_WORKER}",
+        )
+    elif not report.workers and report.expired_caller:
+        yield Reason(
+            ReasonCode.NO_WORKERS,
+            "no worker: the server refuses an expired certificate",
+            remedy=f"The caller at {report.expired_caller} has a certificate or an issuer that has"
+            " expired or is not valid yet. No run makes progress without a worker.\nReplace the"
+            " workers' certificate files in place, or correct a wrong clock; running workers then"
+            " connect by themselves. To check the new files on their host: fusee config check",
         )
     elif not report.workers:
         yield Reason(ReasonCode.NO_WORKERS, "no worker")

@@ -47,6 +47,8 @@ CHECK_S = 60
 WARN_S = 86_400
 SOON_S = 14 * 86_400
 """A certificate that expires within this time causes a daily warning."""
+EXPIRED = "expired"
+"""The reason of a handshake that has failed for the dates of a certificate."""
 _SOON_PART = 6
 """A short-lived certificate causes it only in its last sixth, after automatic renewal is due."""
 _REJECTION_CHARS_MAX = 400
@@ -87,10 +89,11 @@ class Tls:
         """Read the files. Raises `TlsRefused`."""
         self.reloads = {"ok": 0, "rejected": 0}
         """The number of reloads, by outcome."""
-        self._rejection = ""
+        self.rejection = ""
         """Why the files on disk were rejected, if they were."""
         self.names: frozenset[str]
-        self._end: ChainEnd
+        self.end: ChainEnd
+        """The end of the chain that is in use."""
         self._files = files
         self._fingerprint = _fingerprint_of(files)
         self._calling: ssl.SSLContext
@@ -104,12 +107,12 @@ class Tls:
     @property
     def expires_at_s(self) -> float:
         """The Unix time at which the first certificate of the chain expires."""
-        return self._end.expires_at_s
+        return self.end.expires_at_s
 
     @property
     def is_rejected(self) -> bool:
         """Whether the files on disk were rejected, so that older ones are still in use."""
-        return bool(self._rejection)
+        return bool(self.rejection)
 
     @property
     def calling(self) -> ssl.SSLContext:
@@ -140,7 +143,7 @@ class Tls:
 
     def expiry(self, now_s: float) -> CertificateExpiry:
         """Any thread: return the end of the chain that is in use, as of a Unix time."""
-        return self._end.expiry(now_s, self._rejection)
+        return self.end.expiry(now_s, self.rejection)
 
     def refresh(self) -> None:
         """Reload the files if they have changed. Unusable files are logged once."""
@@ -167,12 +170,12 @@ class Tls:
             self._fingerprint = []  # A corrected permission, or a date that has come, changes none.
         self.refresh()
         # abs() allows for a clock that was set back.
-        if now_s >= self._end.soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
+        if now_s >= self.end.soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
             self._warned_at_s = now_s
             LOGGER.warning(
                 "%s%s expires at %s: renew it, or no replica will connect to this one. Renewed"
                 " files are used without a restart",
-                self._end.issuer_name and f"the issuer {self._end.issuer_name!r} of ",
+                self.end.issuer_name and f"the issuer {self.end.issuer_name!r} of ",
                 self._files.certificate,
                 datetime.fromtimestamp(self.expires_at_s, UTC).isoformat(" ", "seconds"),
             )
@@ -188,16 +191,16 @@ class Tls:
             self.reloads["rejected"] += 1
             # The first sentence says what is wrong. A path need not be valid Unicode.
             cause = str(error).partition(". ")[0][:_REJECTION_CHARS_MAX]
-            self._rejection = cause.encode(errors="backslashreplace").decode()
+            self.rejection = cause.encode(errors="backslashreplace").decode()
             raise
         self._take(*loaded)
         self.reloads["ok"] += 1
-        self._rejection = ""
+        self.rejection = ""
 
     def _take(self, listening: ssl.SSLContext, calling: ssl.SSLContext, chain: Chain) -> None:
         self._current, self._calling = listening, calling
         self.names = names_of(chain[0])
-        self._end = ChainEnd.of(chain)
+        self.end = ChainEnd.of(chain)
         self._warned_at_s = 0.0
 
     def _hand_over(self, handshake: Any, name: str | None, context: ssl.SSLContext) -> None:
@@ -231,7 +234,7 @@ def is_out_of_date(error: Exception) -> bool:
 
 def reason_of(error: Exception) -> str:
     """Return the reason under which a failed handshake is counted."""
-    return "expired" if is_out_of_date(error) else "no TLS"
+    return EXPIRED if is_out_of_date(error) else "no TLS"
 
 
 def _end_of(certificate: dict[str, Any]) -> float:

@@ -8,7 +8,7 @@ from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.admin.status.group_view import ReasonCode
 from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.base.measurements import ArchiveMeasurements, Measurements
-from fusee.base.worker_report import LostWorker, WorkerInfo, WorkerReport
+from fusee.base.worker_report import LostWorker, SessionCertificate, WorkerInfo, WorkerReport
 from fusee.vr.status import Condition
 from tests.node.groups import Group
 from tests.node.status_views import vitals
@@ -91,6 +91,10 @@ EXAMPLES = {
     ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.CERTIFICATE_REJECTED: certificate(rejection="a.key: Permission denied"),
+    ReasonCode.CERTIFICATE_UNTRUSTED: server(
+        is_leaving=False,
+        certificates=[SessionCertificate("w", True, CertificateExpiry("", 2e9, False, False), "a")],
+    ),
     ReasonCode.WEB_CERTIFICATE_EXPIRING: engine(
         port_certificates=PortCertificates(web=CertificateExpiry("", 2e9, True, False))
     ),
