@@ -5,7 +5,7 @@ The answer refuses starts and reports deadlocks, so in doubt it is that the code
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from fusee.loop.tasks import WorkflowTask
 from fusee.sdk.ops.children import Child
@@ -38,7 +38,7 @@ def awaited_children(
     for op in reversed(pending):  # The newest is most likely to be no child.
         if not isinstance(op, Child):
             return []
-        child: Any = op
+        child = cast("Any", op)
         keeps_open = child.cancel_requested and child.on_cancel == "wait"
         if keeps_open if has_ended else child._callbacks or child._waiters:
             awaited.append(child.position)
