@@ -29,7 +29,7 @@ class Till:
         await run.cancel()
         payments.reported["cancelled"] = await run.result()
 
-        for name in ("refused", "unflushed", *(f"hurried-{n}" for n in range(12))):
+        for name in ("refused", "unflushed", *(f"hurried-{n}" for n in range(60))):
             payments.reported[name] = await engine.run(payments.workflow, name, name)
 
         faults: list[str] = []
