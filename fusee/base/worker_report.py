@@ -66,6 +66,16 @@ class SessionCertificate(msgspec.Struct, frozen=True):
     """A server with which certificates would prevent its next session, and why."""
 
 
+class StuckCalls(msgspec.Struct, frozen=True):
+    """The stored calls that keep failing, without those that only wait behind them."""
+
+    count: int
+    workflow_id: str
+    """That of the call that has failed for longest."""
+    error: str
+    """Its last error."""
+
+
 class WorkerReport(msgspec.Struct, frozen=True):
     """The workers, clients and shards of a server that is the primary."""
 
@@ -91,6 +101,7 @@ class WorkerReport(msgspec.Struct, frozen=True):
     """Those that need attention, the earliest expiry first."""
     expired_caller: str = ""
     """The address of a caller that was refused for the dates of its certificate a moment ago."""
+    stuck_calls: StuckCalls | None = None
 
     @property
     def shards_text(self) -> str:

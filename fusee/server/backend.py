@@ -153,6 +153,7 @@ class ServerBackend:
             refused_calls=coordinator.reign.stored.refused_count,
             certificates=coordinator.reign.certificates.troubled(),
             expired_caller=coordinator.reign.outages.expired_caller(),
+            stuck_calls=coordinator.reign.stored.stuck(),
         )
 
     def own_certificate(self) -> CertificateExpiry | None:

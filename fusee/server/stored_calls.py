@@ -4,7 +4,7 @@
                              ^──── no answer, or a temporary error ──┴──refused──> kept
 
 A start in a queue also waits for the earlier starts of its lane. Memory has only the number, the
-size and the lane of each waiting call. The log has the rest (SQ-1 to SQ-7).
+size and the lane of each waiting call. The log has the rest (SQ-1 to SQ-8).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from functools import partial
 from heapq import heappop, heappush
-from itertools import islice
+from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -28,6 +28,7 @@ from fusee.base.errors import KeyMissing, Overloaded, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
+from fusee.base.worker_report import StuckCalls
 from fusee.client.deferred_starts import holds_lane
 from fusee.client.forwarding import value_of
 from fusee.engine.commands.start import storage_full_error
@@ -39,7 +40,7 @@ from fusee.engine.stored_keys import newest_key_id
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import CallStored
 from fusee.server.routing import reply_of
-from fusee.server.session import PendingCall
+from fusee.server.session import PendingCall, printable
 from fusee.server.stored_lanes import StoredLanes
 from fusee.wire.worker_messages import Retry
 
@@ -61,6 +62,8 @@ SENT_MAX, SENT_BYTES_MAX = 32, MIB
 LOADED_MAX = 500
 """How many calls a new primary reads in one iteration of its loop."""
 PAUSE_NS_MIN, PAUSE_NS_MAX = 1_000_000_000, 60_000_000_000
+STUCK_NS = 60_000_000_000
+"""A call that has failed for less than this may only be waiting for the end of a deploy."""
 _LEVEL = FormatLevel.STORED_CALLS
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -108,6 +111,10 @@ class StoredCalls:
         """By shard, the IDs whose first call can be sent."""
         self._paused: list[tuple[int, str]] = []
         """A heap of the IDs that wait after a temporary error, each with the end of its pause."""
+        self._failing_since_ns: dict[str, int] = {}
+        """The IDs whose first call has failed for another cause than lack of room, oldest first."""
+        self._without_workers_ns = self._clock.monotonic_ns()
+        """When the server last had no worker."""
         self._sent: Counter[int] = Counter()
         self._sent_bytes: Counter[int] = Counter()
         self.count = self._size_bytes = self.refused_count = 0
@@ -224,6 +231,17 @@ class StoredCalls:
             for number, call in islice(found, request.limit)
         ]
 
+    def stuck(self) -> StuckCalls | None:
+        """Return the calls that keep failing although workers are connected, if any (SQ-8)."""
+        latest_ns = self._clock.monotonic_ns() - STUCK_NS
+        if not self._leases.workers or self._without_workers_ns > latest_ns:
+            return None
+        since_ns = self._failing_since_ns
+        stuck = list(takewhile(lambda one: since_ns[one] <= latest_ns, since_ns))
+        if not stuck:
+            return None
+        return StuckCalls(len(stuck), stuck[0], printable(self._lines[stuck[0]].error))
+
     def _error_of(self, number: int, call: CallStored) -> str:
         line = self._lines.get(call.workflow_id)
         return line.error if line is not None and line.calls[0][0] == number else ""
@@ -278,6 +296,8 @@ class StoredCalls:
 
     def tick(self, until_ns: int = 0) -> None:
         """Send the calls whose pause has ended, and any that an owner could not take earlier."""
+        if not self._leases.workers:
+            self._without_workers_ns = self._clock.monotonic_ns()
         until_ns = until_ns or self._clock.monotonic_ns()
         while self._paused and self._paused[0][0] <= until_ns:
             workflow_id = heappop(self._paused)[1]
@@ -362,6 +382,10 @@ class StoredCalls:
         line = self._lines[workflow_id]
         line.error, line.pause_ns = error, min(max(2 * line.pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX)
         line.is_sent = False
+        if error.partition(":")[0] == Overloaded.__name__:
+            self._failing_since_ns.pop(workflow_id, None)
+        else:
+            self._failing_since_ns.setdefault(workflow_id, self._clock.monotonic_ns())
         if not self._paused:
             LOGGER.warning("a stored call for %r waits: %s", workflow_id, error)
         heappush(self._paused, (self._clock.monotonic_ns() + line.pause_ns, workflow_id))
@@ -405,6 +429,7 @@ class StoredCalls:
         """Go on with an ID's next call. Only now can no primary repeat the last one (SQ-2)."""
         calls, shard = self._lines.pop(workflow_id).calls, self._shard_of(workflow_id)
         number, size_bytes = calls.popleft()
+        self._failing_since_ns.pop(workflow_id, None)
         self._count(-1, -size_bytes)
         if (ended := self._ends.pop(workflow_id, None)) is not None:
             ended.set()

@@ -1,4 +1,4 @@
-"""A client's starts and signals with `wait_for_worker=False` (SQ-1 to SQ-7)."""
+"""A client's starts and signals with `wait_for_worker=False` (SQ-1 to SQ-8)."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, workflow
+from fusee.admin.status.problems import EngineFacts, problems_of
 from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest
 from fusee.offline.key_usage import read_key_usage
 from tests.server.scripted import with_manual_time
@@ -191,6 +192,49 @@ async def test_a_start_waits_for_a_worker_that_has_its_code(tmp_path):
         assert await in_time(run.result()) == ["a"]
 
 
+def problems_in(site):
+    return problems_of(EngineFacts(workers=site.server.runtime.backend.report_workers()))
+
+
+@pytest.mark.parametrize("remedy", ["deploy", "discard"])
+@with_manual_time
+async def test_a_call_that_fails_for_a_minute_is_a_problem_until_it_ends(tmp_path, remedy):
+    async with deployed(tmp_path) as site:
+        await site.workers(1, other)
+        client = await site.join()
+        await client.options(wait_for_worker=False).start(collect, "run", "a")
+        await pass_time(50)
+        assert problems_in(site) == ()
+
+        await pass_time(15)
+        (problem,) = problems_in(site)
+        assert (problem.code, problem.text) == ("stored_calls_stuck", "1 stored call keeps failing")
+        assert problem.remedy.startswith("The call for 'run' fails with UnknownWorkflow")
+
+        if remedy == "deploy":
+            await site.join(collect, other)
+        else:
+            (call,) = await listed(client)
+            await client.runtime.client.call(ChangeStoredCallRequest(call.number, False, False))
+        await in_time(until(lambda: stored_in(site).count == 0))
+        assert stored_in(site).stuck() is None
+
+
+@with_manual_time
+async def test_the_time_without_workers_does_not_make_a_call_stuck(tmp_path):
+    async with deployed(tmp_path) as site:
+        (old,) = await site.workers(1, other)
+        await send(await site.join(), "run", "a")
+        await in_time(until(lambda: stored_in(site)._paused))
+        await in_time(old.close())
+        await pass_time(65)
+        assert [one.code for one in problems_in(site)] == ["no_workers"]
+
+        await site.workers(1, other)
+
+        assert problems_in(site) == ()
+
+
 @with_manual_time
 async def test_a_full_server_refuses_calls_until_some_are_discarded(tmp_path, monkeypatch):
     monkeypatch.setattr("fusee.server.stored_calls.WAITING_MAX", 4)
@@ -312,6 +356,8 @@ async def test_a_start_that_finds_its_queue_full_keeps_its_place(tmp_path):
         for name in "ab":
             await later.start(ship, name)
         await in_time(until(lambda: stored_in(site)._paused))
+        await pass_time(65)
+        assert (stored_in(site).count, problems_in(site)) == (1, ())
 
         await worker.queues.set(ORDERS, max_waiting=10)
         await later.start(ship, "c")

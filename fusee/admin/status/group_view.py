@@ -105,6 +105,8 @@ class ReasonCode(StrEnum):
     """Some shards have been moving or free for a lease period, or every worker is leaving."""
     WORKER_LOST = "worker_lost"
     """A worker has stopped answering, and has neither returned nor been replaced."""
+    STORED_CALLS_STUCK = "stored_calls_stuck"
+    """Acknowledged starts or signals keep failing, although workers are connected."""
     ENGINE_BLOCKED = "engine_blocked"
     """The primary replicates, but the event loop that runs its workflows does not answer."""
     REPLICA_BLOCKED = "replica_blocked"

@@ -56,6 +56,7 @@ ENGINE_CODES = (
     ReasonCode.WORKER_LOST,
     ReasonCode.SHARDS_RESERVED,
     ReasonCode.SHARDS_UNOWNED,
+    ReasonCode.STORED_CALLS_STUCK,
     ReasonCode.BACKUP_FAILING,
     ReasonCode.BACKUP_HISTORY_LOST,
 )
@@ -161,6 +162,10 @@ _REMEDIES = {
     " lease has lapsed. The server's log says why it was lost. To wait for that: " + _WATCH,
     ReasonCode.SHARDS_UNOWNED: "Runs of those shards wait until a worker has released them and"
     " another has taken them. If every worker is leaving, start one: " + _RUN_WORKER,
+    ReasonCode.STORED_CALLS_STUCK: "These calls were acknowledged, and the later calls of their IDs"
+    " wait for them. Remove the cause, usually by giving the workers the missing workflow, queue or"
+    " key. The server tries again at least once a minute, and fusee calls discard gives a call up."
+    " To see the calls and their errors: fusee calls list",
     ReasonCode.BACKUP_FAILING: "Commits continue, but a lost disk would lose what is not uploaded."
     " Repair the object store, the credentials or the network, then: fusee backup now",
     ReasonCode.BACKUP_HISTORY_LOST: "The backup continues by itself, and this is shown for an hour."
@@ -330,6 +335,13 @@ def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
     if count:
         subject = "1 shard has" if count == 1 else f"{count} shards have"
         yield Reason(ReasonCode.SHARDS_UNOWNED, f"{subject} no owner")
+    if (stuck := report.stuck_calls) is not None:
+        subject = (
+            "1 stored call keeps" if stuck.count == 1 else f"{stuck.count:,} stored calls keep"
+        )
+        cause = f"The call for {stuck.workflow_id!r} fails with {stuck.error}\n"
+        remedy = cause + _REMEDIES[ReasonCode.STORED_CALLS_STUCK]
+        yield Reason(ReasonCode.STORED_CALLS_STUCK, f"{subject} failing", remedy=remedy)
 
 
 def _listed(names: Sequence[str]) -> str:

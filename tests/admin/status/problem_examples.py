@@ -8,7 +8,13 @@ from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.admin.status.group_view import ReasonCode
 from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.base.measurements import ArchiveMeasurements, Measurements
-from fusee.base.worker_report import LostWorker, SessionCertificate, WorkerInfo, WorkerReport
+from fusee.base.worker_report import (
+    LostWorker,
+    SessionCertificate,
+    StuckCalls,
+    WorkerInfo,
+    WorkerReport,
+)
 from fusee.vr.status import Condition
 from tests.node.groups import Group
 from tests.node.status_views import vitals
@@ -109,6 +115,7 @@ EXAMPLES = {
     ReasonCode.WORKER_LOST: server(is_leaving=False, lost=[LostWorker("w", "", "silent", "", 0)]),
     ReasonCode.SHARDS_RESERVED: server(is_leaving=False, reserved=1),
     ReasonCode.SHARDS_UNOWNED: server(is_leaving=True, free=1),
+    ReasonCode.STORED_CALLS_STUCK: server(is_leaving=False, stuck_calls=StuckCalls(1, "a", "")),
     ReasonCode.BACKUP_FAILING: engine(archive=ArchiveMeasurements(failing_s=99.0)),
     ReasonCode.BACKUP_HISTORY_LOST: engine(archive=ArchiveMeasurements(loss_age_s=1.0)),
 }
