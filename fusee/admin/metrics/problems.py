@@ -12,7 +12,7 @@ from fusee.admin.health.checks import Check, EngineStage, holds
 from fusee.admin.metrics.replica import Metric, Samples, flags_of_backup, has_primary
 from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReasonCode
-from fusee.admin.status.members import is_clock_apart
+from fusee.admin.status.members import is_clock_apart, is_silent
 from fusee.admin.status.problems import EngineFacts, problems_of
 from fusee.vr.quorum import quorum_size
 from fusee.vr.status import Condition
@@ -101,8 +101,8 @@ def _of_peer(peer: PeerStatus, status: NodeStatus) -> Iterator[ReasonCode]:
             ReasonCode.REPLICA_UNCONNECTED if is_between_backups else ReasonCode.REPLICA_UNREACHABLE
         )
     elif flags.get(CUT_OFF):
-        is_in_view = peer.has_acked(status.head_op)
-        yield ReasonCode.REPLICA_CUT_OFF if is_in_view else ReasonCode.REPLICA_IN_OTHER_VIEW
+        is_joining = not (peer.has_acked(status.head_op) or is_silent(peer.heard_ms))
+        yield ReasonCode.REPLICA_IN_OTHER_VIEW if is_joining else ReasonCode.REPLICA_CUT_OFF
     elif flags.get(BEHIND):
         yield ReasonCode.REPLICA_BEHIND
     if is_clock_apart(peer.clock_ms):

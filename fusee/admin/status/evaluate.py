@@ -32,6 +32,7 @@ from fusee.admin.status.lost_batches import lost_committed_op, with_lost_batch
 from fusee.admin.status.members import (
     as_backup,
     as_blank,
+    as_outsider,
     is_joining,
     learners_of,
     reason_of,
@@ -282,9 +283,12 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         backoff_ms=report.backoff_ms,
         readable_level=report.readable_level,
     )
-    if leader is None or heard is leader or not _is_normal_in(report, leader.report.view):
+    if leader is None or heard is leader:
         return found
     peer = _peer(leader.report, member.slot) or PeerReport(member.slot)
+    if not _is_normal_in(report, leader.report.view):
+        slot = leader.report.slot
+        return as_outsider(found, peer, _peer(report, slot) or PeerReport(slot))
     return as_backup(found, peer, leader.report.head_op)
 
 

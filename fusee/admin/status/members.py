@@ -45,6 +45,8 @@ if TYPE_CHECKING:
 
 CUT_OFF_MS = 2_000
 """A backup that has answered no heartbeat for this long is shown as cut off."""
+_FOLLOWING = ReplicaCondition.NORMAL, ReplicaCondition.VIEW_CHANGE, ReplicaCondition.SYNCING
+"""A member in one of these conditions follows a primary as soon as it can."""
 
 
 def as_backup(replica: ReplicaView, peer: PeerReport, head_op: int) -> ReplicaView:
@@ -63,6 +65,29 @@ def as_backup(replica: ReplicaView, peer: PeerReport, head_op: int) -> ReplicaVi
         return replace(found, flags=(*found.flags, CUT_OFF), text=text)
     flags = (*found.flags, BEHIND) if is_behind(lag_ops, lag_ms) else found.flags
     return replace(found, role=ReplicaRole.BACKUP, flags=flags)
+
+
+def as_outsider(replica: ReplicaView, peer: PeerReport, primary: PeerReport) -> ReplicaView:
+    """Flag a member outside the primary's view as cut off, if it cannot join for lack of a link.
+
+    `peer` is the primary's report of the member, and `primary` the member's report of the primary.
+    """
+    is_late = peer.echo_ms is not None and is_cut_off(peer.echo_ms)
+    if not is_late or replica.status not in _FOLLOWING:
+        return replica
+    if is_silent(primary.heard_ms):
+        text = "it receives nothing from the primary"
+    elif is_silent(peer.heard_ms) and replica.status != ReplicaCondition.SYNCING:
+        text = "the primary receives nothing from it"  # One that syncs may be busy with its disk.
+    else:
+        return replica
+    text += ": check the network between them, and the logs of both"
+    return replace(replica, flags=(*replica.flags, CUT_OFF), text=text)
+
+
+def is_silent(heard_ms: float | None) -> bool:
+    """Whether no message at all has come from a peer for so long that it is cut off."""
+    return heard_ms is None or is_cut_off(heard_ms)
 
 
 def is_cut_off(echo_ms: float) -> bool:
@@ -201,10 +226,10 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
         return stopped_replica_problem(name, replica.certificate_expired_at_s)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
-    if replica.status != ReplicaCondition.NORMAL:
-        return Reason(ReasonCode.REPLICA_NOT_NORMAL, f"{name} in status {replica.status}", name)
     if CUT_OFF in replica.flags:
         return Reason(ReasonCode.REPLICA_CUT_OFF, f"{name} cut off from the primary", name)
+    if replica.status != ReplicaCondition.NORMAL:
+        return Reason(ReasonCode.REPLICA_NOT_NORMAL, f"{name} in status {replica.status}", name)
     if leader is not None and replica.role is ReplicaRole.NONE:
         text = f"{name} in view {replica.view}, which is not the primary's view"
         return Reason(ReasonCode.REPLICA_IN_OTHER_VIEW, text, name)

@@ -316,3 +316,27 @@ def test_a_committed_batch_that_no_replica_can_read_leads_to_a_recovery(behind):
 )
 def test_no_recovery_is_advised_while_the_replicas_may_still_elect_a_primary(behind):
     assert codes(after_damage(**behind))[0] == (ReasonCode.NO_PRIMARY, None)
+
+
+@pytest.mark.parametrize(
+    ("status", "echo_ms", "from_it_ms", "from_primary_ms", "code"),
+    [
+        (ReplicaCondition.NORMAL, 9_000, 4, 9_000, ReasonCode.REPLICA_CUT_OFF),
+        (ReplicaCondition.NORMAL, 9_000, None, 4, ReasonCode.REPLICA_CUT_OFF),
+        (ReplicaCondition.VIEW_CHANGE, 9_000, 9_000, 9_000, ReasonCode.REPLICA_CUT_OFF),
+        (ReplicaCondition.SYNCING, 9_000, 4, 9_000, ReasonCode.REPLICA_CUT_OFF),
+        (ReplicaCondition.SYNCING, 9_000, 9_000, 4, ReasonCode.REPLICA_NOT_NORMAL),
+        (ReplicaCondition.STOPPED, 9_000, 9_000, 9_000, ReasonCode.REPLICA_NOT_NORMAL),
+        (ReplicaCondition.NORMAL, 9_000, 4, 4, ReasonCode.REPLICA_IN_OTHER_VIEW),
+        (ReplicaCondition.NORMAL, 100, None, None, ReasonCode.REPLICA_IN_OTHER_VIEW),
+    ],
+)
+def test_a_replica_outside_the_view_is_cut_off_if_its_link_to_the_primary_is_silent(
+    status, echo_ms, from_it_ms, from_primary_ms, code
+):
+    outsider = standing(0, view=12, status=status, peers=(PeerReport(1, heard_ms=from_primary_ms),))
+    primary = standing(1, view=13, peers=(PeerReport(0, heard_ms=from_it_ms, echo_ms=echo_ms),))
+
+    view = look(heard(outsider), heard(primary), heard(standing(2, view=13)))
+
+    assert codes(view) == [(code, "r0")]
