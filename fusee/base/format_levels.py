@@ -161,6 +161,8 @@ class FormatLevel(IntEnum):
     """An operator can correct group time, and a mark says which expiries it acts on."""
     START_ORIGINS = 6
     """A run records the request ID that its caller has given, and a start can be a late repeat."""
+    PINGS = 6
+    """Backup replicas that both read this level ping each other, at any level of their group."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -7,6 +7,10 @@ new one as after any other loss.
 A closed connection makes a backup suspect its primary at once (N-11), and cancels the back-off
 (N-14). The node therefore waits until the protocol's own timeouts have long passed.
 
+Backups need each other only for an election, so the protocol leaves their connections idle. They
+ping each other, so that they notice a stall beforehand. If no new connection works either, the
+status reports them as unconnected (AD-9).
+
 The detector samples what the node records anyway, so it adds no work to a message.
 """
 
@@ -16,8 +20,10 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from fusee.base.format_levels import FormatLevel
 from fusee.vr import backoff
 from fusee.vr.exit_view import asks, view_wait_ns
+from fusee.vr.messages import Ping
 from fusee.vr.state import ReplicaStatus
 
 if TYPE_CHECKING:
@@ -32,6 +38,8 @@ COUNTED_NS_MAX: Final = 2 * CHECK_NS
 """The most silence that one check adds. A longer interval was a pause of this process."""
 STALL_NS_MIN: Final = 5_000_000_000
 TIMEOUT_FACTOR: Final = 3
+PING_NS: Final = 2_000_000_000
+"""The shortest interval between two pings to a member."""
 
 
 class _Silence(msgspec.Struct, frozen=True):
@@ -50,7 +58,7 @@ class StallDetector:
         self._state = state
         self._heard_ns = heard_ns
         self._peers = peers
-        self._checked_ns = 0
+        self._checked_ns = self._pinged_ns = 0
         self._view = state.epoch, state.view
         self._silences: dict[int, _Silence] = {}
 
@@ -63,7 +71,12 @@ class StallDetector:
         view = state.epoch, state.view
         earlier = self._silences if view == self._view else {}
         self._view, self._silences = view, {}
-        for slot in _awaited(state, now_ns):
+        pinged = self._pinged()
+        if now_ns - self._pinged_ns >= PING_NS:
+            self._pinged_ns = now_ns
+            for slot in pinged:
+                self._peers.send(slot, Ping(state.epoch, state.saved_view))
+        for slot in _awaited(state, pinged, now_ns):
             partial_bytes = self._peers.partial_bytes(slot)
             if partial_bytes is None:
                 continue
@@ -76,17 +89,28 @@ class StallDetector:
             else:
                 self._silences[slot] = _Silence(heard_ns, partial_bytes, length_ns)
 
+    def _pinged(self) -> list[int]:
+        """Return the members with which only pings may pass. An earlier release sends none."""
+        state = self._state
+        if not state.has_vote or (state.is_normal and state.is_primary):
+            return []
+        return [
+            slot
+            for slot in state.others
+            if slot != state.primary and self._peers.readable_level(slot) >= FormatLevel.PINGS
+        ]
 
-def _awaited(state: ReplicaState, now_ns: int) -> list[int]:
+
+def _awaited(state: ReplicaState, pinged: list[int], now_ns: int) -> list[int]:
     """Return the members whose messages this replica needs now.
 
-    Backups that follow their primary send each other nothing, and a guest may be silent for good.
+    Backups that follow their primary send each other only pings. A guest may be silent for good.
     """
     if not state.has_vote or state.status not in (ReplicaStatus.NORMAL, ReplicaStatus.VIEW_CHANGE):
         return []
     if state.is_primary or asks(state, state.slot, now_ns):
         return state.others
-    return [state.primary]
+    return [state.primary, *pinged] if state.is_normal else [state.primary]
 
 
 def _limit_ns(state: ReplicaState) -> int:

@@ -206,6 +206,13 @@ class Introduction(Message, frozen=True, tag=14):
     """The sender's configuration (AD-21); None from a release that reads less than level 6."""
 
 
+class Ping(Message, frozen=True, tag=15):
+    """Shows that a connection which is otherwise idle still works (GN-22). It has no reply.
+
+    Only a peer that reads format level 6 gets it, and the protocol ignores it.
+    """
+
+
 class Offer(Message, frozen=True, tag=20):
     """The requested part of the log is gone. The sender offers this checkpoint instead."""
 
@@ -255,6 +262,7 @@ AnyMessage = (
     | CheckpointMessage
     | Reminder
     | Introduction
+    | Ping
 )
 
 NOTHING = BatchId(0, NO_HASH)

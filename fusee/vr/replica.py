@@ -48,6 +48,7 @@ from fusee.vr.messages import (
     LogRange,
     Manifest,
     Offer,
+    Ping,
     Prepare,
     PrepareOk,
     Reminder,
@@ -322,6 +323,8 @@ class Replica:
         state = self.state
         if state.status in _DEAF:
             return ready
+        if isinstance(message, Ping):
+            return ready  # Only the node cares that it has arrived (GN-22).
         if message.epoch != state.epoch and not isinstance(message, _OF_ANYBODY):
             epochs.on_other_epoch(state, slot, message, now_ns, ready)
             return self.full_check(ready, now_ns)

@@ -7,10 +7,11 @@ from contextlib import AsyncExitStack
 
 import pytest
 
+from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.rpc import RpcTransport
 from fusee.node.stalled_connections import StallDetector
-from fusee.vr.messages import encode
+from fusee.vr.messages import Ping, encode
 from fusee.vr.state import ProtocolTiming, ReplicaStatus
 from fusee.wire.session import message_frame
 from tests.io.net.test_peers import Replica, view
@@ -28,10 +29,15 @@ class Watched:
         self.desk, self.state = desk, desk.node.replica.state
         self.detector = StallDetector(self.state, desk.node.tracker.heard_ns, self)
         self.partial = 0
+        self.level = NEWEST_LEVEL
+        self.send = desk.send
         self.closed: list[int] = []
 
     def partial_bytes(self, slot: int) -> int:
         return self.partial
+
+    def readable_level(self, slot: int) -> int:
+        return self.level
 
     def close_stalled(self, slot: int, silent_s: float) -> None:
         self.closed.append(slot)
@@ -80,9 +86,30 @@ def test_both_ends_close_a_stalled_connection_between_primary_and_backup():
     assert other.closed == []
 
 
-def test_backups_close_their_stalled_connection_once_they_need_it_for_an_election():
-    leader, *backups = watched_group()
+def pings_of(node: Watched) -> list[int]:
+    return [slot for slot, message in node.desk.sent if isinstance(message, Ping)]
+
+
+def test_backups_close_their_stalled_connection_before_they_need_it():
+    nodes = leader, one, other = watched_group()
+    view = leader.state.view
+    run(nodes, 10)
+    assert (pings_of(leader), pings_of(one)) == ([], [other.desk.slot] * 5)
+    cut(one, other)
+
+    run(nodes, 6)
+
+    assert [node.closed for node in nodes] == [[], [other.desk.slot], [one.desk.slot]]
+    assert {node.state.view for node in nodes} == {view}
+
+
+def test_backups_of_two_releases_close_a_silent_connection_only_for_an_election():
+    nodes = leader, *backups = watched_group()
+    for node in nodes:
+        node.level = FormatLevel.PINGS - 1
     cut(*backups)
+    run(nodes, 10)
+    assert [(node.closed, pings_of(node)) for node in nodes] == [([], [])] * 3
     leader.desk.is_up = False
 
     run(backups, 8)
@@ -150,6 +177,7 @@ async def test_peers_report_a_partial_message_and_replace_both_connections():
         assert a.peers.partial_bytes(1) is None
         a.peers.call({1: ("127.0.0.1", await b.peers.listen("127.0.0.1", 0))})
         await until(lambda: calls.send(0, b"x") and a.came == [1])
+        assert (a.peers.readable_level(1), a.peers.readable_level(2)) == (NEWEST_LEVEL, 0)
         b.peers._up[0].write(message_frame(me.group_id, encode(view(1)))[:-1])
         await until(lambda: bool(a.peers.partial_bytes(1)))
 

@@ -28,6 +28,7 @@ from fusee.vr.messages import (
     LogRange,
     Manifest,
     Offer,
+    Ping,
     Prepare,
     PrepareOk,
     Reminder,
@@ -70,6 +71,7 @@ MESSAGES = [
     EpochBegun(epoch=2, view=3, members=(), start=BATCH),
     Reminder(epoch=1, view=2, remembered=(REMEMBERED,)),
     Introduction(epoch=1, view=2, own=REMEMBERED, fault="set back"),
+    Ping(epoch=1, view=2),
 ]
 
 

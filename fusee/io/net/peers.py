@@ -254,6 +254,12 @@ class Peers:
         connection = self._up.get(slot)
         return None if connection is None else connection.session.partial_bytes
 
+    def readable_level(self, slot: int) -> int:
+        """Return the newest format level that a member reads, or 0 without a connection."""
+        connection = self._up.get(slot)
+        peer = None if connection is None else connection.session.peer
+        return 0 if peer is None else peer.readable_level
+
     def close_stalled(self, slot: int, silent_s: float) -> None:
         """Close the connections to a silent member, so that new ones are opened (GN-22).
 
