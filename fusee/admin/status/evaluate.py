@@ -53,6 +53,10 @@ if TYPE_CHECKING:
     from fusee.wire.admin_messages import StatusReply
 
 _JOINING_A_VIEW = ReplicaCondition.VIEW_CHANGE, ReplicaCondition.SYNCING
+_UNCONNECTED_REMEDY = (
+    "Unless they have just started, repair the network between the replicas. To see the connections"
+    " that one has refused: fusee node status --replica NAME"
+)
 
 
 class _Answers(msgspec.Struct, frozen=True):
@@ -75,6 +79,11 @@ class _Answers(msgspec.Struct, frozen=True):
     def normal_in(self, view: int) -> int:
         """Return how many members answered that they are normal in a view."""
         return sum(1 for heard in self.by_slot.values() if _is_normal_in(heard.report, view))
+
+    def reached_by(self, slot: int) -> int:
+        """Return how many responding members a member is connected to, including itself."""
+        missed = {peer.slot for peer in self.by_slot[slot].report.peers if not peer.is_connected}
+        return len(self.by_slot.keys() - missed)
 
     def silence_ms(self, slot: int) -> int | None:
         """Return how long ago any responding member last heard from the member in `slot`."""
@@ -407,6 +416,9 @@ def _no_primary_reason(answers: _Answers, claims: Sequence[Reply]) -> Reason:
         if one.report.undecided is not None:
             text = f"no primary, because no replica can read op {one.report.undecided.op:,}"
             return Reason(ReasonCode.UNDECIDED, text)
+    if all(answers.reached_by(slot) < quorum for slot in answers.by_slot):
+        text = f"no primary ({said}, but they are not connected to each other)"
+        return Reason(ReasonCode.NO_PRIMARY, text, remedy=_UNCONNECTED_REMEDY)
     return Reason(
         ReasonCode.NO_PRIMARY, f"no primary ({said}, but no replica has a quorum in its view)"
     )

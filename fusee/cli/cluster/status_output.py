@@ -299,7 +299,9 @@ def advice_on(view: GroupView) -> list[str]:
         )
         lines.append("If they are permanently lost, see: fusee cluster recover --help")
     elif ReasonCode.NO_PRIMARY in codes:
-        lines.append("A view change takes about a second at most: check again, or use --watch 1")
+        causes = [one for one in view.reasons if one.code is ReasonCode.NO_PRIMARY and one.remedy]
+        wait = "A view change takes about a second at most: check again, or use --watch 1"
+        lines += [line for line in remedy_lines(causes) or [wait] if line not in lines]
     elif view.primary is not None and codes.difference(ENGINE_CODES) and not view.spare:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
         lines.append(f"Losing one more replica stops commits{remedy}")

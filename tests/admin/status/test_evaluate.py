@@ -340,3 +340,14 @@ def test_a_replica_outside_the_view_is_cut_off_if_its_link_to_the_primary_is_sil
     view = look(heard(outsider), heard(primary), heard(standing(2, view=13)))
 
     assert codes(view) == [(code, "r0")]
+
+
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_a_group_without_a_primary_names_the_network_if_no_quorum_is_connected(is_connected):
+    def backup(slot):
+        return heard(standing(slot, peers=(PeerReport(0), PeerReport(3 - slot, is_connected))))
+
+    first = look(dead(0), backup(1), backup(2)).reasons[0]
+
+    assert first.code is ReasonCode.NO_PRIMARY
+    assert ("repair the network" in first.remedy) is not is_connected
