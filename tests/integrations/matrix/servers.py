@@ -17,6 +17,7 @@ from cluster.local.ports import free_ports
 from fusee.integrations.sqlalchemy import metadata
 from tests.support.waiting import wait_until
 
+DATABASE = "shop"
 PASSWORD = secrets.token_hex(16)
 SETTINGS = {
     "listen_addresses": HOST,
@@ -90,6 +91,12 @@ def column(connection, statement):
     return [row[0] for row in cursor] if cursor.description else None
 
 
+def end_other_sessions(connection):
+    others = "FROM pg_stat_activity WHERE datname = current_database() AND pid != pg_backend_pid()"
+    ended = column(connection, f"SELECT pid, pg_terminate_backend(pid) {others}")
+    wait_until(lambda: not {*ended} & {*column(connection, f"SELECT pid {others}")})
+
+
 class PostgreSQL(Server):
     def run(self, program, *arguments):
         command = [Path(os.environ["POSTGRESQL_HOME"], "bin", program), *arguments]
@@ -119,7 +126,7 @@ class PostgreSQL(Server):
 
 
 class Cluster:
-    """A primary, and at times a standby. Tests share it, and each gets a database of its own."""
+    """A primary, and at times a standby. Tests share it, one after the other."""
 
     def __init__(self, directory):
         self.directory = directory
@@ -135,17 +142,17 @@ class Cluster:
             "--encoding", "UTF8", "--no-locale", "--auth", "md5", "--pwfile", password,
         )  # fmt: skip
         server.start()
-        url = url_of(server.port, "template1").replace(":", "+psycopg:", 1)
+        server.query(f"CREATE DATABASE {DATABASE}")
+        url = url_of(server.port, DATABASE).replace(":", "+psycopg:", 1)
         with sa.create_engine(url, poolclass=sa.NullPool).begin() as connection:
             metadata.create_all(connection)
             connection.exec_driver_sql("CREATE TABLE entries (name TEXT)")
 
     @contextmanager
     def database(self):
-        """Create a database with Fusee's tables and the table `entries`, and yield its name."""
-        self.primary.query(f"CREATE DATABASE {(name := f'test{next(_numbers)}')}")
+        """Yield the name of the database with Fusee's tables and `entries`, and then reset it."""
         try:
-            yield name
+            yield DATABASE
         finally:
             if self.primary.process.poll() is not None:
                 self.primary.start()
@@ -153,7 +160,14 @@ class Cluster:
                 self.standby.close()
                 self.standby = None
                 self.primary.configure("synchronous_standby_names", "")
-            self.primary.query(f"DROP DATABASE {name} WITH (FORCE)")
+            self._reset()
+
+    def _reset(self):
+        alter = f"ALTER DATABASE {DATABASE}"
+        self.primary.query(f"{alter} RESET ALL; {alter} ALLOW_CONNECTIONS true")
+        with self.primary.connect(DATABASE) as connection:
+            end_other_sessions(connection)
+            connection.execute(f"TRUNCATE entries, {', '.join(metadata.tables)}")
 
     def add_standby(self, *, is_synchronous):
         self.standby = standby = PostgreSQL(self.directory)

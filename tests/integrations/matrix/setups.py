@@ -10,7 +10,7 @@ import sqlalchemy as sa
 
 from tests.integrations.apps import ASYNC, open_app, settled
 from tests.integrations.matrix.proxy import AFTER, Proxy
-from tests.integrations.matrix.servers import column, pgbouncer, url_of
+from tests.integrations.matrix.servers import column, end_other_sessions, pgbouncer, url_of
 
 DRIVERS = ("psycopg2", "psycopg", "psycopg_async", "asyncpg", "pg8000", "django", "django_pool")
 NO_TIMEOUT = "no_timeout"
@@ -95,6 +95,9 @@ class Site:
             for statement in (statements if self.setup.timeout == NO_TIMEOUT else ())
             if not any(one.startswith(statement) for one in reached)
         ]
+
+    def end_other_sessions(self):
+        end_other_sessions(self._own)
 
     def has_waiter(self):
         """Return whether a session waits for a lock."""

@@ -1,6 +1,7 @@
 """Exactly the committed rows of the outbox are delivered, once, wherever a connection breaks."""
 
 from contextlib import suppress
+from itertools import cycle
 
 from fusee import Engine
 from tests.integrations.matrix.pairs import covering_pairs
@@ -15,6 +16,9 @@ from tests.integrations.matrix.setups import (
 )
 from tests.integrations.matrix.workloads import Orders
 from tests.support.aio import in_loop, until
+
+ROWS = covering_pairs(TIMEOUTS, LEVELS, ROUTES, (AFTER, BEFORE, LATE))
+"""The drivers take turns. The tests of steps pair each driver with the other factors."""
 
 
 async def let_arrive(one):
@@ -58,7 +62,7 @@ async def violations_of_the_relay(cluster, setup):
             return await orders.violations(engine) + gaps
 
 
-@with_setups(covering_pairs(DRIVERS, TIMEOUTS, LEVELS, ROUTES, (AFTER, BEFORE, LATE)))
+@with_setups((driver, *row) for driver, row in zip(cycle(DRIVERS), ROWS))
 @in_loop
 async def test_a_committed_order_has_its_runs_whichever_statement_breaks(cluster, setup):
     assert await violations_of_the_relay(cluster, setup) == []

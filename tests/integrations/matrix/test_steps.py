@@ -22,9 +22,6 @@ from tests.support import children
 from tests.support.aio import in_loop, until
 
 WRITES = ("INSERT INTO FUSEE_RESULTS", "INSERT INTO ENTRIES", "COMMIT")
-END_OTHER_SESSIONS = """
-    SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
-    WHERE datname = current_database() AND pid != pg_backend_pid()"""
 
 
 async def pay(engine, payments, *breaks):
@@ -93,13 +90,21 @@ async def test_the_next_process_waits_for_a_commit_that_is_under_way(cluster, se
         payments, late = Payments(site), Break(LATE, "COMMIT")
         async with Engine.open(tmp_path, workflows=[payments.workflow], drain=0) as engine:
             await pay(engine, payments)
-            name = (await payments.start(engine, late)).id
-            await until(lambda: late.is_reached or name in payments.outcomes, every_s=0.002)
+            while not late.is_reached:  # On a slow machine, a timeout may fail a step before that.
+                name = (await payments.start(engine, late)).id
+                await until(lambda n=name: late.is_reached or n in payments.outcomes, every_s=0.002)
         await until(lambda: not site.has_waiter(), every_s=0.01)
 
         payments.connect()
         async with Engine.open(tmp_path, workflows=[payments.workflow]) as engine:
-            await finish(payments, engine.get(payments.workflow, name), [late])
+            run = engine.get(payments.workflow, name)
+
+            async def has_met_its_timeout():
+                return name in payments.outcomes or "timeout" in await reason_of(run)
+
+            if setup.timeout == "statement_timeout":  # The look-up has a `lock_timeout` of its own.
+                await until(has_met_its_timeout, every_s=0.01)
+            await finish(payments, run, [late])
 
         assert payments.violations() == []
 
@@ -115,7 +120,7 @@ async def test_a_step_stays_pending_and_says_why_while_its_commit_is_unknown(clu
             run = await payments.start(engine, lost)
             await until(lambda: lost.is_reached, every_s=0.002)
             cluster.primary.query(f"{allow} false")
-            site.query(END_OTHER_SESSIONS)
+            site.end_other_sessions()
             lost.released.set()
 
             await until(lambda: len(site.proxy.statements) > 1, every_s=0.01)  # It has tried twice.
