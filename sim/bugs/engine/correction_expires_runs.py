@@ -7,4 +7,4 @@ INSTEAD = """\
         if False:
 """
 LEVEL = "clocks"
-SCENARIO = "a_correction_returns_to_real_time"
+SCENARIO = "a_correction_outlasts_the_pause_of_retention"
