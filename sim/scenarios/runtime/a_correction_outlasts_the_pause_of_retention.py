@@ -8,7 +8,7 @@ from fusee.runtime.store_sync import retention_guard
 from sim.harness.clocks import HOUR_US, SECOND_US, ClockHarness
 
 PAUSE_S = 20
-"""In place of an hour, which would take long to simulate. The clocks are repaired before it ends."""
+"""An hour would take long to simulate. The clocks are repaired before this pause ends."""
 
 
 def play(play: ClockHarness) -> None:
