@@ -583,7 +583,7 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
             due_us = record.due_us  # Its start function is not retried any more.
         beat = history.heartbeats.get(position)
         attempt = run.in_flight.get(position) if isinstance(run, RunState) else None
-        codec = None
+        codec, last_error = None, failure_text(failed.failure) if failed else None
         if program is not None and record.op in (OpKind.WAIT, OpKind.COMPLETION):
             codec = cast("Wait", program.pending[position]).codec
         found.append(
@@ -593,7 +593,7 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
                 record.name,
                 failed.attempt + 1 if failed else 1,
                 instant(due_us) if due_us else None,
-                (attempt and attempt.waits_for) or (failed and failure_text(failed.failure)),
+                (attempt.waits_for if attempt else None) or last_error,
                 codec.label if codec is not None else None,
                 heartbeat_at=instant(beat.at_us) if beat else None,
                 details=text_of(beat.details) if beat and beat.details else None,
