@@ -50,15 +50,17 @@ def check_size(view: GroupView) -> None:
 
 
 def check_staying(view: GroupView, names: Collection[str]) -> None:
-    """Check that each member that stays answers and can write. Raises `CannotJoin`.
+    """Check that each member that stays answers, can write, and reaches the others that stay.
 
-    A member that only lags is no obstacle: the primary waits for it.
+    Raises `CannotJoin`. A member that only lags is no obstacle: the primary waits for it.
     """
-    for one in view.replicas:
-        if one.name in names:
-            continue
+    staying = [one for one in view.replicas if one.name not in names]
+    # A member that is down explains why the others have no connection to it.
+    for one in sorted(staying, key=lambda one: one.is_reachable):
         is_there = one.is_reachable and one.status not in NON_VOTING
         obstacle = one.write_obstacle if is_there else "does not answer as a member"
+        if missed := [name for name in one.unconnected if name not in names]:
+            obstacle = obstacle or f"has no connection to {' and '.join(missed)}"
         if obstacle:
             raise CannotJoin(
                 f"{one.name} would stay, but {obstacle}. Repair it first, or remove it instead of"

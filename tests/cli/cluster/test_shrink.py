@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.wire.admin_messages import RequestRefusal, Shrink
+from fusee.wire.admin_messages import PeerReport, RequestRefusal, Shrink
 from tests.support.fake_replicas import staged
 
 
@@ -33,6 +33,19 @@ def test_a_change_that_cannot_work_is_refused(fusee, size, changes, names, code,
         result = shrink(fusee, group, names)
 
     assert (result.exit_code, text in result.stderr) == (code, True)
+    assert not any(isinstance(question, Shrink) for _, question in group.asked)
+
+
+def test_replicas_that_stay_must_reach_each_other(fusee):
+    with staged(5) as group:
+        group.change(range(5), format_level=NEWEST_LEVEL)
+        peers = tuple(PeerReport(slot, is_connected=slot != 1, heard_ms=4) for slot in (1, 2, 3, 4))
+        group.change([0], peers=peers)
+
+        result = shrink(fusee, group, "r3,r4")
+
+    assert result.exit_code == 5
+    assert "r0 would stay, but has no connection to r1" in result.stderr
     assert not any(isinstance(question, Shrink) for _, question in group.asked)
 
 
