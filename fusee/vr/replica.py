@@ -395,6 +395,8 @@ class Replica:
                 dispatch.on_message(state, slot, message, ready)
             case EpochBegun():
                 pass  # This replica is in that epoch already.
+            case Ping():
+                pass  # Only the node uses it, to know that the connection works.
 
     def _on_exit_view(self, slot: int, message: ExitView, now_ns: int, ready: Ready) -> None:
         state = self.state
