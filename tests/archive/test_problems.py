@@ -7,7 +7,15 @@ import socket
 from cluster.local.ports import free_ports
 from fusee import BackupConfig, Engine
 from fusee.admin.status.problems import BACKUP_FAILING_S
-from tests.archive.helpers import archived, beside, document, open_engine, outage, report_when
+from tests.archive.helpers import (
+    archived,
+    beside,
+    document,
+    fusee,
+    open_engine,
+    outage,
+    report_when,
+)
 from tests.archive.shop import WORKFLOWS, invoice, order
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, let_pass
@@ -69,3 +77,20 @@ async def test_a_restored_engine_is_reported_until_its_remedy_is_run(url, tmp_pa
 
         await beside(document, "backup", "resume", "--dir", "new")
         await surfaces.agree_on()
+
+
+@in_loop
+async def test_stopping_a_run_during_the_pause_warns_of_its_children(url, tmp_path):
+    async with open_engine(tmp_path / "data", url) as engine:
+        await engine.start(invoice, "first")
+        await engine.start(invoice, "second")
+    document("backup", "restore", "new", "--url", url)
+
+    async with open_engine("new"):
+        during = await beside(fusee, "runs", "terminate", "first", "--dir", "new")
+        await beside(document, "backup", "resume", "--dir", "new")
+        after = await beside(fusee, "runs", "terminate", "second", "--dir", "new")
+
+    assert (during.exit_code, after.exit_code) == (0, 0)
+    assert "fusee runs terminate --query \"parent = 'ID'\"" in during.stderr
+    assert "children" not in after.stderr

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 import click
@@ -12,7 +13,7 @@ from fusee.api.encryption import REASON_DROPPED
 from fusee.api.requests import ControlRequest
 from fusee.cli.exit_codes import CommandFailed
 from fusee.cli.options import REASON, RUN_ID, output_option, run_option
-from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, print_warning, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import target_options
@@ -107,6 +108,8 @@ def _make_command(verb: _Verb) -> click.Command:
         else:
             bulk = BulkOptions(query, pause_s, is_agreed)
             _apply_to_matching(target, verb, reason, bulk, output)
+        if verb.name in ("cancel", "terminate"):
+            _warn_of_children(target, verb)
 
     return command
 
@@ -127,6 +130,17 @@ def _send(
         result = _send(target, verb, "", workflow_id, ordinal)
         print_note(f"{visible(workflow_id)}/{result.ordinal}: {REASON_DROPPED}")
         return result
+
+
+def _warn_of_children(target: Target, verb: _Verb) -> None:
+    """A paused engine delivers no message, and a child may start a step before it gets one."""
+    with suppress(CommandFailed):  # The request itself has succeeded.
+        if (info := target.info()) is not None and info.is_paused:
+            print_warning(
+                "the engine is paused, so children learn of this only after `fusee backup resume`,"
+                f" and may run a step first. To prevent that, {verb.name} them and their own"
+                f" children too: fusee runs {verb.name} --query \"parent = 'ID'\""
+            )
 
 
 def _has_no_worker(target: Target) -> bool:
