@@ -10,7 +10,16 @@ import asyncio
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from fusee import FuseeError
-from fusee.record.kinds import Action, Configured, Controlled, OpKind, Resumed, Scheduled, Status
+from fusee.record.kinds import (
+    Action,
+    Configured,
+    Controlled,
+    Debounced,
+    OpKind,
+    Resumed,
+    Scheduled,
+    Status,
+)
 from fusee.testing.world.outcome import Stuck
 from sim.checkers.run_states import misreported
 from sim.model.caller import address
@@ -111,7 +120,7 @@ class Clients:
             for key in self._open_runs():
                 actions = [record.action for record in self._records_of(key, Controlled)]
                 crashes = [record.crashes for record in self._records_of(key, Resumed)]
-                has_bug = b'"bug"' in self._ledger.facts.started[key].input
+                has_bug = b'"bug"' in self._input_of(key)
                 if actions.count(Action.PAUSE) > actions.count(Action.RESUME):
                     await self._send_once(self._caller.control("resume", *address(key)))
                 elif (has_bug and idle_s) or (crashes and crashes[-1] >= CRASHES_MAX - 1):
@@ -178,6 +187,11 @@ class Clients:
     def _records_of(self, key: str, kind: type[T]) -> list[T]:
         records = (pair for batch in self._ledger.facts.batches for pair in batch)
         return [record for run, record in records if run == key and isinstance(record, kind)]
+
+    def _input_of(self, key: str) -> bytes:
+        """Return the input that a run's code gets. A debounced start may have replaced it."""
+        later = [one for one in self._records_of(key, Debounced) if type(one) is Debounced]
+        return later[-1].input if later else self._ledger.facts.started[key].input
 
     def _newest(self, workflow_id: str) -> int:
         return self._ledger.facts.newest.get(workflow_id, 1)
