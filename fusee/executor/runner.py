@@ -766,13 +766,13 @@ class StepRunner:
         if attempt.is_in_doubt and not attempt.is_lost:
             self._timeouts.end(attempt)
             return
+        is_cancelled = attempt.is_stop_requested and attempt.asyncio_task is not None
         self._timeouts.end(attempt)
         attempt.task.is_partial = True
-        if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.
+        if not attempt.is_lost or not is_cancelled:  # An abandoned step outlives its run.
             self._request_stop(attempt, kills=True)
-        if attempt.is_lost:
-            return
-        self.has_overruns = True
-        self._reporter.fail(attempt, error)
+        if not attempt.is_lost:
+            self.has_overruns = True
+            self._reporter.fail(attempt, error)
         if attempt.task.pool and self._remote is not None:
             self._remote.on_expired(attempt)

@@ -157,8 +157,8 @@ def release_attempt(core: Core, attempt: AttemptState, *, is_forced: bool) -> No
     on_cancel = "wait" if is_forced else attempt.call.on_cancel
     if on_cancel == "abandon":
         core.steps.withdraw([attempt])
-    elif on_cancel == "wait" or not attempt.cancel_requested:
-        cancel_attempt(core, attempt)
+    elif on_cancel == "wait" or not attempt.cancel_requested or attempt.pool:
+        cancel_attempt(core, attempt)  # A step worker must hear that the run has ended (RP-11).
 
 
 def is_lost(task: StepTask) -> bool:

@@ -78,8 +78,31 @@ async def asking(ctx: Context, timeout: float) -> int:
         return await ctx.wait_for("never")
 
 
+@workflow
+async def leaving(ctx: Context, options: dict, is_remote: bool = True) -> None:
+    view = ctx.options(limit=ONE, **options)
+    op = view.step(embed, "tea") if is_remote else view.step(wait_for_ever)
+    await ctx.wait_for("stop")
+    op.cancel()
+    await ctx.wait_for("end")
+
+
+async def let_leave(run):
+    """Have a run of `leaving` cancel its step, and end in a later turn."""
+    for name in ("stop", "end"):
+        await pass_time(0.5)
+        await run.signal(name, None)
+    await run.result()
+
+
+async def wait_for_ever() -> None:
+    await asyncio.Event().wait()
+
+
 def opened(directory=":memory:"):
-    return Engine.open(directory, workflows=[embedding, rendering, chain, withdrawing, asking])
+    return Engine.open(
+        directory, workflows=[embedding, rendering, chain, withdrawing, asking, leaving]
+    )
 
 
 async def failure_of(run):
@@ -353,6 +376,30 @@ async def test_a_step_worker_hears_that_an_attempt_has_ended_only_if_no_run_wait
 
         reply = await in_time(worker.poll(0, [token]))
         assert (reply.stop, reply.ended) == ([token], [] if end == "cancellation" else [token])
+
+
+@pytest.mark.parametrize("options", [{"on_cancel": "try"}, {"on_cancel": "abandon", "timeout": 60}])
+@with_manual_time
+async def test_a_step_worker_hears_of_the_end_of_an_attempt_that_has_outlived_its_run(options):
+    async with opened() as engine:
+        run, worker = await engine.start(leaving, "a", options), ScriptedWorker(engine)
+        token, _ = await worker.take()
+
+        await let_leave(run)
+
+        await in_time(until(lambda: worker.poll(0, [token]), lambda reply: reply.ended))
+
+
+@with_manual_time
+async def test_an_abandoned_local_function_returns_its_permit_at_its_timeout():
+    async with opened() as engine:
+        run = await engine.start(leaving, "a", {"on_cancel": "abandon", "timeout": 60}, False)
+        await let_leave(run)
+        assert [limit.in_use for limit in await engine.limits.list()] == [1]
+
+        await pass_time(60)
+
+        assert [limit.in_use for limit in await engine.limits.list()] == [0]
 
 
 @with_manual_time
