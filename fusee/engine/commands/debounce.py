@@ -63,7 +63,7 @@ def debounce(
     _check(core, run, state, started)
     options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
     queue = _queue_of(core, started, following)
-    is_next = _has_begun(run, state, now_us) or not _is_fit(run, state, started, queue)
+    is_next = _has_begun(run, state, now_us) or not _is_fit(run, state, started, options, queue)
     if state.next_start is not None:
         is_next, since_us = True, state.next_start.since_us
     else:
@@ -144,15 +144,25 @@ def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
 
 
 def _is_fit(
-    run: RunState, state: ControlState, started: Started, queue: QueueOptions | None
+    run: RunState,
+    state: ControlState,
+    started: Started,
+    options: Configured,
+    queue: QueueOptions | None,
 ) -> bool:
     """Return whether a run may take a start's input, and will not end unless that start would.
 
-    A parent may stop its child, and a shorter `queue_timeout` would end the run too early.
+    A parent may stop its child, and a shorter `timeout` or `queue_timeout` would end the run too
+    early. In another queue or under another key, the input would escape the start's bounds.
     """
     if run.facts().version != started.version or run.facts().parent is not None:
         return False
-    own_us = 0 if state.queued is None else state.queued.options.timeout_us
+    if state.options.timeout_us and not 0 < options.timeout_us <= state.options.timeout_us:
+        return False
+    own = None if state.queued is None else state.queued.options
+    if queue is not None and (own is None or (own.name, own.key) != (queue.name, queue.key)):
+        return False
+    own_us = 0 if own is None else own.timeout_us
     return not own_us or (queue is not None and 0 < queue.timeout_us <= own_us)
 
 

@@ -24,6 +24,7 @@ from tests.support.aio import in_loop
 from tests.support.memory_worlds import MORNING_US, opened
 
 SINGLE = Queue("single", concurrency=1)
+KEYED = Queue("documents", concurrency_per_key=1)
 go = Signal[str]("go")
 
 
@@ -193,6 +194,36 @@ async def test_the_shorter_queue_timeout_of_an_earlier_start_does_not_end_the_la
         await blocker.signal(go, "end")
 
         assert (await world.finish(run.result()))[0] == "new"
+
+
+@pytest.mark.parametrize("timeout", [None, "1h"])
+@in_loop
+async def test_the_shorter_timeout_of_an_earlier_start_does_not_end_the_last_input(timeout):
+    async with opened(slow) as world:
+        view = world.engine.options(debounce="5s")
+        await view.options(timeout="1m").start(slow, "d", "old")
+
+        run = await view.options(timeout=timeout).start(slow, "d", "new")
+        await pass_time(world, 600)
+        await run.signal(go, "end")
+
+        assert await world.finish(run.result()) == "new"
+
+
+@pytest.mark.parametrize("earlier", [None, SINGLE.key("ben"), KEYED.key("anna")])
+@in_loop
+async def test_the_last_input_waits_for_a_slot_of_its_own_queue_and_key(earlier):
+    async with opened(slow, index) as world:
+        view = world.engine.options(queue=KEYED.key("ben"))
+        blocker = await view.start(slow, "blocker", "")
+        await world.engine.options(debounce="5s", queue=earlier).start(index, "d", "old")
+
+        run = await view.options(debounce="5s").start(index, "d", "new")
+        await pass_time(world, 5)
+        await pass_time(world, 55)
+        await blocker.signal(go, "end")
+
+        assert await world.finish(run.result()) == ("new", 60)
 
 
 @pytest.mark.parametrize("close_policy", ["terminate", "cancel"])
