@@ -8,10 +8,11 @@ import os
 import signal
 import ssl
 import sys
+import threading
 from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Literal, NoReturn
+from typing import TYPE_CHECKING, Literal
 
 import click
 
@@ -39,6 +40,8 @@ if TYPE_CHECKING:
     from fusee.sdk.step import StepSpec
 
 LOGGER = logger("fusee.work")
+EXIT_S_MAX = 5.0
+"""How long the exit handlers get while a function that was cut off still runs."""
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 
@@ -178,6 +181,8 @@ def work(
         for stop in STOP_SIGNALS:  # The next program would not know of a signal that is handled.
             signal.signal(stop, signal.SIG_DFL)
         end = _restart(directory, variables) if ends.empty() else ends.get()
+    if worker.has_functions:
+        _limit_exit(ExitCode.FAILED if isinstance(end, Exception) else ExitCode.OK)
     if isinstance(end, Exception):
         raise end
 
@@ -189,18 +194,33 @@ def _seconds_of(duration: str, option: str) -> float:
         raise click.BadParameter(str(error), param_hint=option) from None
 
 
-def _restart(directory: Path, variables: dict[str, str]) -> NoReturn:
-    """Execute the same command in this process. Python has no other way to end a thread."""
-    LOGGER.warning("the step worker restarts itself, to end its hung functions")
+def _flush_streams() -> None:
     for stream in (sys.stdout, sys.stderr):
         with suppress(OSError, ValueError):
             stream.flush()
+
+
+def _limit_exit(code: ExitCode) -> None:
+    """End the process in time. Python would wait for the threads of a function's executors."""
+    timer = threading.Timer(EXIT_S_MAX, os._exit, [code])
+    timer.daemon = True
+    timer.start()
+    _flush_streams()
+
+
+def _restart(directory: Path, variables: dict[str, str]) -> CommandFailed:
+    """Execute the same command in this process. Python has no other way to end a thread.
+
+    This returns only if it fails.
+    """
+    LOGGER.warning("the step worker restarts itself, to end its hung functions")
+    _flush_streams()
     try:
         os.chdir(directory)
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], variables)
     except OSError as error:
         text = f"cannot restart the step worker ({error}); start it again"
-        raise CommandFailed(ExitCode.FAILED, text) from None
+        return CommandFailed(ExitCode.FAILED, text)
 
 
 def _steps_of(modules: tuple[str, ...], pools: tuple[str, ...]) -> list[StepSpec]:

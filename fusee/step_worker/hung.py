@@ -5,6 +5,7 @@ cannot count. A function of a step that is only cancelled is never hung: its run
 
 Only a restart of the process ends a thread, and that must not interrupt other functions. The step
 worker therefore pauses, which means that it takes no attempts, and restarts when they have ended.
+If some outlast the pause, it takes attempts until those have ended, and then pauses twice as long.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from fusee.base.logging import logger
 from fusee.sdk.source import application_site
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable
+    from collections.abc import Awaitable, Iterable
     from types import FrameType
 
 LOGGER = logger("fusee.work")
@@ -56,9 +57,12 @@ class HungFunctions:
 
     def __init__(self, slots: int, kill_after_s: float) -> None:
         self._slots = slots
-        self._kill_after_s = kill_after_s
+        self.kill_after_s = kill_after_s
         self._stops: dict[Job, _Stop] = {}
+        self._pause_s = kill_after_s
         self._pause_until_s = 0.0
+        self._outlasting: set[Job] | None = None
+        """The functions that have outlasted the last pause and still run. None until it is over."""
         self.period_s = min(max(kill_after_s / 4, PERIOD_S_MIN), PERIOD_S_MAX)
         """How often to call `check` while `is_watching`."""
         self.jobs: set[Job] = set()
@@ -78,8 +82,8 @@ class HungFunctions:
             stop.refused_s = now_s
         return is_first
 
-    def check(self, now_s: float) -> None:
-        """Log what is new, and update `jobs` and `is_pausing`."""
+    def check(self, now_s: float, running: Iterable[Job]) -> None:
+        """Log what is new, and update `jobs` and `is_pausing`. A restart waits for `running`."""
         news: dict[Job, str] = {}
         for job, stop in list(self._stops.items()):
             if job.has_ended:
@@ -87,18 +91,26 @@ class HungFunctions:
                 self.jobs.discard(job)
             elif job in self.jobs:
                 continue
-            elif stop.refused_s is not None and now_s >= stop.refused_s + self._kill_after_s:
+            elif stop.refused_s is not None and now_s >= stop.refused_s + self.kill_after_s:
+                self._pause(now_s, self._pause_s if self.jobs else self.kill_after_s)
                 self.jobs.add(job)
-                self._pause_until_s = now_s + self._kill_after_s
                 news[job] = "it is hung, so the step worker restarts once its other steps end"
             elif not stop.is_reported and now_s >= stop.asked_s + WARN_AFTER_S:
                 stop.is_reported = True
                 news[job] = "it keeps its slot until it returns"
+        if self.jobs and now_s >= self._pause_until_s:
+            before = self._outlasting
+            self._outlasting = {job for job in running if before is None or job in before}
+            if not self._outlasting:
+                self._pause(now_s, 2 * self._pause_s)
         # A long step must not keep many free slots idle for the sake of a few hung ones.
         is_worth_it = now_s < self._pause_until_s or 2 * len(self.jobs) >= self._slots
         self.is_pausing = bool(self.jobs) and is_worth_it
         for job, consequence in news.items():
             _report(job, now_s - self._stops[job].asked_s, consequence)
+
+    def _pause(self, now_s: float, pause_s: float) -> None:
+        self._pause_s, self._pause_until_s, self._outlasting = pause_s, now_s + pause_s, None
 
 
 def _report(job: Job, waited_s: float, consequence: str) -> None:

@@ -60,6 +60,7 @@ from fusee.sdk.current import CURRENT, decode_details, encode_details
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
 from fusee.step_worker.hung import KILL_AFTER_S, HungFunctions
 from fusee.step_worker.items import ItemSender, check_nesting
+from fusee.step_worker.shared_loop import SharedLoop
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
@@ -71,6 +72,7 @@ if TYPE_CHECKING:
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
     from fusee.step_worker.connection import Answer, GivenAttempt, StepApi
+    from fusee.step_worker.hung import Job
 
     _Encrypt = Callable[[Kind, str, bytes], bytes]
 
@@ -128,6 +130,11 @@ class _Job(ObservedStep):
     def details(self) -> Any:
         """See `StepContext.details`."""
         return decode_details(bytes(self.call.details))
+
+    @property
+    def is_on_loop(self) -> bool:
+        """Whether the function needs the event loop to end."""
+        return not self.has_ended and inspect.isawaitable(self.runs_in)
 
     def heartbeat(self, details: object = None) -> None:
         """See `StepContext.heartbeat`."""
@@ -215,13 +222,15 @@ class StepWorker:
         self._jobs: dict[str, _Job] = {}
         self._queue: SimpleQueue[_Job | None] = SimpleQueue()
         self._threads: dict[threading.Thread, Connection] = {}
-        self._loop = asyncio.new_event_loop()
+        self._shared = SharedLoop(slots)
+        self._loop = self._shared.loop
+        self._is_loop_hung = False
         self._is_traced = has_provider()
         self._is_closing = self._is_closed = False
 
     def start(self) -> None:
         """Begin to poll."""
-        threading.Thread(target=self._run_loop, name="fusee-work-loop", daemon=True).start()
+        threading.Thread(target=self._shared.run, name="fusee-work-loop", daemon=True).start()
         threading.Thread(target=self._watch, name="fusee-work-watch", daemon=True).start()
         for work in (self._poll, self._renew, self._send_beats, *[self._fill_slot] * self._slots):
             connection = Connection(self._api)
@@ -257,19 +266,30 @@ class StepWorker:
         for connection in self._threads.values():
             connection.end()
             self._queue.put(None)
-        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._shared.stop()
         until_s = time.monotonic() + UNWIND_S
         for thread in self._threads:
             thread.join(max(0.0, until_s - time.monotonic()))
+
+    @property
+    def has_functions(self) -> bool:
+        """Whether a function still runs, or a call that one has left in a thread."""
+        with self._lock:
+            is_running = not all(job.has_ended for job in self._jobs.values())
+        return is_running or bool(self._shared.thread_calls)
 
     def _wait_idle(self, timeout_s: float) -> bool:
         with self._lock:
             return self._has_room.wait_for(lambda: not self._live_jobs(), timeout_s)
 
     def _live_jobs(self) -> list[_Job]:
-        """Return the attempts that are not hung."""
+        """Return the attempts that are not hung, and not on a loop that a hung one blocks."""
         with self._lock:
-            return [job for job in self._jobs.values() if job not in self._hung.jobs]
+            return [
+                job
+                for job in self._jobs.values()
+                if job not in self._hung.jobs and not (self._is_loop_hung and job.is_on_loop)
+            ]
 
     def _give_back(self) -> None:
         """Have the remaining attempts offered again at once, and not after a lease period."""
@@ -303,10 +323,6 @@ class StepWorker:
             self._on_failure(error)
         finally:
             connection.close()
-
-    def _run_loop(self) -> None:
-        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
-            runner.get_loop().run_forever()
 
     def _poll(self, connection: Connection) -> None:
         if connection.post("poll", {**self._wants, "slots": 1, "closing": True}):  # It never waits.
@@ -358,7 +374,10 @@ class StepWorker:
         hung = self._hung
         with self._lock:
             while not self._is_closed:
-                hung.check(time.monotonic())
+                now_s = time.monotonic()
+                hung.check(now_s, self._live_jobs())
+                blocker = self._shared.blocking_step(now_s, hung.kill_after_s)
+                self._is_loop_hung = blocker in hung.jobs
                 self._has_room.notify_all()
                 if hung.jobs and not (self._live_jobs() or self._is_closing):
                     self._is_closing = True
@@ -393,6 +412,10 @@ class StepWorker:
         """Ask a function to stop, and watch it. With `is_refused`, its outcome cannot count."""
         with self._lock:
             job.request_stop()
+            self._expect_end(job, is_refused=is_refused)
+
+    def _expect_end(self, job: Job, *, is_refused: bool) -> None:
+        with self._lock:
             if self._hung.watch(job, time.monotonic(), is_refused=is_refused):
                 self._has_stops.notify()
 
@@ -471,6 +494,9 @@ class StepWorker:
             return None, StepCancelled(f"step '{job.call.step}' {how}", not job.saw_stop)
         except BaseException as error:
             return None, error
+        finally:
+            for call in self._shared.abandon_threads(job) if job.is_stop_requested else ():
+                self._expect_end(call, is_refused=True)
 
     def _write(self, connection: Connection, job: _Job, document: bytes) -> bool:
         """Send a write until it is decided, and return whether it is recorded."""

@@ -1,5 +1,6 @@
 """`fusee work` as a real process, with functions that hang or kill it."""
 
+import asyncio
 import os
 import subprocess
 import sys
@@ -17,6 +18,8 @@ from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpac
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
+THREADS_PER_SLOT = min(32, os.cpu_count() + 4)
+"""The default of asyncio. The last release imports this module too, and lacks the constant."""
 LIFE = os.urandom(8).hex()
 """Differs after a restart, which keeps the process ID."""
 
@@ -36,6 +39,25 @@ def convert(folder: str, name: str) -> str:
     return LIFE
 
 
+@fusee.step(pool="gpu")
+async def fetch(folder: str, name: str, how: str) -> str:
+    """Call `convert` on the loop or in a thread, or exit. All of that happens in a further task."""
+
+    async def call():
+        if how == "exit":
+            sys.exit(2)
+        if how == "loop":
+            return convert(folder, name)
+        return await asyncio.to_thread(convert, folder, name)
+
+    return await asyncio.create_task(call())
+
+
+@workflow
+async def fetching(ctx: Context, folder: str, name: str, how: str) -> str:
+    return await ctx.step(fetch, folder, name, how)
+
+
 def calls_of(folder, name):
     path = Path(folder, name)
     return path.read_text().split() if path.exists() else []
@@ -53,7 +75,7 @@ async def converting(ctx: Context, folder: str, timeout: float | None = None) ->
 def served(step_lease):
     (port,) = free_ports(1)
     api, web = f"127.0.0.1:{port}", WebConfig(step_lease=step_lease)
-    with Engine.open(":memory:", workflows=[converting], api=api, web=web) as engine:
+    with Engine.open(":memory:", workflows=[converting, fetching], api=api, web=web) as engine:
         yield engine.sync, f"http://{api}"
 
 
@@ -109,3 +131,56 @@ def test_an_input_that_kills_a_step_worker_of_the_last_release_fails_only_its_st
 
     assert results == ["StepWorkerLost", calls_of(folder, "a")[2]]
     assert len(calls_of(folder, "fatal")) == len(calls_of(folder, "a")) == 3
+
+
+def test_a_task_that_exits_fails_only_its_own_step(tmp_path):
+    folder = str(tmp_path)
+    with served("10m") as (engine, url), working(url, tmp_path / "log"):
+        with pytest.raises(fusee.WorkflowFailed):
+            engine.run(fetching, "exits", folder, "exits", "exit")
+
+        assert [engine.run(fetching, "b", folder, "b", "loop")] == calls_of(folder, "b")
+
+
+@pytest.mark.slow
+def test_a_restart_does_not_wait_for_the_steps_whose_loop_a_hung_function_blocks(tmp_path):
+    folder, options = str(tmp_path), ("--slots=2", "--kill-after=0.1s")
+    with served("3s") as (engine, url), working(url, tmp_path / "log", *options) as child:
+        healthy = engine.start(fetching, "a", folder, "a", "thread")
+        wait_until(lambda: calls_of(folder, "a"), process=child)
+        hung = engine.start(fetching, "hung", folder, "hung", "loop")
+        wait_until(lambda: calls_of(folder, "hung"), process=child)
+
+        hung.terminate()
+        (tmp_path / "go").touch()
+
+        assert healthy.result() not in calls_of(folder, "hung")
+
+
+@pytest.mark.slow
+def test_a_restart_ends_the_thread_that_a_stopped_function_has_left_behind(tmp_path):
+    folder, log = str(tmp_path), tmp_path / "log"
+    with served("10m") as (engine, url), working(url, log, "--kill-after=0.1s") as child:
+        hung = engine.start(fetching, "hung", folder, "hung", "thread")
+        wait_until(lambda: calls_of(folder, "hung"), process=child)
+
+        hung.terminate()
+
+        wait_until(lambda: "restarts itself" in log.read_text(), process=child)
+    assert "step 'fetch' (hung/1/1) still runs at " in log.read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("slots", [1, THREADS_PER_SLOT + 1])
+def test_hung_threads_delay_neither_other_steps_nor_the_exit(tmp_path, slots):
+    folder, options = str(tmp_path), (f"--slots={slots}", "--drain=0.1s", "--kill-after=1h")
+    with served("10m") as (engine, url), working(url, tmp_path / "log", *options) as child:
+        for number in range(THREADS_PER_SLOT + 1):
+            hung = engine.start(fetching, f"hung-{number}", folder, "hung", "thread")
+            wait_until(lambda before=number: calls_of(folder, "hung")[before:], process=child)
+            if slots == 1:
+                hung.terminate()
+
+        child.terminate()
+
+        assert child.wait() == 0
