@@ -42,7 +42,7 @@ class Waiter(NamedTuple):
 
 
 class _Lane:
-    __slots__ = ("after", "in_memory", "key", "ring")
+    __slots__ = ("after", "in_memory", "is_new", "key", "ring")
 
     def __init__(self, ring: _Ring, key: int, after: Cursor | None) -> None:
         self.ring, self.key = ring, key
@@ -50,6 +50,8 @@ class _Lane:
         """The runs that only the store has come after this place. None if there are none."""
         self.in_memory: OrderedDict[RunKey, int] = OrderedDict()
         """The order of each run that is in memory."""
+        self.is_new = True
+        """Whether it has had no turn yet."""
 
 
 class _Sweep:
@@ -260,15 +262,18 @@ class QueuePolicy:
             ring.sweeps.popleft()
             return None
         turn.key = key + 1
-        if key in ring.lanes:
+        if (lane := ring.lanes.get(key)) is None:
+            lane = ring.lanes[key] = _Lane(ring, key, _FRONT)
+        elif lane.is_new:  # A new run must not cost the stored ones of its key their turn.
+            ring.turns.remove(lane)
+        else:
             return None  # It has its own turn.
-        lane = ring.lanes[key] = _Lane(ring, key, _FRONT)
         ring.turns.appendleft(lane)
         return lane
 
     def _visit(self, lane: _Lane) -> Waiter | None:
         """End the turn of the first lane of a ring, and return its first run if that has room."""
-        ring = lane.ring
+        ring, lane.is_new = lane.ring, False
         if 0 < self.rule.concurrency_per_key <= self._slots_by_key[lane.key]:
             ring.turns.popleft()
             self._blocked.setdefault(lane.key, []).append(lane)

@@ -151,6 +151,25 @@ async def test_each_key_has_one_turn_in_each_round(tmp_path, lanes_max, restarts
 
 
 @in_loop
+async def test_a_start_after_a_restart_does_not_cost_its_key_a_turn(tmp_path):
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        await engine.queues.pause(LINE)
+        for key in "ab":
+            await engine.options(queue=LINE.key(key)).start(task, f"{key}-0", True)
+        await leave_memory(engine)
+
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        await engine.queues.resume(LINE)
+        await until(lambda: order, every_s=0.001)
+        await enqueue(engine, ["a-1", "b-1"])
+
+        await engine.get(task, order[0]).signal(go)
+        await until(lambda: order[1:], every_s=0.001)
+
+    assert sorted(order) == ["a-0", "b-0"]
+
+
+@in_loop
 async def test_slots_that_only_the_store_has_are_counted_after_a_restart_and_a_rebuild(tmp_path):
     async with Engine.open(tmp_path, workflows=[task]) as engine:
         first = await engine.start(task, "first", True)
