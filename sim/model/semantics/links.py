@@ -153,7 +153,8 @@ class Links:
                 errors.add("WorkflowFinished")  # No code is left that could read the signal.
         require(error in errors, f"the message should end with one of {errors}")
         # After a reset, the same instruction may send the same value again in this batch.
-        ids = sender.key_of(op.position), f"{sender.key}/{op.position}"
+        callers = sender, sender.original_of(op)[0]
+        ids = sender.key_of(op.position), *(f"{one.key}/{op.position}" for one in callers)
         arrivals = [
             (run, signal)
             for run, signal in received

@@ -214,6 +214,13 @@ class RunModel:
             return self.previous.key_of(position)
         return f"{self.key}/{position}"
 
+    def original_of(self, op: Operation) -> tuple[RunModel, Operation]:
+        """Return the run that has made a call, and its operation. Resets may have copied it."""
+        source = self.source or self.previous
+        if source and self.reset and op.position < self.reset.position:
+            return source.original_of(source.operations.get(op.position, op))
+        return self, op
+
     def is_open_at(self, index: int) -> bool:
         """Return whether the chain is open as far as this run goes. A successor leaves no gap."""
         closed = self.closed

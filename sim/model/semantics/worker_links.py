@@ -25,14 +25,7 @@ class WorkerLinks(Links):
     def window(self, op: Operation, receipt: Event) -> range:
         """See `Links.window`. If a reset has copied the call, the original may have been sent."""
         run = next(run for run, one in self._operations if one is op)
-        while (
-            run.reset
-            and op.position < run.reset.position
-            and (source := run.source or run.previous)
-        ):
-            run = source
-            op = run.operations.get(op.position, op)
-        return range(op.called_index, receipt.batch.stop)
+        return range(run.original_of(op)[1].called_index, receipt.batch.stop)
 
     def start_of(self, child: RunModel) -> Operation | None:
         """See `Links.start_of`. It may be a call without a receipt."""
