@@ -16,6 +16,9 @@ from msgspec import Struct
 
 PowerLossProtection = Literal["yes", "no", "unknown"]
 
+_FEW_INODES = 100
+_BYTES_PER_INODE_MAX = 16 << 20
+"""With this much for each free inode, a disk is nearly full while a few files still fit."""
 _OCTAL = re.compile(r"\\([0-7]{3})")
 _SYS_BLOCK = Path("/sys/dev/block")
 
@@ -59,9 +62,13 @@ def free_bytes(place: Path | int) -> int:
     """Return a file system's free space for an ordinary user, given a path or a descriptor.
 
     A file system without a size limit, such as some tmpfs mounts, reports 0 and counts as endless.
+    Space counts only as far as there are inodes for the files that would use it.
     """
     numbers = os.statvfs(place)
-    return numbers.f_bavail * numbers.f_frsize if numbers.f_blocks else UNLIMITED_BYTES
+    free = numbers.f_bavail * numbers.f_frsize if numbers.f_blocks else UNLIMITED_BYTES
+    if numbers.f_files > 0 and 0 <= numbers.f_favail < _FEW_INODES:  # Btrfs reports no inodes.
+        return min(free, numbers.f_favail * _BYTES_PER_INODE_MAX)
+    return free
 
 
 def mount_of(path: str, mounts: list[Mount]) -> Mount:

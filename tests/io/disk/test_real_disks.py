@@ -66,6 +66,18 @@ def test_a_file_that_finds_no_space_leaves_nothing_and_ends_nothing(mounted, met
     device.close()
 
 
+def test_a_file_system_is_nearly_full_before_its_last_inode_is_used(mounted):
+    place = mounted("tmpfs", "size=1g,nr_inodes=40")
+    device = FileDevice(place, candidate_methods()[-1], 0)
+    assert not is_storage_low(device)
+
+    for number in range(30):
+        (place / str(number)).touch()
+
+    assert is_storage_low(device)
+    device.close()
+
+
 def test_a_file_system_without_a_size_is_not_full(mounted):
     place = mounted("tmpfs", "size=0")
     assert os.statvfs(place).f_bavail == 0
