@@ -159,6 +159,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     deadlocks: list[str] = []
     """The members of each cycle of runs that wait for each other's slots (QU-16)."""
     certificates: PortCertificates = PortCertificates()
+    is_disk_hung: bool = False
+    """Whether a write to its log has not returned for seconds."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

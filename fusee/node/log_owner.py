@@ -100,6 +100,7 @@ class ReplicaLogOwner:
         failure = self.storage.failed
         if failure is not None:
             raise failure
+        self.state.is_disk_hung = self._submitter.is_hung()
         self._maintenance.tick()
         if self.storage.failed is None:
             self._check_log()

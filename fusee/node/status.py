@@ -266,6 +266,7 @@ class StatusTracker:
             is_disputed=self._disputed_op > 0,
             is_drained=state.is_drained,
             is_store_stuck=state.is_store_stuck,
+            is_disk_hung=state.is_disk_hung,
             refused=dict(self.refused),
             member_count=state.member_count,
             views_begun=dict(self._views_begun),

@@ -80,6 +80,7 @@ class OwnerTarget:
             stall_suspects=0 if guard is None else guard.stall_suspects,
             deadlocks=[] if runtime.core.queues is None else [*runtime.core.queues.deadlocks()],
             is_storage_full=runtime.core.storage_full,
+            is_disk_hung=runtime.backend.is_disk_hung(),
             backup_failing_s=0.0 if archive is None else archive.failing_s,
             backup_error=runtime.archive_error,
             backup_loss_age_s=None if archive is None else archive.loss_age_s,

@@ -74,6 +74,7 @@ class HealthMonitor:
             time_ahead_us=backend.node.ahead_us(),
             ignored_jump_us=backend.node.ignored_jump_us(),
             is_storage_full=runtime.core.storage_full,
+            is_disk_hung=backend.is_disk_hung(),
             leads=controller.leads,
             has_quorum=backend.node.may_act_until_ns > self._clock.monotonic_ns(),
             lag_ms=0.0 if status is None else self._lag_ms(status, controller),

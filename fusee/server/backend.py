@@ -69,6 +69,7 @@ class ServerBackend:
         self.device = inner.device
         self.yield_gil = inner.yield_gil
         self.measure = inner.measure
+        self.is_disk_hung = inner.is_disk_hung
         self.status = inner.status
         self.distrust = inner.distrust
         self.release = inner.release

@@ -102,7 +102,8 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
         echo_ns=state.echo_ns,
         lag_ns=state.lag_ns,
         echo_us=state.echo_us,
-        has_room=not (state.is_full or state.is_store_stuck) and state.checkpoints.fetch is None,
+        has_room=not (state.is_full or state.is_store_stuck or state.is_disk_hung)
+        and state.checkpoints.fetch is None,
         checkpoint=state.checkpoints.own,
         is_unfit=state.is_unfit,
         is_drained=state.is_drained,

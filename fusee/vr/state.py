@@ -257,6 +257,8 @@ class ReplicaState(LocalState, msgspec.Struct):
     """Whether the local disk has no room for new work."""
     is_store_stuck: bool = False
     """Whether the local run store is far behind and makes no progress, so new work would wait."""
+    is_disk_hung: bool = False
+    """Whether a write to the local log has not returned for seconds."""
     roomy: set[int] = set()
     """The backups whose last ack said that they could lead at once (GN-10)."""
     is_unfit: bool = False

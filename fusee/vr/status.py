@@ -160,6 +160,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """The settings on which it and the members that are connected to it disagree (AD-21)."""
     log_fault: str = ""
     """Why its next open would rebuild or refuse its log, if it knows a reason (H-13)."""
+    is_disk_hung: bool = False
+    """Whether a write to its log has not returned for seconds."""
 
 
 class ViewChange(msgspec.Struct, frozen=True):

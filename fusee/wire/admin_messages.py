@@ -397,6 +397,8 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """The first ops of its log that it cannot read, and that its checkpoint does not cover."""
     views_failed: Number = 0
     """How many views in a row it has entered without joining them; 0 in status normal."""
+    is_disk_hung: bool = False
+    """Whether a write to its log has not returned for seconds."""
 
 
 class ViewBegun(AdminMessage, frozen=True):

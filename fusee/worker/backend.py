@@ -192,6 +192,10 @@ class WorkerBackend:
     def measure(self, measurements: Measurements) -> None:
         """Do nothing: the server measures its log."""
 
+    def is_disk_hung(self) -> bool:
+        """Return False: the server has the disk."""
+        return False
+
     def status(self) -> None:
         """Return None: a worker is no replica."""
 

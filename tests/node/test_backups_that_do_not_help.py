@@ -48,6 +48,7 @@ def test_a_backup_that_is_cut_off_from_its_primary_either_way_is_none_to_spare(i
     [
         ("is_full", "disk_full", "has a full disk"),
         ("is_store_stuck", "store_stuck", "cannot write its run store"),
+        ("is_disk_hung", "disk_hung", "has a disk that hangs"),
     ],
 )
 def test_a_backup_that_cannot_keep_writing_counts_for_no_decision_and_is_not_ready(

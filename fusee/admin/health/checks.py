@@ -89,6 +89,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """The size of a jump of the clocks that the engine does not follow yet."""
     is_storage_full: bool = False
     """The engine refuses starts for lack of disk space."""
+    is_disk_hung: bool = False
+    """Whether a write to its log has not returned for seconds."""
     server_trouble: str | None = None
     """Why a worker or client has no session with its server, or ""; None for other engines."""
 
@@ -256,6 +258,8 @@ def _storage(vitals: Vitals, asked: ProbeOptions) -> str:
         return "its disk has no room for new work"
     if status is not None and status.is_store_stuck:
         return "its run store cannot be written"
+    if status is not None and status.is_disk_hung:
+        return "a write to its disk has not returned"
     return ""
 
 

@@ -67,12 +67,13 @@ class EngineStatus(NamedTuple):
 
 async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> EngineStatus:
     """Count the runs of an engine that belongs to no group, and return its status."""
-    runs = await _count_runs(count)
+    runs = None if info.is_disk_hung else await _count_runs(count)  # It would wait for the disk.
     facts = replace(
         _facts_of(info, runs),
         is_storage_full=info.is_storage_full,
+        is_disk_hung=info.is_disk_hung,
         certificates=info.certificates,
-        failing_schedules=await failing_schedules(find),
+        failing_schedules=() if info.is_disk_hung else await failing_schedules(find),
     )
     return EngineStatus(info, runs, problems_of(facts))
 

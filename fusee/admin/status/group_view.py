@@ -38,7 +38,11 @@ _LEAD_OBSTACLES = {
     WRONG_KEYS: "has other encryption keys",
     NOT_LISTENING: "lacks server.listen, so workers cannot reach it over TCP",
 }
-_WRITE_OBSTACLES = {"full": "has a full disk", "store_stuck": "cannot write its run store"}
+_WRITE_OBSTACLES = {
+    "full": "has a full disk",
+    "store_stuck": "cannot write its run store",
+    "disk_hung": "has a disk that hangs",
+}
 
 
 def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
@@ -50,6 +54,7 @@ def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
         "full": replica.is_full,
         "disputed": replica.is_disputed,
         "store_stuck": replica.is_store_stuck,
+        "disk_hung": replica.is_disk_hung,
         BLOCKED: replica.is_blocked,
         WRONG_KEYS: bool(replica.key_problem),
         NOT_LISTENING: replica.lacks_listener,
@@ -93,6 +98,8 @@ class ReasonCode(StrEnum):
     """The replica has seen run stores differ, and no quorum has confirmed one of them yet."""
     DISK_FULL = "disk_full"
     """The replica's disk is nearly full. A primary in this state refuses starts."""
+    DISK_HUNG = "disk_hung"
+    """A write to the log has not returned. A primary commits only while a quorum of others can."""
     STORE_STUCK = "store_stuck"
     """The replica's run store cannot be written. A primary in this state delays new work."""
     CLOCK_APART = "clock_apart"

@@ -226,6 +226,8 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
         return stopped_replica_problem(name, replica.certificate_expired_at_s)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
+    if "disk_hung" in replica.flags:  # This also keeps it from joining a view.
+        return Reason(ReasonCode.DISK_HUNG, f"disk of {name} hangs", name)
     if CUT_OFF in replica.flags:
         return Reason(ReasonCode.REPLICA_CUT_OFF, f"{name} cut off from the primary", name)
     if replica.status != ReplicaCondition.NORMAL:

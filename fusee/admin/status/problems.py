@@ -94,7 +94,11 @@ _REMEDIES = {
     ReasonCode.STORES_DIFFER: "Bring back the missing replicas, so that a quorum can confirm one"
     " run store: " + _WATCH,
     ReasonCode.DISK_FULL: "Free space on the disk of {name} or enlarge it, but delete no file of"
-    " its data directory. To move it to another disk: " + _REPLACE + " --yes",
+    " its data directory. It may also be out of inodes. To move it to another disk: "
+    + _REPLACE
+    + " --yes",
+    ReasonCode.DISK_HUNG: "A write of {name} has not returned. Check its disk and its kernel log,"
+    " and stop no other replica. If it is the primary: fusee cluster failover",
     ReasonCode.STORE_STUCK: "Check the disk of {name}. To move it to another disk: "
     + _REPLACE
     + " --yes",
@@ -172,9 +176,13 @@ _REMEDIES = {
     " Find out what removed its objects, such as a lifecycle rule or a lost mount. To see what can"
     " still be restored: fusee backup status",
 }
+_STANDALONE_HUNG_REMEDY = (
+    "Nothing commits until a write returns. Check the disk and the kernel log, and whether a"
+    " snapshot has left the file system frozen. Then: fusee cluster check"
+)
 _STANDALONE_DISK_REMEDY = (
     "Starts are refused. Free space on the disk or enlarge it, but delete no file of the data"
-    " directory. To see what uses it: df -h"
+    " directory. It may also be out of inodes. To see what uses it: df -h"
 )
 
 
@@ -185,6 +193,8 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     is_paused: bool = False
     is_storage_full: bool = False
     """Only for a standalone engine. In a group, a full disk is a problem of its replica."""
+    is_disk_hung: bool = False
+    """Also only for a standalone engine."""
     time_ahead_us: int = 0
     """How far the engine's time is ahead of its clocks."""
     ignored_jump_us: int = 0
@@ -218,6 +228,8 @@ def remedy_of(reason: Reason) -> str:
 def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if facts.is_blocked:
         yield Reason(ReasonCode.ENGINE_BLOCKED, "the primary's event loop does not answer")
+    if facts.is_disk_hung:
+        yield Reason(ReasonCode.DISK_HUNG, "disk hangs", remedy=_STANDALONE_HUNG_REMEDY)
     if facts.ignored_jump_us:
         text = f"clock jumped {lead_text(facts.ignored_jump_us)} ahead"
         yield Reason(ReasonCode.CLOCK_JUMPED, text)

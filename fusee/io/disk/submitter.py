@@ -44,6 +44,8 @@ OnDone = Callable[[BaseException | None], None]
 
 
 _Write = tuple[str, int, "bytes | memoryview", OnDone]
+HUNG_WRITE_NS = 5_000_000_000
+"""A disk hangs if one write has been in flight for this long."""
 _BEGIN_S_MAX = 0.001
 """How long the owner waits for the writer to start. It needs about 30 us if a CPU is free."""
 _YIELD_S = 0.00005
@@ -79,6 +81,7 @@ class DeviceSubmitter:
         self._due_ns = device.flush_ns * _DUE_NUMERATOR // _DUE_DENOMINATOR
         self._yield_every_ns = device.flush_ns // _YIELDS_A_FLUSH
         self._yield_at_ns = 0
+        self._handed_over_ns = 0
         # The lock on which the owner waits. Only the owner acquires it, and the writer releases it.
         self._signal = threading.Lock()
         self._signal.acquire()
@@ -102,6 +105,7 @@ class DeviceSubmitter:
             measurements.written_bytes += len(data)
         start_ns = self._clock_ns()
         if self.mode.uses_thread(start_ns) and self._has_thread():
+            self._handed_over_ns = start_ns
             self._hand_over((file, offset, data, on_done))
             return
         try:
@@ -118,6 +122,14 @@ class DeviceSubmitter:
         if now_ns - start_ns > WRITE_NS_INLINE_MAX:
             self.mode.on_slow_inline_write(now_ns)
         on_done(None)
+
+    def is_hung(self) -> bool:
+        """Return whether the thread's write is overdue. Any thread may call this.
+
+        An inline write that hangs blocks the owner, which shows in other ways.
+        """
+        due_ns = self._clock_ns() - HUNG_WRITE_NS
+        return self.busy and self._ended is None and self._handed_over_ns <= due_ns
 
     def yield_gil(self) -> None:
         """Let the writer thread have the GIL if it may need it. Call after each turn."""

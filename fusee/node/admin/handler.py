@@ -158,6 +158,7 @@ class AdminHandler:
             repaired_at_us=status.repaired_at_us,
             is_disputed=status.is_disputed,
             is_store_stuck=status.is_store_stuck,
+            is_disk_hung=status.is_disk_hung,
             log_fault=status.log_fault,
             refused=status.refused,
             silence_ms=round(status.silence_ms),

@@ -98,6 +98,10 @@ class Backend(Protocol):
         """Record metrics of the log and the connections from now on."""
         ...
 
+    def is_disk_hung(self) -> bool:
+        """Return whether a write to the log has not returned for seconds. Thread-safe."""
+        ...
+
     def status(self) -> NodeStatus | None:
         """Return the replica's status in its group, or None if standalone. Thread-safe."""
         ...

@@ -302,6 +302,10 @@ class ReplicatedBackend:
         if isinstance(cause, DamagedTable):
             self.store.mark_damaged()
 
+    def is_disk_hung(self) -> bool:
+        """See `Backend.is_disk_hung`."""
+        return self.thread.node.replica.state.is_disk_hung
+
     def status(self) -> NodeStatus:
         """See `Backend.status`."""
         return self.thread.status()

@@ -172,6 +172,10 @@ class StandaloneBackend(msgspec.Struct):
         if self.submitter is not None:
             self.submitter.measurements = measurements
 
+    def is_disk_hung(self) -> bool:
+        """See `Backend.is_disk_hung`."""
+        return self.submitter is not None and self.submitter.is_hung()
+
     def status(self) -> None:
         """Return None: a standalone engine belongs to no group."""
 

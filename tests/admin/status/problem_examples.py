@@ -87,6 +87,7 @@ EXAMPLES = {
     ReasonCode.REPLICA_BEHIND: peers(lag=9, lag_ms=9e3),
     ReasonCode.STORES_DIFFER: node(is_disputed=True),
     ReasonCode.DISK_FULL: node(is_full=True),
+    ReasonCode.DISK_HUNG: node(is_disk_hung=True),
     ReasonCode.STORE_STUCK: node(is_store_stuck=True),
     ReasonCode.CLOCK_APART: peers(clock_ms=-9e3),
     ReasonCode.ENGINE_BLOCKED: engine(loop_silent_ms=9e3),
