@@ -38,7 +38,7 @@ from fusee.node.engine_monitor import EngineMonitor
 from fusee.node.group_clock import ClockSkewMonitor
 from fusee.node.group_node import GroupNode
 from fusee.node.lag import LagProbe
-from fusee.node.stalled_connections import StallDetector
+from fusee.node.stalled_connections import CallStallDetector, StallDetector
 from fusee.vr.status import Cause
 
 if TYPE_CHECKING:
@@ -170,6 +170,7 @@ class NodeThread:
         self._checkpoint_jobs: SerialExecutor
         self._peers: Peers
         self._stalls: StallDetector
+        self._call_stalls: CallStallDetector
         self._clocks: ClockSkewMonitor
         self._reporter: ChangeReporter
         self._history_writer = SerialExecutor(
@@ -377,6 +378,7 @@ class NodeThread:
             self.node.tracker.refused = self._peers.refused
             self.node.tracker.certificate_ends_s = self._peers.certificate_ends_s
             self._stalls = StallDetector(opened.state, self.node.tracker.heard_ns, self._peers)
+            self._call_stalls = CallStallDetector(opened.state, self.calls, self._peers.refused)
             try:
                 bound = await self.addresses.listen(self._peers, host, port)
                 self.node.tracker.unbound_address = self._peers.unbound_address
@@ -448,6 +450,7 @@ class NodeThread:
         self._report_views()
         self._reporter.check_quorum(now_ns)
         self._stalls.tick(now_ns)
+        self._call_stalls.tick(now_ns)
         if self._tls is not None:
             self._tls.tick(clock.wall_us() / 1e6)
             self._peers.tick()

@@ -11,6 +11,8 @@ Backups need each other only for an election, so the protocol leaves their conne
 ping each other, so that they notice a stall beforehand. If no new connection works either, the
 status reports them as unconnected (AD-9).
 
+A connection for forwarded calls is idle between calls, and can stall alone. It has its own pings.
+
 The detector samples what the node records anyway, so it adds no work to a message.
 """
 
@@ -29,7 +31,10 @@ from fusee.vr.state import ReplicaStatus
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from fusee.io.net.peer_connection import PeerConnection
     from fusee.io.net.peers import Peers
+    from fusee.io.net.refusal_counter import RefusalCounter
+    from fusee.io.net.rpc import RpcTransport
     from fusee.vr.state import ReplicaState
 
 CHECK_NS: Final = 500_000_000
@@ -99,6 +104,34 @@ class StallDetector:
             for slot in state.others
             if slot != state.primary and self._peers.readable_level(slot) >= FormatLevel.PINGS
         ]
+
+
+class CallStallDetector:
+    """Pings the connections for forwarded calls, and closes those on which nothing arrives."""
+
+    def __init__(self, state: ReplicaState, calls: RpcTransport, refused: RefusalCounter) -> None:
+        self._state = state
+        self._calls = calls
+        self._refused = refused
+        self._pinged_ns = 0
+        self._silences: dict[PeerConnection, tuple[object, int]] = {}
+        """The progress of each connection, and for how long that has not changed."""
+
+    def tick(self, now_ns: int) -> None:
+        """Call on every tick. A round counts as `PING_NS`, also after a pause of this process."""
+        if now_ns - self._pinged_ns < PING_NS:
+            return
+        self._pinged_ns = now_ns
+        self._calls.ping()
+        earlier, self._silences = self._silences, {}
+        for connection, progress in self._calls.progress().items():
+            last, length_ns = earlier.get(connection, (None, 0))
+            length_ns = length_ns + PING_NS if progress == last else 0
+            self._silences[connection] = progress, length_ns
+            if length_ns >= PING_NS + _limit_ns(self._state):
+                text = f"no call or ping has arrived for {length_ns / 1e9:.0f} s"
+                self._refused.note(connection.address, "stalled", f"{text}, so it is replaced")
+                connection.abort()
 
 
 def _awaited(state: ReplicaState, pinged: list[int], now_ns: int) -> list[int]:

@@ -6,15 +6,17 @@ import asyncio
 from contextlib import AsyncExitStack
 
 import pytest
+from msgspec.structs import replace
 
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.rpc import RpcTransport
-from fusee.node.stalled_connections import StallDetector
+from fusee.node.stalled_connections import PING_NS, CallStallDetector, StallDetector
 from fusee.vr.messages import Ping, encode
 from fusee.vr.state import ProtocolTiming, ReplicaStatus
 from fusee.wire.session import message_frame
 from tests.io.net.test_peers import Replica, view
+from tests.io.net.test_rpc import ENDED, caller, listener
 from tests.node.groups import MS, Desk, Group
 from tests.support.aio import in_loop, until
 from tests.support.node_threads import Member, primary
@@ -208,3 +210,41 @@ async def test_a_group_commits_again_after_its_proxies_have_stalled():
 
         await (await primary(members)).commit(b"after")
         assert any(member.thread.node.tracker.refused.get("stalled") for member in members)
+
+
+@in_loop
+async def test_a_connection_for_calls_stays_while_pings_arrive_and_is_then_replaced_alone():
+    state = watched_group()[0].state
+    async with listener() as (b, addresses), caller(addresses) as a:
+        b.listen()
+        detector = CallStallDetector(state, a.lines, a.peers.refused)
+        await until(lambda: a.lines.progress() and b.lines.progress())
+        for number in range(1, 10):
+            before = a.lines.progress()
+            b.lines.ping()
+            await until(a.lines.progress, before.__ne__)
+            detector.tick(number * PING_NS)
+        assert (a.heard, b.heard, a.peers.refused) == ([], [], {})
+
+        for number in range(10, 14):
+            detector.tick(number * PING_NS)
+
+        await until(lambda: a.heard == [(1, ENDED)] and a.lines.send(1, b"again"))
+        await until(lambda: (0, b"again") in b.heard)
+        assert (a.peers.refused, a.went) == ({"stalled": 1}, [])
+
+
+@in_loop
+async def test_an_earlier_release_neither_gets_nor_owes_pings_for_calls():
+    async with listener() as (b, addresses), caller(addresses) as a:
+        b.listen()
+        await until(lambda: b.lines.send(0, b"first"))
+        (session,) = (one.session for one in b.lines.progress())
+        session.peer = replace(session.peer, readable_level=FormatLevel.PINGS - 1)
+
+        b.lines.ping()
+        b.lines.send(0, b"second")
+
+        await until(lambda: len(a.heard) == 2)
+        assert [one.pings for one in a.lines._channels.values()] == [0]
+        assert b.lines.progress() == {}

@@ -263,7 +263,7 @@ class Peers:
     def close_stalled(self, slot: int, silent_s: float) -> None:
         """Close the connections to a silent member, so that new ones are opened (GN-22).
 
-        The connection for calls takes the same path, and its own silence proves nothing.
+        The connection for calls takes the same path, and has no pings from an earlier release.
         """
         text = f"nothing has arrived for {silent_s:.0f} s, so this replica reconnects"
         self.refused.note(self._up[slot].address, "stalled", text)

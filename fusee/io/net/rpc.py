@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import (
     CALL_BYTES_PER_ITERATION_MAX,
     CALLS_PER_ITERATION_MAX,
@@ -23,7 +24,7 @@ from fusee.base.limits import (
 )
 from fusee.io.host.wakeup import Wakeup
 from fusee.wire.frame import BadFrame, WireFrameFault
-from fusee.wire.session import SessionEnd, call_frame, verify_body
+from fusee.wire.session import CHECKSUM_SIZE, SessionEnd, call_frame, verify_body
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -46,6 +47,7 @@ class RpcChannel:
         "is_end_reported",
         "is_paused",
         "outbox",
+        "pings",
         "queued_bytes",
         "received_bytes",
         "slot",
@@ -67,6 +69,7 @@ class RpcChannel:
         self.inbox: deque[bytes] = deque()
         self.received_bytes = 0
         self.written_bytes = 0
+        self.pings = 0
         self.is_paused = False
         self.has_ended = False
 
@@ -76,6 +79,9 @@ class RpcTransport:
 
     def __init__(self, group_id: bytes, wake_application: Wake, wake_node: Wake) -> None:
         self._group_id = group_id
+        self._ping = call_frame(group_id, b"")
+        """A frame without a call. It shows only that its connection works (GN-22)."""
+        self._ping_body = self._ping[-CHECKSUM_SIZE:]
         self._up = Wakeup(wake_application, self._deliver)
         self._down = Wakeup(wake_node, self._serve)
         self._new: deque[RpcChannel] = deque()
@@ -184,6 +190,9 @@ class RpcTransport:
     def on_received(self, connection: PeerConnection, body: bytes) -> None:
         """Queue a member's message for the application."""
         channel = self._channels[connection]
+        if body == self._ping_body:
+            channel.pings += 1
+            return
         channel.received_bytes += _weight(body)
         channel.inbox.append(body)
         self._read(channel)
@@ -200,6 +209,20 @@ class RpcTransport:
             del self._next[channel.slot]  # The application never saw this channel.
         channel.has_ended = True
         self._up.ring()
+
+    def ping(self) -> None:
+        """Send a ping to each member that expects them."""
+        for connection in self._channels:
+            if _has_pings(connection) and not connection.is_full:
+                connection.write(self._ping)
+
+    def progress(self) -> dict[PeerConnection, tuple[int, int]]:
+        """Return a value that changes with each arrival, for each connection that owes pings."""
+        return {
+            connection: (channel.received_bytes + channel.pings, connection.session.partial_bytes)
+            for connection, channel in self._channels.items()
+            if _has_pings(connection) and not channel.is_paused
+        }
 
     def _serve(self) -> None:
         """Write what the application has queued, and resume reading where it has made room."""
@@ -237,6 +260,11 @@ class RpcTransport:
         if is_wanted is channel.is_paused:
             channel.is_paused = not is_wanted
             channel.connection.read(is_wanted=is_wanted)
+
+
+def _has_pings(connection: PeerConnection) -> bool:
+    peer = connection.session.peer
+    return peer is not None and peer.readable_level >= FormatLevel.PINGS
 
 
 def _weight(data: bytes) -> int:
