@@ -38,21 +38,28 @@ class HandoverPolicy:
     def best(self) -> int:
         """Return the best successor, or this replica's own slot if it has no peers.
 
-        Members rank by being connected, then by having a working engine, then by being able to take
+        Members rank by answering, then by having a working engine, then by being able to take
         work, then by not being drained, then by lacking the least code, then by log length. A tie
         goes to the next in line, so that no view is skipped.
         """
         state = self._state
 
-        def rank(slot: int) -> tuple[bool, bool, bool, bool, int, int, int]:
+        def rank(slot: int) -> tuple[tuple[bool, bool], bool, bool, bool, int, int, int]:
             ahead = (slot - state.view) % state.member_count
-            is_connected = slot in self._tracker.connected
+            # After a pause of this process all seem silent, and the connection decides.
+            is_connected = slot in self._tracker.connected, self._answers(slot)
             is_fit, can_take_work = slot not in state.unfit, self._can_take_work(slot)
             is_staying, durable_op = slot not in state.drained, state.durable.get(slot, 0)
             missing = state.missing_code_counts.get(slot, 0)
             return is_connected, is_fit, can_take_work, is_staying, -missing, durable_op, -ahead
 
         return max(state.others, key=rank, default=state.slot)
+
+    def _answers(self, slot: int) -> bool:
+        """Return whether a member is connected and not silent. A connection outlasts a hang."""
+        heard_ns = max(self._tracker.heard_ns.get(slot, 0), self._state.view_since_ns)
+        is_silent = self._clock.monotonic_ns() - heard_ns > self._state.silence_ns
+        return slot in self._tracker.connected and not is_silent
 
     def _can_take_work(self, slot: int) -> bool:
         """Return whether a member has free space and is not so far behind that commits would
@@ -64,7 +71,7 @@ class HandoverPolicy:
     def _good_successor(self) -> int | None:
         """Return the best successor if it could run the workflows at once, else None."""
         slot = self.best()
-        is_there = slot in self._tracker.connected and slot not in self._state.unfit
+        is_there = self._answers(slot) and slot not in self._state.unfit
         return slot if is_there and self._can_take_work(slot) else None
 
     def aim(self, slot: int | None) -> None:

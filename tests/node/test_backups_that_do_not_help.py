@@ -137,3 +137,17 @@ def test_who_repairs_its_log_is_none_to_spare(repairing, may_go):
     )
     assert (view.spare, may_be_lost(view)) == (0, may_go)
     assert "r2 is repairing its log" in loss_of(view, "r0").text
+
+
+def five_in_which_r0_misses(*slots):
+    peers = tuple(PeerReport(one, is_connected=one not in slots) for one in range(1, 5))
+    others = [heard(standing(slot, size=5)) for slot in range(1, 5)]
+    return evaluate_group([heard(standing(0, size=5, peers=peers)), *others])
+
+
+def test_a_successor_must_reach_a_quorum_and_should_reach_all():
+    assert plan_failover(five_in_which_r0_misses(), None).to.name == "r0"
+    assert plan_failover(five_in_which_r0_misses(4), None).to.name == "r1"
+    assert plan_failover(five_in_which_r0_misses(3, 4), "r0").to.name == "r0"
+    with pytest.raises(FailoverRefused, match="no connection to r1 and r3 and r4"):
+        plan_failover(five_in_which_r0_misses(1, 3, 4), "r0")

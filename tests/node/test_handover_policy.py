@@ -145,3 +145,12 @@ def test_a_rollback_ends_without_the_code_although_the_drained_primary_has_it():
     group.times.run(1_000)
 
     assert group.primary() is first
+
+
+def test_a_silent_member_is_no_successor_although_its_connection_is_open():
+    group, primary, first, second = lacking_code(0, 0)
+
+    group.cut.add((first.slot, primary.slot))
+    group.times.run(1_500)
+
+    assert primary.node.handover_policy.best() == second.slot

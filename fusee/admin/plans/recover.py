@@ -75,7 +75,9 @@ def plan_recovery(remains: Mapping[str, ReadOnlyLog], asked: Sequence[PollResult
     for address in asked:
         if isinstance(address, NoReply) and address.trouble not in _SILENT:
             raise CannotRecover(
-                f"a member may be running, but its status cannot be read: {address.text}"
+                f"a member may be running, but its status cannot be read: {address.text}\nIf a"
+                " proxy answers there for a replica that is gone, stop the proxy, or run this"
+                " command on a machine that cannot reach it"
             )
     heard = [one.report for one in asked if isinstance(one, Reply)]
     ours = [one for one in heard if one.members and one.group_id == superblock.group_id]

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.admin.plans.add_learners import CannotJoin, check_new, check_unique, joined_as
+from fusee.admin.status.group_view import CUT_OFF, NON_VOTING, ReplicaRole
+from fusee.admin.status.members import largest_connected_set
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, ReplicaView
@@ -37,6 +39,23 @@ def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: b
         )
     check_new(view, new, range(old.slot, old.slot + 1))
     check_unique([new if one.slot == old.slot else one for one in view.replicas])
+
+
+def check_rest(view: GroupView, old: ReplicaView) -> None:
+    """Refuse to give up the primary if the others could not elect one. Raises `CannotJoin`.
+
+    A learner shows only that it reaches the primary, so the next election cannot count on it. A
+    member with a full disk does count, because replacing such members in turn is their remedy.
+    """
+    others = [one for one in view.replicas if one.slot != old.slot]
+    voters = [one for one in others if one.is_reachable and one.status not in NON_VOTING]
+    left = largest_connected_set([one for one in voters if CUT_OFF not in one.flags])
+    if old.role is ReplicaRole.PRIMARY and len(left) < view.quorum:
+        missing = " and ".join(one.name for one in others if one not in left)
+        raise CannotJoin(
+            f"{old.name} is the primary, and the other members could not elect another. First"
+            f" bring back, reconnect or replace {missing}, or run: fusee cluster failover"
+        )
 
 
 def check_again(

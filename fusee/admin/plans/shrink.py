@@ -61,6 +61,11 @@ def check_staying(view: GroupView, names: Collection[str]) -> None:
         obstacle = one.write_obstacle if is_there else "does not answer as a member"
         if missed := [name for name in one.unconnected if name not in names]:
             obstacle = obstacle or f"has no connection to {' and '.join(missed)}"
+        if not obstacle and "drained" in one.flags:  # It may be stopped at any moment (AD-7).
+            raise CannotJoin(
+                f"{one.name} would stay, but is drained. Remove it instead of another replica,"
+                f" restart it, or run: fusee node drain --replica {one.name} --undo"
+            )
         if obstacle:
             raise CannotJoin(
                 f"{one.name} would stay, but {obstacle}. Repair it first, or remove it instead of"

@@ -32,18 +32,19 @@ def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
     others = [one for one in view.replicas if one.role is not ReplicaRole.PRIMARY]
     # If no replica has the right keys, each must still be drained for the restart that fixes it.
     needs_keys = not all(WRONG_KEYS in one.flags for one in view.replicas if one.is_active)
-    found = [_candidate(one, needs_keys=needs_keys) for one in others]
+    found = [_candidate(view, one, needs_keys=needs_keys) for one in others]
     return tuple(sorted(found, key=_rank))
 
 
-def _rank(candidate: Candidate) -> tuple[bool, int, int, int, int]:
+def _rank(candidate: Candidate) -> tuple[bool, int, int, int, int, int]:
     """Missing code only lowers the rank, because a rollback ends with no replica that has it."""
     replica = candidate.replica
     lag = replica.lag_ops or 0, replica.lag_ms or 0
-    return not candidate.is_eligible, len(replica.missing_code), *lag, replica.slot
+    cut_off = len(replica.unconnected)
+    return not candidate.is_eligible, cut_off, len(replica.missing_code), *lag, replica.slot
 
 
-def _candidate(replica: ReplicaView, *, needs_keys: bool) -> Candidate:
+def _candidate(view: GroupView, replica: ReplicaView, *, needs_keys: bool) -> Candidate:
     why_not = ""
     if not replica.is_reachable:
         why_not = replica.text
@@ -55,6 +56,8 @@ def _candidate(replica: ReplicaView, *, needs_keys: bool) -> Candidate:
         why_not = f"it {replica.write_obstacle}"
     elif replica.lead_obstacle and (needs_keys or BLOCKED in replica.flags):
         why_not = f"it {replica.lead_obstacle}"
+    elif replica.unconnected and _reached_by(view, replica) < view.quorum:
+        why_not = f"it has no connection to {' and '.join(replica.unconnected)}, so no quorum"
     elif "drained" in replica.flags:
         why_not = "it is drained, about to be stopped"
     elif not replica.keeps_up or (replica.lag_ops or 0) > WINDOW_BATCHES_MAX:
@@ -63,6 +66,11 @@ def _candidate(replica: ReplicaView, *, needs_keys: bool) -> Candidate:
     if replica.missing_code:
         text += f", lacks {', '.join(replica.missing_code)}"
     return Candidate(replica, why_not or text, why_not)
+
+
+def _reached_by(view: GroupView, replica: ReplicaView) -> int:
+    """Return how many active members a backup is connected to, including itself."""
+    return sum(one.is_active and one.name not in replica.unconnected for one in view.replicas)
 
 
 class LossImpact(msgspec.Struct, frozen=True):

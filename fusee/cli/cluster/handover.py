@@ -80,6 +80,8 @@ async def hand_over(
     note(f"asking {move.primary.name} to hand over to {move.to.name}, at op {move.head_op:,}")
     if missing := ", ".join(move.to.missing_code):
         note(f"warning: {move.to.name} lacks {visible(missing)}, which open runs or schedules need")
+    if apart := " and ".join(move.to.unconnected):
+        note(f"warning: {move.to.name} has no connection to {apart}, where calls will then wait")
     cut_off: tuple[InterruptedStep, ...] = ()
     answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
     try:

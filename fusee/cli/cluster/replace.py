@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.admin.plans.add_learners import CannotJoin, make_learner
-from fusee.admin.plans.replace import check_again, check_old, successor_of
+from fusee.admin.plans.replace import check_again, check_old, check_rest, successor_of
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.cluster.grace import StepGrace
@@ -132,6 +132,7 @@ async def _commit_replacement(
     if old is None:
         raise unknown_replica_failure(view, name)
     check_old(view, old, new, is_sure=is_sure)
+    check_rest(view, old)
     member = await make_learner(
         view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S)
     )

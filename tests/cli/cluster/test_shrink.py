@@ -49,6 +49,17 @@ def test_replicas_that_stay_must_reach_each_other(fusee):
     assert not any(isinstance(question, Shrink) for _, question in group.asked)
 
 
+def test_a_drained_replica_does_not_count_as_staying(fusee):
+    with staged(5) as group:
+        group.change(range(5), format_level=NEWEST_LEVEL)
+        group.change([0], is_drained=True)
+
+        result = shrink(fusee, group, "r3,r4")
+
+    assert result.exit_code == 5
+    assert "r0 would stay, but is drained" in result.stderr
+
+
 def test_a_member_that_does_not_catch_up_is_named(fusee):
     with staged(5) as group:
         group.change(range(5), format_level=NEWEST_LEVEL)
