@@ -66,6 +66,16 @@ class SessionCertificate(msgspec.Struct, frozen=True):
     """A server with which certificates would prevent its next session, and why."""
 
 
+class StrandedSession(msgspec.Struct, frozen=True):
+    """A connected worker or client that reaches fewer servers than are up."""
+
+    name: str
+    is_worker: bool
+    reached: int
+    failure: str = ""
+    """The addresses of its URL at which no server answers, if any."""
+
+
 class StuckCalls(msgspec.Struct, frozen=True):
     """The stored calls that keep failing, without those that only wait behind them."""
 
@@ -102,6 +112,7 @@ class WorkerReport(msgspec.Struct, frozen=True):
     expired_caller: str = ""
     """The address of a caller that was refused for the dates of its certificate a moment ago."""
     stuck_calls: StuckCalls | None = None
+    stranded: list[StrandedSession] = []
 
     @property
     def shards_text(self) -> str:

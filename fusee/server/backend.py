@@ -93,7 +93,9 @@ class ServerBackend:
         """See `Backend.create_controller`."""
         group_id, inner = self._stored.index.state.group_id, self.inner
         set_level = inner.set_format_level if isinstance(inner, StandaloneBackend) else None
-        self.coordinator = Coordinator(parts, self._timing, group_id, set_level)
+        self.coordinator = Coordinator(
+            parts, self._timing, group_id, set_level, self._count_servers
+        )
         self._clock = parts.environment.clock
         controller: Controller
         if isinstance(inner, StandaloneBackend):
@@ -103,6 +105,10 @@ class ServerBackend:
             controller = inner.create_controller(parts, make)
         self.coordinator.bind(controller.local)
         return controller
+
+    def _count_servers(self) -> int:
+        status = self.status()
+        return 1 if status is None else 1 + sum(peer.is_connected for peer in status.peers)
 
     def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """See `Backend.create_services`."""
@@ -152,9 +158,10 @@ class ServerBackend:
             key_refusal=coordinator.reign.outages.key_refusal,
             stored_calls=coordinator.reign.stored.count,
             refused_calls=coordinator.reign.stored.refused_count,
-            certificates=coordinator.reign.certificates.troubled(),
+            certificates=coordinator.reign.checks.troubled(),
             expired_caller=coordinator.reign.outages.expired_caller(),
             stuck_calls=coordinator.reign.stored.stuck(),
+            stranded=coordinator.reign.checks.stranded(),
         )
 
     def own_certificate(self) -> CertificateExpiry | None:

@@ -73,6 +73,7 @@ class Coordinator:
         timing: LeaseTiming,
         group_id: bytes,
         set_level: Callable[[int], None] | None,
+        count_servers: Callable[[], int],
     ) -> None:
         """`set_level` changes the format level of a standalone server; None in a group."""
         self.reign: Reign | None = None
@@ -87,6 +88,7 @@ class Coordinator:
         self._clock = parts.environment.clock
         self._group_id = group_id
         self._set_level = set_level
+        self._count_servers = count_servers
         self._wake = parts.pump.wake
         self._is_closed = False
         self._has_admitted = False
@@ -108,7 +110,9 @@ class Coordinator:
         """Take workers, because the run table has every committed batch and this server leads."""
         assert self.reign is None, "one reign ends before the next begins"
         if not self._is_closed:
-            self.reign = Reign(self._parts, self._local, fold, self.timing, confirm)
+            self.reign = Reign(
+                self._parts, self._local, fold, self.timing, confirm, self._count_servers
+            )
             self._state = self.reign.state()
             self._set_timer()
 
@@ -299,8 +303,8 @@ class Coordinator:
         self._follow_keys(self.reign)
         if hello.takes_shards:
             session.decoder.packet_bytes_max = WORKER_PACKET_BYTES_MAX
-        if hello.checks_certificates:
-            self.reign.certificates.add(session)
+        if hello.checks_connections:
+            self.reign.checks.add(session)
         log = self._core.log
         welcome = WorkerWelcome(
             WORKER_FORMAT,

@@ -136,7 +136,7 @@ class WorkerListener:
             for connection in list(self.connections):
                 connection.check_trust(tls)
             if (coordinator := self.coordinator()) is not None and coordinator.reign is not None:
-                coordinator.reign.certificates.repeat_all()
+                coordinator.reign.checks.repeat_all()
 
     def peer_of(self, transport: asyncio.Transport) -> Peer:
         """Identify the other end of a connection, and check its credentials."""

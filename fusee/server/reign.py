@@ -28,7 +28,7 @@ from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
-from fusee.server.certificate_checks import CertificateChecks
+from fusee.server.connection_checks import ConnectionChecks
 from fusee.server.hangs import RecentHangs
 from fusee.server.hidden_runs import ServerHiddenRuns
 from fusee.server.holds import HeldRuns
@@ -99,6 +99,7 @@ class Reign:
         fold: Recovery,
         timing: LeaseTiming,
         confirm: Confirm | None,
+        count_servers: Callable[[], int],
     ) -> None:
         """`confirm` asks a quorum whether this server still leads; None if it is standalone."""
         core, clock = parts.core, parts.environment.clock
@@ -114,7 +115,7 @@ class Reign:
         core.replace_hidden(ServerHiddenRuns(core, self.log))
         self.leases = LeaseTable(core, self._census, clock, timing, self)
         self.outages = Outages(self.leases, clock, timing)
-        self.certificates = CertificateChecks(clock)
+        self.checks = ConnectionChecks(clock, count_servers)
         self.router = CallRouter(core.table, self.log, self.leases, clock)
         self.permits = PermitService(
             core, self.leases, timing, loop=parts.loop, clock=clock, guarded=parts.pump.guarded
@@ -138,7 +139,8 @@ class Reign:
             messages.Heartbeat: self._on_heartbeat,
             messages.Call: self._on_call,
             messages.Forget: self._on_forget,
-            messages.CertificatesChecked: self.certificates.on_answer,
+            messages.CertificatesChecked: self.checks.on_answer,
+            messages.ServersReached: self.checks.on_reached,
         }
         self._worker_handlers: Handlers = {
             **self._client_handlers,
@@ -199,7 +201,7 @@ class Reign:
         self._heartbeats.pop(session, None)
         self.router.on_ended(session)
         self.permits.on_ended(session)
-        self.certificates.remove(session)
+        self.checks.remove(session)
         if session.has_joined:
             self._hangs.on_ended(session)
             self.key.on_ended(session, has_stopped=has_stopped)
@@ -238,7 +240,7 @@ class Reign:
         self.permits.tick()
         self.queues.tick()
         self.outages.tick()
-        self.certificates.tick()
+        self.checks.tick()
         self.stored.tick()
 
     def close(self) -> None:

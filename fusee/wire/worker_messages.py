@@ -4,8 +4,8 @@
 
 One connection is one session. After the handshake both sides send packets, which are lists of
 messages (`fusee.wire.packets`). A client is a worker that takes no shards: it sends only
-`Heartbeat`, `Call`, `Forget` and `CertificatesChecked`. docs/internals/worker-protocol.md is the
-specification.
+`Heartbeat`, `Call`, `Forget` and the answers to `CheckConnections`.
+docs/internals/worker-protocol.md is the specification.
 
 Messages are msgpack arrays that begin with a tag. Tags are never reused, and fields are only
 appended, with a default.
@@ -137,8 +137,8 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     and calls without an ID (SV-18)."""
     is_host: bool = False
     """Another process begins its steps, so its death does not prove that none begins (SV-3)."""
-    checks_certificates: bool = False
-    """It answers `CheckCertificates` (SV-22)."""
+    checks_connections: bool = False
+    """It answers `CheckConnections` (SV-22)."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):
@@ -204,12 +204,21 @@ class SessionEnd(Message, frozen=True, tag="end"):
     text: str
 
 
-class CheckCertificates(Message, frozen=True, tag="check_certificates"):
-    """Asks a worker or client to test its certificate files against every server (SV-22)."""
+class CheckConnections(Message, frozen=True, tag="check_connections"):
+    """Asks a worker or client to test a new connection to every server (SV-22)."""
+
+
+class ServersReached(Message, frozen=True, tag="servers_reached"):
+    """The answer to `CheckConnections`."""
+
+    count: Count
+    """How many addresses of the sender's URL lead to a server, including that of the session."""
+    failure: Text = ""
+    """The other addresses, each with what happens there."""
 
 
 class CertificatesChecked(Message, frozen=True, tag="certificates_checked"):
-    """The answer to `CheckCertificates`. It describes the chain that a new connection presents."""
+    """A second answer with TLS. It describes the chain that a new connection presents."""
 
     expires_at_s: UnixSeconds
     due_at_s: UnixSeconds
@@ -568,6 +577,7 @@ class PlaceAnswer(Message, frozen=True, tag="place"):
 ToServer = (
     Heartbeat
     | CertificatesChecked
+    | ServersReached
     | Released
     | Leave
     | Stragglers
@@ -594,7 +604,7 @@ ToWorker = (
     ServerState
     | RemoteCode
     | SessionEnd
-    | CheckCertificates
+    | CheckConnections
     | HeartbeatAck
     | Grant
     | Hangs

@@ -24,8 +24,8 @@ from fusee.runtime.service import Service
 from fusee.runtime.store_sync.eviction import EvictionScanner
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.worker_messages import WORKER_FORMAT, WorkerHello
-from fusee.worker.certificate_check import CertificateCheck
 from fusee.worker.commit_log import RemoteCommitLog
+from fusee.worker.connection_check import ConnectionCheck
 from fusee.worker.controller import WorkerController
 from fusee.worker.hang_monitor import HangMonitor
 from fusee.worker.link import ServerLink
@@ -69,7 +69,14 @@ def worker_opener(
     connector = SocketConnector(url, config.worker)
     opening.tls = connector.tls
     return partial(
-        open_worker_backend, connector, registry, config, environment, opening, cipher=cipher
+        open_worker_backend,
+        connector,
+        registry,
+        config,
+        environment,
+        opening,
+        cipher=cipher,
+        is_tcp=not url.is_unix,
     )
 
 
@@ -83,6 +90,7 @@ async def open_worker_backend(
     wake: Wake,
     *,
     cipher: Cipher | None = None,
+    is_tcp: bool = False,
 ) -> WorkerBackend:
     """Try to reach a server, and return the backend of a worker, or without workflows a client.
 
@@ -92,11 +100,11 @@ async def open_worker_backend(
     if cipher is not None:
         begins, key_ids = not config.defer_encryption, list(cipher.key_ids)
         hello = replace(hello, has_key=True, begins_encryption=begins, key_ids=key_ids)
-    certificates = None
-    if opening.tls is not None:
-        certificates = CertificateCheck(connector, opening.tls, hello, environment.entropy(16))
-        hello = replace(hello, checks_certificates=True)
-    link = ServerLink(connector, hello, environment, certificates)
+    check = None
+    if is_tcp:
+        check = ConnectionCheck(connector, opening.tls, hello)
+        hello = replace(hello, checks_connections=True)
+    link = ServerLink(connector, hello, environment, check)
     opening.server_trouble = lambda: link.trouble
     await link.open(waits=config.wait == "ready")
     opening.group_id = link.group_id

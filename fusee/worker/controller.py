@@ -94,7 +94,7 @@ class WorkerController:
         self._handlers: dict[type, Callable[[Any], None]] = {
             messages.Committed: self._on_committed,
             messages.HeartbeatAck: self._on_ack,
-            messages.CheckCertificates: lambda _: link.check_certificates(),
+            messages.CheckConnections: lambda _: link.check_connections(),
             messages.ServerState: self._on_state,
             messages.RemoteCode: lambda said: parts.remote_versions.replace(said.versions),
             messages.PermitsGranted: self._permits.on_granted,

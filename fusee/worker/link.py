@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from fusee.io.host.environment import Environment
     from fusee.wire.worker_messages import Blocked, ToServer, ToWorker, WorkerHello, WorkerWelcome
-    from fusee.worker.certificate_check import CertificateCheck
+    from fusee.worker.connection_check import ConnectionCheck
     from fusee.worker.transport import Connection, Connector
 
 LOGGER = logger("fusee.worker")
@@ -124,9 +124,9 @@ class ServerLink:
         connector: Connector,
         hello: WorkerHello,
         environment: Environment,
-        certificates: CertificateCheck | None = None,
+        check: ConnectionCheck | None = None,
     ) -> None:
-        """`certificates` is needed if the hello offers such checks."""
+        """`check` is needed if the hello offers such checks."""
         self.clock = ServerClock(environment.clock)
         self.heartbeats: Heartbeats | None = None
         """Set during a session."""
@@ -137,7 +137,7 @@ class ServerLink:
         self.on_lease: Callable[[float], None] | None = None
         """Called with the lease period, in seconds, when a session begins."""
         self._connector = connector
-        self._certificates = certificates
+        self._check = check
         self._hello = encode_hello(hello)
         self._is_hosted_worker = hello.is_host and hello.takes_shards
         self._random = environment.random
@@ -171,10 +171,10 @@ class ServerLink:
         finally:
             connection.abort()
 
-    def check_certificates(self) -> None:
+    def check_connections(self) -> None:
         """Test a new connection to each server, and send the result in this session (SV-22)."""
-        if self._certificates is not None:
-            self._certificates.start(self.send)
+        if self._check is not None and self._stream is not None:
+            self._check.start(self._stream.address, self.send)
 
     # ------------------------------------------------------------ opening and closing
 
@@ -228,8 +228,8 @@ class ServerLink:
         """Wait a short time for what `close` or `finish` has begun."""
         if self._task is not None:
             await asyncio.wait((self._task,))
-        if self._certificates is not None:
-            await self._certificates.wait_closed()
+        if self._check is not None:
+            await self._check.wait_closed()
         if self._closing is not None:
             await asyncio.wait((self._closing.closed,), timeout=CLOSE_S)
             if not self._closing.closed.done():
@@ -456,8 +456,8 @@ class ServerLink:
         stream, self._stream = self._stream, None
         self.heartbeats, self.trouble = None, trouble
         self._outbox.clear()
-        if self._certificates is not None:
-            self._certificates.cancel()
+        if self._check is not None:
+            self._check.cancel()
         if self._timer is not None:
             self._timer.cancel()
         if stream is not None:

@@ -26,8 +26,8 @@ from tests.worker.test_open import double
 
 @pytest.fixture(autouse=True)
 def quick_checks(monkeypatch):
-    monkeypatch.setattr("fusee.server.certificate_checks.FIRST_NS", 0)
-    monkeypatch.setattr("fusee.server.certificate_checks.EVERY_NS", 500_000_000)
+    monkeypatch.setattr("fusee.server.connection_checks.FIRST_NS", 0)
+    monkeypatch.setattr("fusee.server.connection_checks.EVERY_NS", 500_000_000)
 
 
 class Files:
@@ -88,7 +88,7 @@ async def connected(files, *, age_days=0, other_address=None):
 
 async def next_checks(server):
     """Wait for the answer to a check that has begun after now."""
-    answers = server.coordinator.reign.certificates._answers
+    answers = server.coordinator.reign.checks._answers
     for _ in range(2):
         answers.clear()
         await until(lambda: answers, every_s=0.02)
@@ -165,10 +165,10 @@ async def test_an_expiry_hides_its_refusal_and_ends_with_its_session(tmp_path):
     async with served(tmp_path) as site:
         older = await site.owner()
         client = await site.connect()
-        client.say_hello(checks_certificates=True)
+        client.say_hello(checks_connections=True)
         await client.expect(m.WorkerWelcome)
-        site.server.coordinator.reign.certificates.tick()
-        await client.expect(m.CheckCertificates)
+        site.server.coordinator.reign.checks.tick()
+        await client.expect(m.CheckConnections)
 
         client.send(m.CertificatesChecked(1_000, 900, "root\x1b", refusal="closed"))
         (problem,) = await until(lambda: problems_at(site.server))
@@ -176,7 +176,7 @@ async def test_an_expiry_hides_its_refusal_and_ends_with_its_session(tmp_path):
 
         assert problem.code == "certificate_expired"
         assert problem.text.startswith("issuer 'root?' of the certificate of client test expired")
-        assert m.CheckCertificates() not in older.received
+        assert m.CheckConnections() not in older.received
         await until(lambda: not problems_at(site.server))
 
 

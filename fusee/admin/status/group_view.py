@@ -112,6 +112,8 @@ class ReasonCode(StrEnum):
     """Some shards have been moving or free for a lease period, or every worker is leaving."""
     WORKER_LOST = "worker_lost"
     """A worker has stopped answering, and has neither returned nor been replaced."""
+    SERVERS_UNREACHED = "servers_unreached"
+    """A connected worker or client cannot reach every server, so a failover may cut it off."""
     STORED_CALLS_STUCK = "stored_calls_stuck"
     """Acknowledged starts or signals keep failing, although workers are connected."""
     ENGINE_BLOCKED = "engine_blocked"

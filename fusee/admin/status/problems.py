@@ -27,7 +27,7 @@ from fusee.base.worker_report import WorkerReport
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from fusee.base.worker_report import MissingCode
+    from fusee.base.worker_report import MissingCode, StrandedSession
 
 BACKUP_FAILING_S = 30.0
 """A backup that has failed for less than this may still recover with its next attempt."""
@@ -56,6 +56,7 @@ ENGINE_CODES = (
     ReasonCode.WORKER_LOST,
     ReasonCode.SHARDS_RESERVED,
     ReasonCode.SHARDS_UNOWNED,
+    ReasonCode.SERVERS_UNREACHED,
     ReasonCode.STORED_CALLS_STUCK,
     ReasonCode.BACKUP_FAILING,
     ReasonCode.BACKUP_HISTORY_LOST,
@@ -166,6 +167,9 @@ _REMEDIES = {
     " lease has lapsed. The server's log says why it was lost. To wait for that: " + _WATCH,
     ReasonCode.SHARDS_UNOWNED: "Runs of those shards wait until a worker has released them and"
     " another has taken them. If every worker is leaving, start one: " + _RUN_WORKER,
+    ReasonCode.SERVERS_UNREACHED: "A failover or a drain of the primary may cut them off. List"
+    " every server in their URL and restart them, or repair the network path to each server.listen."
+    " To see the URL on their host: fusee config show",
     ReasonCode.STORED_CALLS_STUCK: "These calls were acknowledged, and the later calls of their IDs"
     " wait for them. Remove the cause, usually by giving the workers the missing workflow, queue or"
     " key. The server tries again at least once a minute, and fusee calls discard gives a call up."
@@ -259,6 +263,8 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
         yield from session_certificate_problems(facts.workers.certificates)
+        if facts.workers.stranded:
+            yield _stranded_problem(facts.workers.stranded)
     if facts.backup_failing_s >= BACKUP_FAILING_S:
         error = f"The backup's last error: {facts.backup_error}\n" if facts.backup_error else ""
         yield Reason(
@@ -354,6 +360,16 @@ def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
         cause = f"The call for {stuck.workflow_id!r} fails with {stuck.error}\n"
         remedy = cause + _REMEDIES[ReasonCode.STORED_CALLS_STUCK]
         yield Reason(ReasonCode.STORED_CALLS_STUCK, f"{subject} failing", remedy=remedy)
+
+
+def _stranded_problem(sessions: Sequence[StrandedSession]) -> Reason:
+    names = _listed([f"{'worker' if one.is_worker else 'client'} {one.name}" for one in sessions])
+    causes = "".join(
+        f"{one.name} reaches {one.reached}: {one.failure or 'its URL lists no more'}\n"
+        for one in sessions[:NAMES_SHOWN]
+    )
+    remedy = causes + _REMEDIES[ReasonCode.SERVERS_UNREACHED]
+    return Reason(ReasonCode.SERVERS_UNREACHED, f"{names} cannot reach every server", remedy=remedy)
 
 
 def _listed(names: Sequence[str]) -> str:

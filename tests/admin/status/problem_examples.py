@@ -11,6 +11,7 @@ from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.base.worker_report import (
     LostWorker,
     SessionCertificate,
+    StrandedSession,
     StuckCalls,
     WorkerInfo,
     WorkerReport,
@@ -116,6 +117,9 @@ EXAMPLES = {
     ReasonCode.WORKER_LOST: server(is_leaving=False, lost=[LostWorker("w", "", "silent", "", 0)]),
     ReasonCode.SHARDS_RESERVED: server(is_leaving=False, reserved=1),
     ReasonCode.SHARDS_UNOWNED: server(is_leaving=True, free=1),
+    ReasonCode.SERVERS_UNREACHED: server(
+        is_leaving=False, stranded=[StrandedSession("w", True, 1)]
+    ),
     ReasonCode.STORED_CALLS_STUCK: server(is_leaving=False, stuck_calls=StuckCalls(1, "a", "")),
     ReasonCode.BACKUP_FAILING: engine(archive=ArchiveMeasurements(failing_s=99.0)),
     ReasonCode.BACKUP_HISTORY_LOST: engine(archive=ArchiveMeasurements(loss_age_s=1.0)),

@@ -7,22 +7,21 @@ own. Servers of every release answer that, and the session of the worker is not 
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
 from fusee.wire.frame import BadFrame
 from fusee.wire.hello import TEXT_MAX
 from fusee.wire.packets import encode_hello, worker_decoder
-from fusee.wire.worker_messages import CertificatesChecked, EndReason, SessionEnd
+from fusee.wire.worker_messages import CertificatesChecked, EndReason, ServersReached, SessionEnd
 from fusee.worker.transport import ConnectFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.io.net.tls import Tls
-    from fusee.wire.worker_messages import WorkerHello, WorkerWelcome
+    from fusee.wire.worker_messages import ToServer, WorkerHello, WorkerWelcome
     from fusee.worker.transport import Connector
 
 ANSWER_S = 5.0
@@ -54,22 +53,35 @@ class _FirstAnswer:
         return answer
 
 
-class CertificateCheck:
-    """Answers the server's `CheckCertificates`. Use it on the application's loop."""
+class _Outcome(NamedTuple):
+    """The result of one test. At most one of its texts is set."""
 
-    def __init__(self, connector: Connector, tls: Tls, hello: WorkerHello, test_id: bytes) -> None:
-        """`hello` is that of the sessions, and `test_id` replaces its worker ID."""
+    refusal: str = ""
+    """Why certificates prevent a session."""
+    failure: str = ""
+    """Why no server answers."""
+
+
+class ConnectionCheck:
+    """Answers the server's `CheckConnections`. Use it on the application's loop."""
+
+    def __init__(self, connector: Connector, tls: Tls | None, hello: WorkerHello) -> None:
+        """`hello` is that of the sessions."""
         self._connector = connector
         self._tls = tls
+        test_id = bytes(byte ^ 0xFF for byte in hello.worker_id)
         as_client = replace(hello, takes_shards=False, workflows=[], retentions_s=[])
-        self._hello = encode_hello(replace(as_client, worker_id=test_id, checks_certificates=False))
+        self._hello = encode_hello(replace(as_client, worker_id=test_id, checks_connections=False))
         self._task: asyncio.Task[None] | None = None
 
-    def start(self, send: Callable[[CertificatesChecked], None]) -> None:
-        """Begin a check. One that is under way may have seen older files, so it is dropped."""
+    def start(self, current: str, send: Callable[[ToServer], None]) -> None:
+        """Begin a check. One that is under way may have seen older files, so it is dropped.
+
+        `current` is the address of the session.
+        """
         self.cancel()
         loop = asyncio.get_running_loop()
-        self._task = loop.create_task(self._check(send), name="fusee-certificate-check")
+        self._task = loop.create_task(self._check(current, send), name="fusee-connection-check")
 
     def cancel(self) -> None:
         """Drop the check that is under way, if any."""
@@ -81,10 +93,17 @@ class CertificateCheck:
         if self._task is not None:
             await asyncio.wait((self._task,))
 
-    async def _check(self, send: Callable[[CertificatesChecked], None]) -> None:
-        refusals = await asyncio.gather(*map(self._refusal_at, self._connector.addresses))
-        refusal = next(filter(None, refusals), "")
-        end, rejection = self._tls.end, self._tls.rejection  # Connecting has reloaded the files.
+    async def _check(self, current: str, send: Callable[[ToServer], None]) -> None:
+        addresses, tls = self._connector.addresses, self._tls
+        # Without TLS, the session itself is the test of its address.
+        tested = [one for one in addresses if tls is not None or one != current]
+        found = list(zip(tested, await asyncio.gather(*map(self._test, tested)), strict=True))
+        failures = [f"{at}: {one.failure}" for at, one in found if one.failure and at != current]
+        send(ServersReached(len(addresses) - len(failures), "; ".join(failures)[:TEXT_MAX]))
+        if tls is None:
+            return
+        refusal = next((f"{at}: {one.refusal}" for at, one in found if one.refusal), "")
+        end, rejection = tls.end, tls.rejection  # Connecting has reloaded the files.
         send(
             CertificatesChecked(
                 int(end.expires_at_s),
@@ -95,28 +114,30 @@ class CertificateCheck:
             )
         )
 
-    async def _refusal_at(self, address: str) -> str:
-        """Return why certificates prevent a session at an address, or "" if that is not known."""
-        with suppress(TimeoutError, BadFrame):
+    async def _test(self, address: str) -> _Outcome:
+        try:
             async with asyncio.timeout(ANSWER_S):
+                first = await self._try(address)
                 # A server that is stopping also closes a connection, but accepts no second one.
-                if await self._try(address) and (refusal := await self._try(address)):
-                    return f"{address}: {refusal}"
-        return ""
+                return await self._try(address) if first.refusal else first
+        except TimeoutError:
+            return _Outcome(failure=f"no answer within {ANSWER_S:g} s")
+        except BadFrame:
+            return _Outcome(failure="this is not a server's port for workers")
 
-    async def _try(self, address: str) -> str:
-        receiver = _FirstAnswer()
+    async def _try(self, address: str) -> _Outcome:
+        receiver, has_tls = _FirstAnswer(), self._tls is not None
         try:
             connection = await self._connector.connect(address, receiver)
-        except ConnectFailed as failure:
-            return str(failure) if failure.is_final else ""
+        except ConnectFailed as error:
+            return _Outcome(refusal=str(error)) if error.is_final else _Outcome(failure=str(error))
         try:
             connection.write(self._hello)
             answer = await receiver.wait()
         finally:
             connection.abort()
         if answer is None:  # In TLS 1.3, the client's handshake ends before the server's check.
-            return _CLOSED
+            return _Outcome(refusal=_CLOSED) if has_tls else _Outcome(failure="closed at once")
         if isinstance(answer, SessionEnd) and answer.reason == EndReason.CERTIFICATE:
-            return answer.text
-        return ""
+            return _Outcome(refusal=answer.text)
+        return _Outcome()
