@@ -57,8 +57,8 @@ class HandoverPolicy:
 
     def _answers(self, slot: int) -> bool:
         """Return whether a member is connected and not silent. A connection outlasts a hang."""
-        heard_ns = max(self._tracker.heard_ns.get(slot, 0), self._state.view_since_ns)
-        is_silent = self._clock.monotonic_ns() - heard_ns > self._state.silence_ns
+        heard_ns, now_ns = self._tracker.heard_ns.get(slot), self._clock.monotonic_ns()
+        is_silent = heard_ns is None or now_ns - heard_ns >= self._state.silence_ns
         return slot in self._tracker.connected and not is_silent
 
     def _can_take_work(self, slot: int) -> bool:
