@@ -159,6 +159,14 @@ class Driver:
             text = f"the database has not answered {watch.unanswered} for {watch.silence_s:g} s"
             raise NoAnswer(text) from error
 
+    def begin_for_relay(self, *, durable: bool = False) -> AbstractAsyncContextManager[Connection]:
+        """Return a transaction that causes and suffers no serialization failure (DB-27)."""
+        return self.begin(durable=durable, isolation_level="READ COMMITTED")
+
+    def is_inside_transaction(self) -> bool:
+        """Return whether the caller has a transaction open, so that `begin` makes a savepoint."""
+        return False
+
     def _begin(
         self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool
     ) -> AbstractAsyncContextManager[Connection]:

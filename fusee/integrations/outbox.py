@@ -169,10 +169,10 @@ class Outbox:
 
     async def write_queues(self, names: list[str]) -> None:
         """Tell the processes that write rows which queues the engine has (DB-11)."""
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             if await self._read_queues(connection) == names:
                 return
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             encoded = msgspec.json.encode(names)
             await connection.execute(_WRITE_QUEUES, outbox=self.name, names=encoded)
 
@@ -189,28 +189,28 @@ class Outbox:
     async def read(self, after: int, last: int, limit: int) -> list[Entry]:
         """Return the first rows with IDs above `after` and up to `last`."""
         # Its own transaction: SQLite does not wait for a writer's lock after it has read.
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             connection.keep_open()  # A relay asks ten times a second.
             values = {"outbox": self.name, "after": after, "last": last, "limit": limit}
             return [Entry(*row) for row in (await connection.execute(_READ, **values)).rows]
 
     async def running_transactions(self) -> frozenset[int]:
         """Return the IDs of PostgreSQL's transactions that have written, and may not have ended."""
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             ((snapshot, own),) = (await connection.execute(f"{_SNAPSHOT}, txid_current()")).rows
         listed, first_unlisted = _running_in(snapshot)
         return listed.union(range(first_unlisted, own))
 
     async def ended_transactions(self, asked: frozenset[int]) -> frozenset[int]:
         """Return those of some transactions that have ended."""
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             ((snapshot,),) = (await connection.execute(_SNAPSHOT)).rows
         listed, first_unlisted = _running_in(snapshot)
         return frozenset(one for one in asked - listed if one < first_unlisted)
 
     @asynccontextmanager
     async def _changing(self, *, durable: bool = False) -> AsyncGenerator[Connection]:
-        async with self.driver.begin(durable=durable) as connection:
+        async with self.driver.begin_for_relay(durable=durable) as connection:
             if (
                 self.driver.is_postgresql and not is_simulated()
             ):  # A test may share the transaction.
@@ -265,7 +265,7 @@ class Outbox:
 
     async def usage(self, now_us: int) -> OutboxUsage:
         """Count the rows. This reads all of them."""
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             rows = (await connection.execute(_COUNT, outbox=self.name)).rows
         found = {bool(is_refused): (count, created_us) for is_refused, count, created_us in rows}
         (waiting, oldest_us), (refused, _) = found.get(False, (0, now_us)), found.get(True, (0, 0))
@@ -273,7 +273,7 @@ class Outbox:
 
     async def has_leased_rows(self) -> bool:
         """Return whether a relay is delivering rows, or has ended while it did."""
-        async with self.driver.begin() as connection:
+        async with self.driver.begin_for_relay() as connection:
             return bool((await connection.execute(_FIND_LEASED, outbox=self.name)).rows)
 
 

@@ -54,7 +54,7 @@ def next_marks(
 
 async def find_due(driver: Driver, namespace: str, now_us: int) -> list[tuple[str, int]]:
     """Return the key and the `unused_us` of some rows whose check is due."""
-    async with driver.begin() as connection:
+    async with driver.begin_for_relay() as connection:
         found = await connection.execute(_FIND_DUE, namespace=namespace, now_us=now_us)
     return [(key, unused_us) for key, unused_us in found.rows]
 
@@ -63,7 +63,7 @@ async def write_marks(
     driver: Driver, namespace: str, checked: Sequence[tuple[str, Marks | None]]
 ) -> None:
     """Update or delete rows, in an order in which two relays cannot deadlock."""
-    async with driver.begin() as connection:
+    async with driver.begin_for_relay() as connection:
         for key, marks in sorted(checked, key=lambda row: row[0]):
             if marks is None:
                 await connection.execute(_DELETE, namespace=namespace, key=key)

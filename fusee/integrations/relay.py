@@ -64,6 +64,9 @@ class _End(Enum):
     """What has become of a row of a batch. After the first alone, its ID goes on in that batch."""
 
     DELIVERED = auto()
+    JOINED = auto()
+    """A start has found an open run. The engine does not record that, so the row is deleted before
+    a later one can end the run. Otherwise a repeated delivery would start another (DB-6)."""
     REFUSED = auto()
     STUCK = auto()
     """Its ID waits for something that may never come, so its lane goes on."""
@@ -300,7 +303,7 @@ class Relay:
                 if self._environment.clock.wall_us() >= batch.until_us:
                     return _End.WAITING  # Another relay may have the row by now.
                 is_sent = True
-                await self._call(cast("requests.Request[Any]", request))
+                reply = await self._call(cast("requests.Request[Any]", request))
         except Exception as error:
             failure = self._report(row, error)
             if failure.due_us is None:
@@ -317,6 +320,8 @@ class Relay:
         if is_debounced and self._client().format_level < FormatLevel.START_ORIGINS:
             # Delete it first: the engine soon forgets one that the next row replaces.
             return _End.WAITING
+        if isinstance(request, requests.StartRequest) and not (is_debounced or reply.started_by_me):
+            return _End.JOINED
         return _End.DELIVERED
 
     async def _checked_request(self, row: Row) -> OutboxRequest:

@@ -1,7 +1,7 @@
 """What a relay costs the application, and what it does when the database fails."""
 
 import threading
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
 import sqlalchemy as sa
@@ -16,6 +16,8 @@ from tests.embed.group.test_calls import three
 from tests.integrations.apps import (
     needs_postgresql,
     on_sqlite,
+    open_app,
+    plain_engine,
     with_each_driver,
     with_one_driver,
 )
@@ -59,6 +61,25 @@ async def test_a_transaction_with_a_start_sends_no_notification(app):
 
     assert len(rows_of(app)) == 1
     assert not [one for one in statements if "notify" in one.lower()]
+
+
+@needs_postgresql
+@with_each_driver
+@in_loop
+async def test_a_relay_aborts_no_serializable_transaction(app):
+    from fusee.integrations.sqlalchemy import Database
+
+    own = plain_engine(app.url).execution_options(isolation_level="SERIALIZABLE")
+    with closing(open_app(app.flavour, app.url, isolation_level="SERIALIZABLE")) as strict:
+        async with opened() as engine:
+            with own.begin() as first:
+                first.execute(sa.text("SELECT * FROM entries"))
+                with own.begin() as second:
+                    second.execute(sa.text("INSERT INTO entries VALUES ('a')"))
+                Database(own).start(first, cart, "a", "a")
+                await strict.db.relay(engine).drain()
+
+    assert len(rows_of(app)) == 1
 
 
 @on_sqlite
@@ -262,6 +283,24 @@ def test_a_signal_that_may_have_outlived_its_run_does_not_reach_the_next_one(app
     Simulator([inbox], seed=1).run(scenario)
 
     assert (sent, errors_of(app)) == (["once"], [(True, "MayBeDelivered")])
+
+
+@on_sqlite
+@with_one_driver
+def test_a_start_that_has_joined_a_run_starts_no_other_when_it_is_repeated(app):
+    async def scenario(sim):
+        await sim.engine.start(inbox, "a")
+        await Outage(app).interrupt(sim, app.db)
+        await sim.advance("1m")
+        await sim.deliver(app.db)
+        await sim.advance("1s")
+        return await ids_in(sim.engine)
+
+    write(app, "start", inbox, "a", on_conflict="use_existing", reuse="allow")
+    write(app, "signal", "a", item, "once")
+
+    assert Simulator([inbox], seed=1).run(scenario) == ["a"]
+    assert (sent, rows_of(app)) == (["once"], [])
 
 
 @on_sqlite
