@@ -27,6 +27,7 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
+from fusee.integrations.step_sessions import StepSession, watch_engine
 from fusee.integrations.steps import scope_of_step
 from fusee.integrations.watchdog import WatchedPing
 
@@ -79,6 +80,9 @@ sa.Table(
     sa.Index("fusee_outbox_due", "workflow_id", "outbox", "due_us"),
     sqlite_autoincrement=True,
 )
+_INSERT_ROW = metadata.tables["fusee_outbox"].insert()
+_TEXT_AUTOFLUSHES = not sa.__version__.startswith("2.0.")
+"""Whether a session flushes before a textual statement."""
 
 
 class Database(BaseDatabase):
@@ -91,8 +95,9 @@ class Database(BaseDatabase):
     Args:
         engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level by default.
         sessions: Creates the session of a step, such as a `sessionmaker` or SQLModel's `Session`.
-            It must use the `bind` that it is given. The default is SQLAlchemy's `Session` or
-            `AsyncSession`. A `scoped_session` returns the step's session while that step runs.
+            It must use `engine`, or the `bind` that it is given. The default is SQLAlchemy's
+            `Session` or `AsyncSession`. A `scoped_session` returns the step's session while that
+            step runs.
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
@@ -223,21 +228,29 @@ class Database(BaseDatabase):
         _check_session(session)
         return self._add(session, self._signal_request(workflow_id, signal, value, signal_id))
 
-    def _add(self, session: Any, request: OutboxRequest) -> Coroutine[Any, Any, None] | None:
-        adding = self._write_to_outbox(session, request)
-        return adding if inspect.iscoroutinefunction(session.execute) else run_inline(adding)
+    def _add(self, session: Any, request: OutboxRequest) -> Any:
+        """Write a row, or return the coroutine that does so if the session is async."""
+
+        def add(synchronous: Any) -> Any:
+            return run_inline(self._write_to_outbox(synchronous, request))
+
+        if _is_scoped(session):
+            session = session()
+        return session.run_sync(add) if hasattr(session, "run_sync") else add(session)
 
     async def _write_to_outbox(self, session: Any, request: OutboxRequest) -> None:
-        is_session = hasattr(session, "get_bind")
-        connection = await _result(session.connection()) if is_session else session
+        bind = self._driver.bind_in(session) if hasattr(session, "get_bind") else None
+        connection = session if bind is None else session.connection(bind_arguments={"bind": bind})
         if not connection.in_transaction():  # A listener may send BEGIN now.
-            await _result(connection.begin())
-        if _commits_each_statement(getattr(connection, "sync_connection", connection)):
+            connection.begin()
+        if _commits_each_statement(connection):
             raise ConfigError(
                 "db.start and db.signal commit with your other writes, but this connection commits"
                 " each statement; use one that is not in autocommit mode"
             )
-        own = _Connection(session, self._driver)
+        if bind is not None and _TEXT_AUTOFLUSHES:
+            session._autoflush()  # The listeners of a flush may write rows that must come first.
+        own = _Connection(connection, self._driver)
         async with scope_of_step(self._driver, own):
             await self._outbox.add(own, request)
 
@@ -245,6 +258,10 @@ class Database(BaseDatabase):
 def _check_session(session: object) -> None:
     if not hasattr(session, "execute"):
         raise TypeError(f"the first argument is the transaction's session, not {session!r}")
+
+
+def _is_scoped(sessions: object) -> bool:
+    return hasattr(sessions, "session_factory") and hasattr(sessions, "registry")
 
 
 async def _result(returned: Any) -> Any:
@@ -311,19 +328,33 @@ class _Driver(Driver):
             sessions = AsyncSession
         self._engine = engine
         self.sessions = getattr(sessions, "session_factory", sessions or Session)
-        is_scoped = hasattr(sessions, "session_factory") and hasattr(sessions, "registry")
-        self.registry = StepRegistry.install(sessions) if is_scoped else None
+        self.registry = StepRegistry.install(sessions) if _is_scoped(sessions) else None
         schemas: Any = engine.get_execution_options().get("schema_translate_map")
         schema: str | None = schemas.get(None) if schemas else None
         self.schema = schema
         self.tables = _Tables(engine.dialect, schema) if schema and self.is_postgresql else None
         self._thread = threading.current_thread()
+        watch_engine(target := getattr(engine, "sync_engine", engine))
         if not self.is_postgresql:
-            target = getattr(engine, "sync_engine", engine)
             if not event.contains(target, "savepoint", _begin_before_savepoint):
                 event.listen(target, "savepoint", _begin_before_savepoint)
         elif not isinstance((dialect := engine.dialect).do_ping, WatchedPing):
             dialect.do_ping = WatchedPing(dialect.do_ping, dialect.get_driver_connection)
+
+    def bind_in(self, session: Any) -> Any:
+        """Return the engine or connection through which a session writes to this database.
+
+        The session's own choice stands unless another has this URL: a database can have several.
+        """
+        mapped: Any = getattr(session, "binds", None) or getattr(session, "_Session__binds", {})
+        same = [one for one in mapped.values() if one.engine.url == self._engine.url]
+        try:
+            chosen = session.get_bind(None, clause=_INSERT_ROW)
+        except exc.UnboundExecutionError:
+            if not same:
+                raise
+            return same[0]
+        return same[0] if same and chosen.engine.url != self._engine.url else chosen
 
     def _check_pool(self) -> None:
         """Refuse a pool that cannot isolate transactions. In the simulator, none overlap."""
@@ -430,31 +461,25 @@ class _Connection(Connection):
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         # The session's own commits and rollbacks only concern a savepoint.
         session = self._driver.sessions(
-            bind=self._connection, join_transaction_mode="create_savepoint", expire_on_commit=False
+            bind=self._connection, join_transaction_mode="create_savepoint"
         )
-        inner = getattr(session, "sync_session", session)
-        event.listen(inner, "after_begin", self._check_connection)
+        inner: Any = getattr(session, "sync_session", session)
+        own = getattr(self._connection, "sync_connection", self._connection)
+        step = StepSession(inner, own, is_async=self._driver.is_async)
         if not self._driver.is_postgresql:
-            own = getattr(self._connection, "sync_connection", self._connection)
             event.listen(own, "before_cursor_execute", self._refuse_if_interrupted)
         registry = self._driver.registry
         try:
-            with nullcontext() if registry is None else registry.providing(session):
+            with (
+                step.running(function.__qualname__),
+                nullcontext() if registry is None else registry.providing(session),
+            ):
                 value = await _result(function(session, *args, **kwargs))
-                await _result(session.commit())
+                if step.end_function():
+                    await _result(session.commit())
         finally:
             await _result(session.close())
         return value
 
     def _refuse_if_interrupted(self, *_: object) -> None:
         self.refuse_if_interrupted()
-
-    def _check_connection(self, _session: Any, _transaction: Any, used: sa.Connection) -> None:
-        """Refuse a session that reaches this database outside the step's transaction (DB-9)."""
-        own = getattr(self._connection, "sync_connection", self._connection)
-        if used is not own and used.engine.url == own.engine.url:
-            raise ConfigError(
-                "the step's session has opened a connection of its own, whose writes would not be"
-                " part of the step's transaction; give Database(sessions=...) a class that uses"
-                " its `bind`, without `binds` or a `get_bind` of its own"
-            )

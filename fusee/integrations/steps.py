@@ -212,6 +212,8 @@ class TransactionalCall:
         """Decide whether another transaction follows an error."""
         attempt, lost = self._attempt, self._driver.connection_errors
         is_committing, self._is_committing = self._is_committing, False
+        if self._driver.is_inside_transaction() and is_transient(error, lost):
+            return False  # Only the next attempt gets a new transaction from the step's caller.
         if self._is_calling:  # The function's own `OSError` is not the database's.
             if self._watch.is_interrupted and attempt.cancelled and is_from_database(error, lost):
                 self._raise_if_stopped()

@@ -156,7 +156,7 @@ async def test_a_start_in_a_first_savepoint_waits_for_the_transaction(app, commi
 async def test_a_session_that_ignores_the_steps_connection_is_refused(app):
     Base.metadata.create_all(plain_engine(app.url))
     maker = async_sessionmaker if app.is_async else sessionmaker
-    app.db = app.database(sessions=maker(binds={Base: app.engine}))
+    app.db = app.database(sessions=maker(binds={Base: app.engine.execution_options(other=True)}))
 
     @app.step
     async def place(sql, name: str) -> None:

@@ -9,7 +9,7 @@ import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
 from sqlalchemy.orm import scoped_session, sessionmaker
 
-from fusee import Engine
+from fusee import Engine, Retry
 from fusee.integrations.sqlalchemy import Database, metadata
 from tests.integrations.apps import (
     DjangoSql,
@@ -272,3 +272,79 @@ async def test_callbacks_run_once_if_the_answer_of_the_commit_is_lost(app, has_c
     await run_once(enter)
 
     assert seen == [1 if has_committed else 2]
+
+
+@with_django
+@in_loop
+async def test_a_step_renews_the_connections_of_other_aliases(app):
+    from django.db import connections
+
+    replica, used = open_app("django", app.url), []
+
+    @app.step
+    async def read(sql, name: str) -> None:
+        used.append(connections[replica.alias])
+        await DjangoSql(replica.db, replica.alias)("SELECT 1")
+
+    async with Engine.open(":memory:", workflows=[workflow := calling(read)]) as engine:
+        await engine.run(workflow, "a", "a")
+
+        assert [wrapper.connection for wrapper in used] == [None]
+
+
+@with_django
+@in_loop
+async def test_a_step_may_close_old_connections(app):
+    from django.db import close_old_connections
+
+    @app.step
+    async def enter(sql, name: str) -> None:
+        await sql.enter(name)
+        close_old_connections()
+
+    await run_once(enter)
+
+    assert app.entries() == ["a"]
+
+
+@with_django
+@in_loop
+async def test_atomic_above_a_step_gets_a_warning(app, caplog):
+    from django.db import transaction
+
+    await run_once(transaction.atomic(app.alias)(entering(app, [])))
+
+    assert app.entries() == ["a"]
+    assert "Remove the atomic above @db.step" in caplog.text
+
+
+@needs_postgresql
+@with_django
+@in_loop
+async def test_atomic_above_a_step_with_an_isolation_level_is_refused(app):
+    from django.db import transaction
+
+    step = transaction.atomic(app.alias)(entering(app, [], isolation_level="SERIALIZABLE"))
+
+    assert "cannot set its isolation_level" in str(await failure_of(run_once(step)))
+    assert app.entries() == []
+
+
+@needs_postgresql
+@with_django
+@in_loop
+async def test_a_step_below_atomic_is_retried_after_it_has_lost_its_connection(app):
+    from django.db import transaction
+
+    calls = []
+
+    @transaction.atomic(app.alias)
+    @app.step(retry=Retry(2, initial=0.01))
+    async def enter(sql, name: str) -> None:
+        calls.append(await sql.enter(name))
+        if len(calls) == 1:
+            await sql("SELECT pg_terminate_backend(pg_backend_pid())")
+
+    await run_once(enter)
+
+    assert (len(calls), app.entries()) == (2, ["a"])

@@ -24,9 +24,10 @@ from fusee.integrations.connection import (
 from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
-from fusee.integrations.steps import LOGGER, scope_of_step
+from fusee.integrations.steps import scope_of_step
+from fusee.integrations.stray_writes import is_write, warn_once
 from fusee.integrations.watchdog import WatchedPing
-from fusee.sdk.current import current_step
+from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
@@ -44,13 +45,10 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
-_WRITE = re.compile(
-    r"(?:\s|/\*.*?\*/|--[^\n]*\n)*+(?:INSERT|UPDATE|DELETE|MERGE|REPLACE|TRUNCATE"
-    r"|WITH\b.*[()]\s*(?:INSERT|UPDATE|DELETE|MERGE))\s",
-    re.IGNORECASE | re.DOTALL,
+_INSIDE_ATOMIC = (
+    "is called inside transaction.atomic, so Fusee does not control its commit, and cannot tell"
+    " whether a commit that loses its answer has happened. Remove the atomic above @db.step"
 )
-_WARNED: set[tuple[str, str]] = set()
-"""The functions and aliases whose writes have had their warning."""
 
 
 class Database(BaseDatabase):
@@ -89,7 +87,7 @@ class Database(BaseDatabase):
     def step(self, function: Any = None, /, **options: Any) -> Any:
         """Make a function a step whose writes to this database take effect exactly once.
 
-        The function runs inside `transaction.atomic`. Its connection is renewed as for a request.
+        The function runs inside `transaction.atomic`. Connections are renewed as for a request.
 
         Args:
             function: A plain `def`, when the decorator is used without parentheses.
@@ -166,6 +164,9 @@ class _Driver(Driver):
     def is_postgresql(self) -> bool:  # type: ignore[override]
         return check_dialect(connections[self._using].vendor) == "postgresql"
 
+    def is_inside_transaction(self) -> bool:
+        return connections[self._using].in_atomic_block and not is_simulated()
+
     @asynccontextmanager
     async def _begin(
         self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool
@@ -176,6 +177,11 @@ class _Driver(Driver):
         atomic: Any = transaction.atomic(self._using)
         atomic._from_testcase = True  # Django then allows `atomic(durable=True)` inside it.
         if wrapper.in_atomic_block:  # As under the simulator in a `TestCase`.
+            if isolation_level is not None and not is_simulated():
+                raise ConfigError(
+                    "the step cannot set its isolation_level, because it is called inside"
+                    " transaction.atomic; remove the atomic above @db.step"
+                )
             with atomic:
                 yield _Connection(self._using, is_nested=True)
             return
@@ -218,6 +224,14 @@ def _renew(wrapper: Any, watch: Watch) -> None:
     watch.attach(wrapper.connection)
 
 
+def _close_old_connections() -> None:
+    """Treat every alias as Django does around a request, because a router may choose any."""
+    for wrapper in connections.all(initialized_only=True):
+        if not wrapper.in_atomic_block:
+            with suppress(Exception):
+                wrapper.close_if_unusable_or_obsolete()
+
+
 def _discard(wrapper: Any) -> None:
     with suppress(Exception):
         if wrapper.vendor == "postgresql":
@@ -250,7 +264,15 @@ class _Connection(Connection):
             return Result(cursor.fetchall() if cursor.description else (), cursor.rowcount)
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        if self._is_nested and not is_simulated():
+            warn_once(function.__qualname__, _INSIDE_ATOMIC)
+        wrapper = connections[self._using]
+        _close_old_connections()
         with ExitStack() as stack:
+            stack.callback(_close_old_connections)
+            # A task's usual `close_old_connections()` would close a connection inside `atomic`.
+            vars(wrapper)["close_if_unusable_or_obsolete"] = lambda: None
+            stack.callback(delattr, wrapper, "close_if_unusable_or_obsolete")
             for alias in connections:
                 with suppress(Exception):  # An alias that is never used may lack its driver.
                     hooks = connections[alias].execute_wrappers
@@ -258,7 +280,6 @@ class _Connection(Connection):
                     hooks.insert(0, hook)  # `execute_wrapper` removes the last, whoever added it.
                     stack.callback(hooks.remove, hook)
             value = function(*args, **kwargs)
-        wrapper = connections[self._using]
         if wrapper.run_on_commit and not self._is_nested:
             # Django would drop them if the commit lost its answer.
             self.after_commit = functools.partial(self._call_back, wrapper.run_on_commit)
@@ -269,16 +290,12 @@ class _Connection(Connection):
         """Warn of a write that is outside the step's transaction (DB-17)."""
         if alias == self._using:
             self.refuse_if_interrupted()
-        elif (name, alias) not in _WARNED and _WRITE.match(str(sql)):
-            _WARNED.add((name, alias))
-            LOGGER.warning(
-                "the transactional step %s (%s) writes through the alias '%s', but its transaction"
-                " is on '%s'. That write is not rolled back with the step, and may happen more than"
-                " once. If a router chooses the alias, give it to Database(using=...)",
+        elif is_write(sql):
+            warn_once(
                 name,
-                current_step().key,
-                alias,
-                self._using,
+                f"writes through the alias '{alias}', but its transaction is on '{self._using}'."
+                " That write is not rolled back with the step, and may happen more than once. If a"
+                " router chooses the alias, give it to Database(using=...)",
             )
         return execute(sql, *rest)
 
@@ -291,5 +308,4 @@ class _Connection(Connection):
                 yield error
                 if not is_robust:
                     break
-        with suppress(Exception):
-            connections[self._using].close_if_unusable_or_obsolete()
+        _close_old_connections()

@@ -1,0 +1,165 @@
+"""SQLAlchemy's sessions, as applications configure them, in steps and with the outbox."""
+
+import pytest
+import sqlalchemy as sa
+from sqlalchemy.ext.asyncio import async_sessionmaker
+from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, sessionmaker
+
+from fusee.integrations import stray_writes
+from fusee.integrations.sqlalchemy import metadata
+from tests.integrations.apps import calling, plain_engine, settled, with_one_driver
+from tests.integrations.test_libraries import run_once, with_sqlalchemy
+from tests.integrations.test_steps import failure_of
+from tests.support.aio import in_loop
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Account(Base):
+    __tablename__ = "accounts"
+    id: Mapped[int] = mapped_column(primary_key=True)
+    cents: Mapped[int]
+
+
+@pytest.fixture(autouse=True)
+def _accounts(app):
+    Base.metadata.create_all(plain_engine(app.url))
+    stray_writes._WARNED.clear()
+
+
+def maker(app, *args, **options):
+    return (async_sessionmaker if app.is_async else sessionmaker)(*args, **options)
+
+
+def balances(app):
+    return app.column("SELECT cents FROM accounts")
+
+
+# ---------------------------------------------------------------- steps
+
+
+@with_one_driver
+@pytest.mark.parametrize(("expires", "cents"), [(True, 101), (False, 1)])
+@in_loop
+async def test_a_commit_in_a_step_expires_objects_as_it_does_elsewhere(app, expires, cents):
+    @app.database(sessions=sessionmaker(expire_on_commit=expires)).step
+    def deposit(session, name: str) -> int:
+        with session:
+            session.add(account := Account(cents=0))
+            session.flush()
+            session.execute(sa.text("UPDATE accounts SET cents = cents + 100"))
+            session.commit()
+            account.cents += 1
+            session.commit()
+        return account.cents
+
+    assert (await run_once(deposit), balances(app)) == (cents, [cents])
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize("fails", [False, True])
+@in_loop
+async def test_a_session_that_chooses_the_databases_engine_joins_the_step(app, fails, caplog):
+    app.db = app.database(sessions=maker(app, binds={Base: app.engine}))
+
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        sql.session.add(Account(cents=1))
+        await sql.start(calling(len), "b", "b")
+        await settled(sql.session.commit())
+        if fails:
+            raise ValueError
+
+    await (failure_of(run_once(deposit)) if fails else run_once(deposit))
+
+    assert balances(app) == app.column("SELECT 1 FROM fusee_outbox") == ([] if fails else [1])
+    assert "the transactional step" not in caplog.text
+
+
+@with_one_driver
+@pytest.mark.parametrize("option", ["autobegin", "close_resets_only"])
+@in_loop
+async def test_a_session_need_not_begin_again_after_the_function(app, option):
+    @app.database(sessions=sessionmaker(**{option: False})).step
+    def deposit(session, name: str) -> None:
+        with session.begin():
+            session.add(Account(cents=1))
+        if option == "close_resets_only":
+            session.close()
+
+    await run_once(deposit)
+
+    assert balances(app) == [1]
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize(
+    ("method", "warnings"), [("in_transaction", 1), ("flush", 1), ("commit", 0), ("rollback", 0)]
+)
+@in_loop
+async def test_closing_a_session_with_changes_gets_a_warning(app, method, warnings, caplog):
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        sql.session.add(Account(cents=1))
+        await settled(getattr(sql.session, method)())
+        await settled(sql.session.close())
+
+    await run_once(deposit)
+
+    assert caplog.text.count("closed its session with uncommitted changes") == warnings
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize(("use", "warnings"), [("read", 0), ("write", 1), ("add", 1)])
+@in_loop
+async def test_a_write_through_another_session_gets_one_warning(app, use, warnings, caplog):
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        other = maker(app, app.engine)()
+        if use == "add":
+            other.add(Account(cents=1))
+            return
+        await settled(other.execute(sa.select(Account)))
+        if use == "write":  # On SQLite, the step has locked the other tables.
+            await settled(other.execute(sa.text("CREATE TEMP TABLE IF NOT EXISTS own (n INT)")))
+            await settled(other.execute(sa.text("INSERT INTO own VALUES (1)")))
+        await settled(other.close())
+
+    for _ in range(2):
+        await run_once(deposit)
+
+    assert caplog.text.count("writes through another session") == warnings
+
+
+# ---------------------------------------------------------------- the outbox
+
+
+@with_sqlalchemy
+@in_loop
+async def test_a_session_of_sqlmodel_writes_a_row(app):
+    module = pytest.importorskip("sqlmodel.ext.asyncio.session" if app.is_async else "sqlmodel")
+    session = (module.AsyncSession if app.is_async else module.Session)(app.engine)
+
+    await settled(app.db.start(session, calling(len), "a", "a"))
+    await settled(session.commit())
+
+    assert app.column("SELECT workflow_id FROM fusee_outbox") == ["a"]
+
+
+@with_one_driver
+@pytest.mark.parametrize("kind", ["no default", "another default", "reads elsewhere"])
+def test_a_session_with_several_engines_writes_its_row_to_this_database(app, kind, tmp_path):
+    class Routing(Session):
+        def get_bind(self, mapper=None, clause=None):
+            return app.engine if isinstance(clause, sa.Insert) else other
+
+    metadata.create_all(other := sa.create_engine(f"sqlite:///{tmp_path}/b", poolclass=sa.NullPool))
+    default = other if kind == "another default" else None
+    session = Routing() if kind == "reads elsewhere" else Session(default, binds={Base: app.engine})
+
+    with session.begin():
+        app.db.start(session, calling(len), "a", "a")
+
+    assert app.column("SELECT workflow_id FROM fusee_outbox") == ["a"]
