@@ -174,7 +174,8 @@ class LeaseChecker:
                     connection.revoked.discard(shard)
             case messages.WorkerHello():
                 connection.worker_id = message.worker_id
-                self.connections[connection.slot] = connection
+                if message.takes_shards:  # A test of a connection has an ID of its own.
+                    self.connections[connection.slot] = connection
             case messages.Leave():
                 self._mark("worker:left")
             case messages.Stragglers() | messages.StopStragglers() | messages.Borrow():
