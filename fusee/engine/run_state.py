@@ -520,6 +520,14 @@ class RunState:
         return self.ordinal if continues is None else continues.first
 
 
+def is_partial(run: RunState | FinishedRun) -> bool:
+    """Return whether a run has only a part of the journal that a reset should have given it."""
+    if (reset := run.reset) is None:
+        return False
+    turns = encoded_turns(run)
+    return len(turns) - (run.closed_status is not None) <= len(reset.groups)
+
+
 def records_of(
     run: RunState | FinishedRun, decoder: JournalDecoder | None = None, *, strict: bool = False
 ) -> list[list[AnyRecord]]:

@@ -21,7 +21,7 @@ from fusee.engine.journal_copy import append_copy
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
 from fusee.engine.reset_types import ResetResult, StoredTurns
-from fusee.engine.run_state import RunState, encoded_turns
+from fusee.engine.run_state import RunState, encoded_turns, is_partial
 from fusee.journal.links import Links
 from fusee.record.group import STARTS
 from fusee.record.kinds import Status, UpdatesKnown
@@ -69,10 +69,10 @@ def find_fork(core: Core, workflow_id: str, request_id: bytes) -> tuple[ResetRes
     reset.check_level(core, "a reset to a new ID", FormatLevel.FORKS)
     check_start(core, workflow_id, "")
     known = core.table.of_request(workflow_id, request_id)
-    if known is not None and not reset.is_partial(known):
+    if known is not None and not is_partial(known):
         return ResetResult(known.first_ordinal), ticket_of(core, known)
     latest = core.table.latest(workflow_id)
-    if latest is None or (reset.is_partial(latest) and latest.continues is None):
+    if latest is None or (is_partial(latest) and latest.continues is None):
         return None
     text = f"the ID {workflow_id!r} is in use by its run {latest.ordinal}; choose another new ID"
     raise CommandRefusal(ResetRefused(text), ticket_of(core, latest))

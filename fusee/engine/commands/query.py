@@ -13,7 +13,7 @@ from fusee.base.ids import ShardId
 from fusee.engine.control import stay_suspended
 from fusee.engine.lifecycle import hold_woken, reload, unload
 from fusee.engine.lookup import not_found
-from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.run_state import FinishedRun, RunState, is_partial
 from fusee.record.group import split_journal
 
 if TYPE_CHECKING:
@@ -41,6 +41,10 @@ def query(
         run = found
     else:
         run = view_of(core, found)
+        if is_partial(run):
+            text = f"run {run.key} has no state, because the copy of its journal was interrupted"
+            core.gate.when(run.last_ticket, reply, QueryFailed(text))
+            return
     if run.held is not None:
         core.gate.when(run.last_ticket, reply, RunHeld(run.held.text, run.held.reason))
         return

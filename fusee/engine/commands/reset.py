@@ -34,7 +34,7 @@ from fusee.engine.ops.continue_as_new import inherit
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.reopening import notify_parent
 from fusee.engine.reset_types import ResetResult
-from fusee.engine.run_state import RunState, encoded_turns, records_of
+from fusee.engine.run_state import RunState, is_partial, records_of
 from fusee.engine.run_table import reset_reasons
 from fusee.journal.control import read_control
 from fusee.journal.history import DamagedJournal, build_history
@@ -201,14 +201,6 @@ def _check_newest(
         raise _not_newest(core, workflow_id, ordinal)
     _check_complete(core, run)
     return run
-
-
-def is_partial(run: RunState | FinishedRun) -> bool:
-    """Return whether a run has only a part of the journal that a reset should have given it."""
-    if (reset := run.reset) is None:
-        return False
-    turns = encoded_turns(run)
-    return len(turns) - (run.closed_status is not None) <= len(reset.groups)
 
 
 def _check_complete(core: Core, run: RunState | FinishedRun) -> None:

@@ -9,6 +9,7 @@ import pytest
 from fusee import (
     Context,
     Engine,
+    QueryFailed,
     ResetNotConfirmed,
     ResetRefused,
     SearchKey,
@@ -319,6 +320,8 @@ async def test_a_run_whose_source_is_gone_before_the_copy_is_complete_never_runs
 
         with pytest.raises(WorkflowTerminated, match="cannot be completed"):
             await run.result()
+        with pytest.raises(QueryFailed, match="has no state, because the copy"):
+            await run.query("progress")
         with pytest.raises(ResetRefused, match="only a part of the journal"):
             await run.reset(to=1, repeat_effects=True)
     assert calls == list(range(7))
