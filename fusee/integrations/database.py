@@ -184,8 +184,11 @@ class BaseDatabase(StartView):
     ) -> SignalRequest:
         _checked_id(workflow_id)
         typed = signal_of(signal)
+        # An earlier run may have got the caller's ID from another call (DB-5).
+        call_id = "" if signal_id is None else os.urandom(8).hex()
         signal_id = _new_id() if signal_id is None else check_id(signal_id, what="signal_id")
-        return SignalRequest(workflow_id, None, typed.name, typed.encode(value), signal_id)
+        payload = typed.encode(value)
+        return SignalRequest(workflow_id, None, typed.name, payload, signal_id, call_id=call_id)
 
 
 def _new_id() -> str:

@@ -571,3 +571,30 @@ def test_a_forked_process_writes_rows_of_its_own_and_cannot_use_its_parents_rela
 
     assert printed == "refused\n"
     assert app.column("SELECT count(DISTINCT request) FROM fusee_outbox") == [2]
+
+
+@with_one_driver
+@in_loop
+async def test_a_retried_signal_arrives_once_although_an_earlier_run_had_its_id(app):
+    @fusee.workflow
+    async def first_item(ctx: Context) -> str:
+        return await ctx.wait_for(item)
+
+    async def deliver_again():
+        run = await engine.options(reuse="allow").start(first_item, "a")
+        app.query("INSERT INTO fusee_outbox SELECT * FROM retried")
+        await app.db.relay(engine).drain()
+        with suppress(fusee.WorkflowFinished):
+            await run.signal(item, "nothing")
+        return await run.result()
+
+    await app.transact(lambda sql: sql.signal("a", item, "new", signal_id="choice"))
+    app.query("UPDATE fusee_outbox SET attempts = 1")
+    app.query("CREATE TABLE retried AS SELECT * FROM fusee_outbox")
+    app.query("DELETE FROM fusee_outbox")
+    async with Engine.open(":memory:", workflows=[first_item]) as engine:
+        earlier = await engine.start(first_item, "a")
+        await earlier.signal(item, "old", signal_id="choice")
+        await earlier.result()
+
+        assert [await deliver_again(), await deliver_again()] == ["new", "nothing"]
