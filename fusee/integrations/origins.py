@@ -6,8 +6,8 @@ tag, which is never encrypted:
 
     0xFF | origin (16 bytes) | the run's place in its chain (4) | group ID (16) | the value
 
-A result with another origin belongs to another start, so the step does its work under a key that
-ends with its own origin. A repeated start may get another ordinal than the first time, so a step of
+A result with another origin or place belongs to another run, so the step uses a key that ends with
+its own origin and place. A repeated start may get another ordinal than the first time, so a step of
 a restored engine also searches the keys of the neighbouring ordinals.
 """
 
@@ -26,7 +26,7 @@ SEARCHED_ORDINALS = 100
 """How far, in each direction, a repeated start may have moved."""
 _TAGGED: Final = b"\xff"
 """No other stored value begins with this byte."""
-_ORIGIN_END, _PLACE_END, _TAG_BYTES = 17, 21, 37
+_PLACE_END, _TAG_BYTES = 21, 37
 _INHERITED: Final = 2**32 - 1
 """The place of a run that another request has started, such as a child. It identifies no run,
 because one origin may start several children of one ID."""
@@ -62,14 +62,18 @@ class Origin:
 
     @property
     def own_key(self) -> str:
-        """The key of the step's row if another start has the usual one."""
-        return f"{self._key}~{self._request_id.hex()}"
+        """The key of the step's row if another run has the usual one."""
+        return self._key + self._suffix
+
+    @property
+    def _suffix(self) -> str:
+        return f"~{self.tag[1:_PLACE_END].hex()}"
 
     def is_same(self, stored: bytes | None) -> bool | None:
-        """Return whether a stored result has this origin, or None if either has none."""
+        """Return whether a result has this origin and place, or None if either has no origin."""
         if not self.tag or stored is None or bytes(stored[:1]) != _TAGGED:
             return None
-        return bytes(stored[:_ORIGIN_END]) == self.tag[:_ORIGIN_END]
+        return bytes(stored[:_PLACE_END]) == self.tag[:_PLACE_END]
 
     async def find_moved(self, connection: Connection) -> list[tuple[str, bytes]]:
         """Return the keys and results that this start has stored under other ordinals."""
@@ -83,7 +87,7 @@ class Origin:
             high=int(ordinal) + SEARCHED_ORDINALS,
             head=f"{workflow_id}/",
             tail=f"/{position}",
-            own_tail=f"/{position}~{self._request_id.hex()}",
+            own_tail=f"/{position}{self._suffix}",
             run=self.tag[:_PLACE_END],
             tag=self.tag,
         )

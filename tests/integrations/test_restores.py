@@ -159,3 +159,31 @@ async def test_a_restored_engine_repeats_work_for_a_reset_and_for_a_forgotten_re
         for _ in range(2):
             await check(app, engine)
         assert keys(app) == ["a/3/1"]
+
+
+@with_one_driver
+@pytest.mark.parametrize("moves_up", [True, False])
+@in_loop
+async def test_each_continued_run_finds_its_own_result_under_another_ordinal(
+    app, tmp_path, moves_up
+):
+    step = entering(app, [])
+
+    @fusee.workflow
+    async def instalments(ctx: Context, paid: list[str]) -> list[str]:
+        if len(paid) == 3:
+            return paid
+        return ctx.continue_as_new([*paid, await ctx.step(step, "a")])
+
+    async def pay(engine, *, is_second):
+        if is_second:
+            await run(engine, instalments, "other", ["", "", ""])
+        return await run(engine, instalments, "loan", [])
+
+    async with forgetting(tmp_path, instalments) as engine:
+        lost = await pay(engine, is_second=not moves_up)
+    async with restored(tmp_path, instalments) as engine:
+        repeated = await pay(engine, is_second=moves_up)
+
+    assert lost == repeated == ["a 1", "a 2", "a 3"]
+    assert len(app.entries()) == 3
