@@ -124,6 +124,7 @@ class Driver:
         durable: bool = False,
         isolation_level: str | None = None,
         watch: Watch | None = None,
+        is_step: bool = False,
     ) -> AsyncGenerator[Connection]:
         """Return a transaction, which commits at the end of its block unless that raises.
 
@@ -135,6 +136,7 @@ class Driver:
                 the transaction has changed a row, all that it has read is then durable too (DB-12).
             isolation_level: The level in PostgreSQL's words. SQLite is always serializable.
             watch: Sets how long an answer may take, and lets another thread end the transaction.
+            is_step: The transaction first waits for its turn among the steps (DB-28).
 
         Raises:
             NoAnswer: The database has not answered in time.
@@ -143,7 +145,10 @@ class Driver:
         try:
             with watching(watch) if is_postgresql else nullcontext():
                 level = isolation_level if is_postgresql else None
-                async with self._begin(watch, level, durable and not is_postgresql) as connection:
+                async with (
+                    self._turn_of_step() if is_step else nullcontext(),
+                    self._begin(watch, level, durable and not is_postgresql) as connection,
+                ):
                     connection.watch = watch
                     try:
                         if is_postgresql:
@@ -166,6 +171,10 @@ class Driver:
     def is_inside_transaction(self) -> bool:
         """Return whether the caller has a transaction open, so that `begin` makes a savepoint."""
         return False
+
+    def _turn_of_step(self) -> AbstractAsyncContextManager[None]:
+        """Return what a step holds while it asks for a connection and uses it."""
+        return nullcontext()
 
     def _begin(
         self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool

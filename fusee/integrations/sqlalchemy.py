@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import inspect
 import re
@@ -33,6 +34,7 @@ from fusee.integrations.watchdog import WatchedPing
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
+    from contextlib import AbstractAsyncContextManager
 
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
 
@@ -334,6 +336,7 @@ class _Driver(Driver):
         self.schema = schema
         self.tables = _Tables(engine.dialect, schema) if schema and self.is_postgresql else None
         self._thread = threading.current_thread()
+        self._turns: tuple[asyncio.AbstractEventLoop, asyncio.Semaphore] | None = None
         watch_engine(target := getattr(engine, "sync_engine", engine))
         if not self.is_postgresql:
             if not event.contains(target, "savepoint", _begin_before_savepoint):
@@ -355,6 +358,17 @@ class _Driver(Driver):
                 raise
             return same[0]
         return same[0] if same and chosen.engine.url != self._engine.url else chosen
+
+    def _turn_of_step(self) -> AbstractAsyncContextManager[None]:
+        """Keep a burst of async steps out of the pool's queue, where requests wait too (DB-28)."""
+        pool = self._engine.pool
+        overflow: int = getattr(pool, "_max_overflow", -1)
+        if not self.is_async or overflow < 0 or pool.size() <= 0:
+            return nullcontext()
+        loop, turns = asyncio.get_running_loop(), self._turns
+        if turns is None or turns[0] is not loop:
+            turns = self._turns = loop, asyncio.Semaphore(pool.size() + overflow)
+        return turns[1]
 
     def _check_pool(self) -> None:
         """Refuse a pool that cannot isolate transactions. In the simulator, none overlap."""

@@ -160,7 +160,10 @@ class TransactionalCall:
         if not self._driver.is_known_to_roll_back:
             await self._check_rollback()
         async with self._driver.begin(
-            durable=True, isolation_level=self._isolation_level, watch=self._new_watch()
+            durable=True,
+            isolation_level=self._isolation_level,
+            watch=self._new_watch(),
+            is_step=True,
         ) as connection:
             if not await self._insert_own_key(connection):
                 return await self._stored_result(connection)
@@ -340,12 +343,12 @@ class TransactionalCall:
         """Refuse a connection that commits each statement. Drivers have many settings for that."""
         probe = {**self._row, "namespace": "probe"}
         try:
-            async with self._driver.begin(watch=self._new_watch()) as connection:
+            async with self._driver.begin(watch=self._new_watch(), is_step=True) as connection:
                 await self._insert(connection, probe)
                 raise _RollBack
         except _RollBack:
             pass
-        async with self._driver.begin(watch=self._new_watch()) as connection:
+        async with self._driver.begin(watch=self._new_watch(), is_step=True) as connection:
             was_kept = (await connection.execute(_DELETE, **probe)).changed
         if was_kept:
             raise ConfigError(

@@ -12,6 +12,7 @@ import fusee
 from fusee import Context, Engine, Retry
 from tests.encryption.canaries import KEY
 from tests.integrations.apps import (
+    ASYNC,
     DRIVERS,
     HAS_POSTGRESQL,
     calling,
@@ -439,6 +440,28 @@ async def test_a_connection_that_stops_answering_is_replaced(app, has_django_poo
         finally:
             os.kill(frozen, signal.SIGCONT)
     await dispose(app)
+
+
+@pytest.mark.parametrize("app", [one for one in DRIVERS if one in ASYNC], indirect=True)
+@in_loop
+async def test_a_request_does_not_wait_for_a_connection_behind_all_steps(app):
+    pool = {"poolclass": sa.AsyncAdaptedQueuePool, "pool_size": 1, "max_overflow": 0}
+    app, calls = open_app(app.flavour, app.url, **pool), []
+    workflow = calling(entering(app, calls))
+
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        await engine.run(workflow, "first", "first")
+        async with app.engine.connect():
+            runs = [await engine.start(workflow, f"{n}", f"{n}") for n in range(10)]
+            await until(lambda: len(engine.runtime.runner.running) == len(runs))
+            request = asyncio.ensure_future(app.engine.connect())
+        connection = await request
+        called = len(calls)
+        await connection.close()
+        await asyncio.gather(*(run.result() for run in runs))
+    await dispose(app)
+
+    assert called <= 2
 
 
 def keeping_connections(app):
