@@ -41,6 +41,8 @@ _BOUND_SIGNATURE = "__fusee_bound_signature__"
 SPEC = "__fusee_spec__"
 TRANSACTIONAL = "__fusee_transactional__"
 """This attribute is True on the function of a transactional step; see `fusee.integrations`."""
+UNWRAP = "__fusee_unwrap__"
+"""On such a function, this may remove the decorators that would take over its commit (DB-29)."""
 
 
 class StepOptions(msgspec.Struct, frozen=True):
@@ -328,6 +330,7 @@ class StepSpec:
         "result",
         "retry",
         "signature",
+        "target",
         "timeout_s",
     )
 
@@ -340,6 +343,9 @@ class StepSpec:
         self.database = database if type(database) is int else 0
         """Identifies the `Database` of a transactional step."""
         self.is_transactional = bool(self.database)
+        unwrap = getattr(_innermost(fn), UNWRAP, None) if self.is_transactional else None
+        self.target: Callable[..., Any] = fn if unwrap is None else unwrap(fn)
+        """The function that an attempt calls."""
         declared = _resolve_declaration(fn)
         options = _legacy_options(fn) if is_legacy else declared.options
         self.in_process = declared.in_process

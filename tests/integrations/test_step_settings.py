@@ -308,11 +308,48 @@ async def test_a_step_may_close_old_connections(app):
 
 
 @with_django
+@pytest.mark.parametrize("has_committed", [True, False])
+@pytest.mark.parametrize("is_partial", [True, False])
 @in_loop
-async def test_atomic_above_a_step_gets_a_warning(app, caplog):
+async def test_a_step_directly_below_atomic_survives_a_lost_answer(app, has_committed, is_partial):
+    from django.db import OperationalError, connections, transaction
+
+    calls = []
+
+    @transaction.atomic(app.alias)
+    @app.step(retry=Retry(1), isolation_level="SERIALIZABLE")
+    async def enter(sql, name: str) -> None:
+        def lose_the_answer():
+            del wrapper._commit
+            wrapper._commit() if has_committed else wrapper._rollback()
+            raise OperationalError("the connection is lost")
+
+        await sql.enter(name)
+        calls.append(wrapper := connections[app.alias])
+        if len(calls) == 1:
+            wrapper._commit = lose_the_answer
+
+    await run_once(functools.partial(enter) if is_partial else enter)
+
+    assert (len(calls), app.entries()) == (1 if has_committed else 2, ["a"])
+
+
+def inside_atomic(app, step):
+    """Put `atomic` above another decorator, whose statements would belong to the transaction."""
     from django.db import transaction
 
-    await run_once(transaction.atomic(app.alias)(entering(app, [])))
+    @transaction.atomic(app.alias)
+    @functools.wraps(step)
+    def decorated(name):
+        return step(name)
+
+    return decorated
+
+
+@with_django
+@in_loop
+async def test_atomic_above_a_step_gets_a_warning(app, caplog):
+    await run_once(inside_atomic(app, entering(app, [])))
 
     assert app.entries() == ["a"]
     assert "Remove the atomic above @db.step" in caplog.text
@@ -322,9 +359,7 @@ async def test_atomic_above_a_step_gets_a_warning(app, caplog):
 @with_django
 @in_loop
 async def test_atomic_above_a_step_with_an_isolation_level_is_refused(app):
-    from django.db import transaction
-
-    step = transaction.atomic(app.alias)(entering(app, [], isolation_level="SERIALIZABLE"))
+    step = inside_atomic(app, entering(app, [], isolation_level="SERIALIZABLE"))
 
     assert "cannot set its isolation_level" in str(await failure_of(run_once(step)))
     assert app.entries() == []
@@ -334,11 +369,9 @@ async def test_atomic_above_a_step_with_an_isolation_level_is_refused(app):
 @with_django
 @in_loop
 async def test_a_step_below_atomic_is_retried_after_it_has_lost_its_connection(app):
-    from django.db import transaction
-
     calls = []
 
-    @transaction.atomic(app.alias)
+    @functools.partial(inside_atomic, app)
     @app.step(retry=Retry(2, initial=0.01))
     async def enter(sql, name: str) -> None:
         calls.append(await sql.enter(name))

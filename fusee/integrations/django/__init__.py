@@ -6,9 +6,10 @@ Add "fusee.integrations.django" to `INSTALLED_APPS`, and run `manage.py migrate`
 from __future__ import annotations
 
 import functools
+import inspect
 import re
 from contextlib import ExitStack, asynccontextmanager, suppress
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack, cast, overload
 
 from django.db import DEFAULT_DB_ALIAS, InterfaceError, OperationalError, connections, transaction
 
@@ -28,6 +29,7 @@ from fusee.integrations.steps import scope_of_step
 from fusee.integrations.stray_writes import is_write, warn_once
 from fusee.integrations.watchdog import WatchedPing
 from fusee.io.host.simulated import is_simulated
+from fusee.sdk.step import UNWRAP
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
@@ -45,6 +47,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
+_DECORATOR_CODE = transaction.atomic(lambda: None).__code__
+"""The code of each function that a context manager returns when it is used as a decorator."""
 _INSIDE_ATOMIC = (
     "is called inside transaction.atomic, so Fusee does not control its commit, and cannot tell"
     " whether a commit that loses its answer has happened. Remove the atomic above @db.step"
@@ -95,7 +99,12 @@ class Database(BaseDatabase):
                 `fusee.step`. `isolation_level` is "READ COMMITTED", "REPEATABLE READ" or
                 "SERIALIZABLE"; SQLite is always serializable.
         """
-        return self._step(function, options, takes_session=False)
+        if function is None:
+            self._step(None, options, takes_session=False)  # It checks the options.
+            return functools.partial(self.step, **options)
+        step = self._step(function, options, takes_session=False)
+        setattr(step, UNWRAP, functools.partial(_without_atomic, step, self._using))
+        return step
 
     def start(
         self, workflow: Workflow[P, Any], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
@@ -206,6 +215,20 @@ class _Driver(Driver):
             elif synchronous != SQLITE_DURABLE and wrapper.connection is not None:
                 _set_synchronous(wrapper, synchronous)
             wrapper.close_if_unusable_or_obsolete()
+
+
+def _without_atomic(step: Callable[..., Any], using: str, function: Any) -> Any:
+    """Leave out a `@transaction.atomic` directly above a step, which is atomic anyway (DB-29)."""
+    if isinstance(function, functools.partial):
+        bound = cast("functools.partial[Any]", function)
+        inner = _without_atomic(step, using, bound.func)
+        is_same = inner is bound.func
+        return bound if is_same else functools.partial(inner, *bound.args, **bound.keywords)
+    if not inspect.isfunction(function) or function.__code__ is not _DECORATOR_CODE:
+        return function
+    atomic = inspect.getclosurevars(function).nonlocals.get("self")
+    is_own = type(atomic) is transaction.Atomic and (atomic.using or DEFAULT_DB_ALIAS) == using
+    return step if is_own and vars(function)["__wrapped__"] is step else function
 
 
 def _renew(wrapper: Any, watch: Watch) -> None:

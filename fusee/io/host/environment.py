@@ -146,7 +146,7 @@ class Environment(msgspec.Struct, frozen=True):
     """The most turns and timers that run before the engine yields to the application's tasks."""
     has_injected_crashes: bool = False
     """The process is killed on purpose and at random, so no run may be blamed for a crash loop."""
-    function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")
+    function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("target")
     """Returns the function to call for a step. A test may return a substitute, which must be async
     if the step's own function is."""
     has_pools: bool = True
