@@ -6,8 +6,12 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
+from sqlalchemy.exc import InvalidRequestError
+
 if TYPE_CHECKING:
     from collections.abc import Generator
+
+    from fusee.integrations.step_sessions import StepSession
 
 
 class StepRegistry:
@@ -19,7 +23,9 @@ class StepRegistry:
 
     def __init__(self, original: Any) -> None:
         self._original = original
-        self._of_step: ContextVar[list[Any] | None] = ContextVar("fusee_session", default=None)
+        self._of_step: ContextVar[list[tuple[Any, StepSession]] | None] = ContextVar(
+            "fusee_session", default=None
+        )
 
     @classmethod
     def install(cls, scoped: Any) -> StepRegistry:
@@ -30,9 +36,9 @@ class StepRegistry:
         return registry
 
     @contextmanager
-    def providing(self, session: Any) -> Generator[None]:
+    def providing(self, session: Any, step: StepSession) -> Generator[None]:
         """Return this session in the current context and its copies, until the block ends."""
-        self._of_step.set(holder := [session])
+        self._of_step.set(holder := [(session, step)])
         try:
             yield
         finally:
@@ -40,18 +46,32 @@ class StepRegistry:
 
     def __call__(self) -> Any:
         """Return the current session."""
-        for session in self._of_step.get() or ():
+        for session, step in self._of_step.get() or ():
+            step.share()
             return session
         return self._original()
 
     def has(self) -> bool:
-        """Return whether there is a current session."""
-        return bool(self._of_step.get() or self._original.has())
+        """Return whether there is a session for `remove()` to close.
+
+        Closing a step's session would also discard the function's changes, and detach its objects.
+        """
+        for _, step in self._of_step.get() or ():
+            return step.closes_on_remove()
+        return bool(self._original.has())
+
+    def set(self, session: Any) -> None:
+        """Make a session the current one. `Session(**options)` does that unless `has()`."""
+        if self._of_step.get():
+            raise InvalidRequestError("inside a step, the scoped session is the step's session")
+        self._original.set(session)
 
     def clear(self) -> None:
         """Forget the current session, unless it is a step's."""
-        if not self._of_step.get():
-            self._original.clear()
+        for _, step in self._of_step.get() or ():
+            step.end_sharing()
+            return
+        self._original.clear()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._original, name)

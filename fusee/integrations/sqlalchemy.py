@@ -486,7 +486,7 @@ class _Connection(Connection):
         try:
             with (
                 step.running(function.__qualname__),
-                nullcontext() if registry is None else registry.providing(session),
+                nullcontext() if registry is None else registry.providing(session, step),
             ):
                 value = await _result(function(session, *args, **kwargs))
                 if step.end_function():

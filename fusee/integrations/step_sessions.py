@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from sqlalchemy import event
 from sqlalchemy.orm import Session
 
-from fusee.base.errors import ConfigError
+from fusee.base.errors import ConfigError, NonRetryable
 from fusee.integrations.stray_writes import is_write, warn_once
 
 if TYPE_CHECKING:
@@ -27,6 +27,11 @@ _OUTSIDE = (
 _DISCARDED = (
     "has closed its session with uncommitted changes, which discards them. Call commit() or"
     " rollback() before the session is closed or removed"
+)
+_DISCARDED_SHARED = (
+    "the step's session was closed with uncommitted changes while a scoped_session shared it, so"
+    " the whole step was rolled back. Call commit() or rollback() before the session is closed or"
+    " removed"
 )
 
 
@@ -61,6 +66,9 @@ class StepSession:
         self._is_running = self._was_closed = self._has_discarded = self._has_escaped = False
         self._has_writes = False
         """Whether a statement has written since the session's last commit or rollback."""
+        self._own_changes: dict[object, object] | None = None
+        """While a scoped session shares this one: what was unflushed when that began."""
+        self._has_shared_writes = self._has_discarded_shared = self._was_shared_empty = False
         event.listen(session, "after_begin", self._check_connection)
         event.listen(session, "after_transaction_end", self._note_end)
         self.watch_connection(connection)
@@ -90,7 +98,32 @@ class StepSession:
     def end_function(self) -> bool:
         """Note that the function has returned, and return whether the session can commit."""
         self._is_running, session = False, self._session
+        if self._has_discarded_shared:
+            raise NonRetryable(_DISCARDED_SHARED)
         return session.in_transaction() or (session.autobegin and not self._was_closed)
+
+    def share(self) -> None:
+        """Note that a scoped session returns this one, so later changes may be a helper's."""
+        if self._own_changes is None:
+            self._own_changes = _changes_in(self._session)
+            self._was_shared_empty = not (self._has_writes or list(self._session))
+            event.listen(self._session, "before_flush", self._note_shared_changes)
+
+    def end_sharing(self) -> None:
+        """Note that the scoped session has been removed."""
+        if self._own_changes is not None:
+            self._own_changes, self._was_shared_empty = None, False
+            event.remove(self._session, "before_flush", self._note_shared_changes)
+
+    def closes_on_remove(self) -> bool:
+        """Return False if closing would only discard the function's own work (DB-17)."""
+        self._note_shared_changes()
+        return self._has_shared_writes or self._was_shared_empty
+
+    def _note_shared_changes(self, *_: object) -> None:
+        if (own := self._own_changes) is not None and not self._has_shared_writes:
+            changes = _changes_in(self._session).items()
+            self._has_shared_writes = any(own.get(state) != change for state, change in changes)
 
     def watch_connection(self, connection: sa.Connection) -> None:
         """Notice the writes of a connection."""
@@ -107,13 +140,17 @@ class StepSession:
                 self._has_escaped = True
             elif self._session.in_transaction():
                 self._has_writes = True
+                is_flushing = self._session._flushing  # pyright: ignore[reportPrivateUsage]
+                self._has_shared_writes |= self._own_changes is not None and not is_flushing
 
     def _note_end(self, _session: Session, transaction: Any) -> None:
         if transaction.parent is None:
-            self._has_writes = False
+            self._has_writes = self._has_shared_writes = False
 
     def _close(self) -> None:
-        self._has_discarded |= self._has_writes or _has_changes(self._session)
+        if self._has_writes or _has_changes(self._session):
+            self._has_discarded = True
+            self._has_discarded_shared |= self._own_changes is not None
         self._was_closed = True
         self._own_close()
 
@@ -157,6 +194,19 @@ def _restore_values(_session: Session, detached: object) -> None:
     state: Any = sa.inspect(detached)
     for key, value in state.info.pop(_BEFORE_EXPIRY, {}).items():
         state.dict.setdefault(key, value)
+
+
+def _changes_in(session: Session) -> dict[object, object]:
+    """Describe the unflushed changes of each object. Values may not be comparable, so use IDs."""
+    changes: dict[object, object] = {}
+    for one in (*session.new, *filter(session.is_modified, session.dirty)):
+        state: Any = sa.inspect(one)
+        changes[state] = [
+            (attribute.key, [*map(id, history.added)], [*map(id, history.deleted)], history)
+            for attribute in state.attrs
+            if (history := attribute.history).has_changes()
+        ]  # `history` keeps the values alive, so that no other value gets their IDs.
+    return changes | {sa.inspect(one): "deleted" for one in session.deleted}
 
 
 def _has_changes(session: Session) -> bool:

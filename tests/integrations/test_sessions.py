@@ -2,8 +2,15 @@
 
 import pytest
 import sqlalchemy as sa
-from sqlalchemy.ext.asyncio import async_sessionmaker
-from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, sessionmaker
+from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
+from sqlalchemy.orm import (
+    DeclarativeBase,
+    Mapped,
+    Session,
+    mapped_column,
+    scoped_session,
+    sessionmaker,
+)
 
 from fusee.integrations import stray_writes
 from fusee.integrations.sqlalchemy import metadata
@@ -109,6 +116,72 @@ async def test_closing_a_session_with_changes_gets_a_warning(app, method, warnin
     await run_once(deposit)
 
     assert caplog.text.count("closed its session with uncommitted changes") == warnings
+
+
+def with_scoped_session(app):
+    sessions = maker(app, app.engine)
+    scoped = async_scoped_session(sessions, int) if app.is_async else scoped_session(sessions)
+    app.db = app.database(sessions=scoped)
+    return scoped
+
+
+@with_sqlalchemy
+@in_loop
+async def test_a_helper_that_removes_the_scoped_session_leaves_the_steps_changes(app, caplog):
+    scoped = with_scoped_session(app)
+
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        await sql.enter(name)
+        sql.session.add(account := Account(cents=1))
+        for _ in range(2):
+            await settled(scoped.execute(sa.select(Account)))
+            await settled(scoped.remove())
+            account.cents += 1
+
+    await run_once(deposit)
+
+    assert (app.entries(), balances(app)) == (["a"], [3])
+    assert "uncommitted changes" not in caplog.text
+
+
+@with_one_driver
+@in_loop
+async def test_a_step_that_only_uses_the_scoped_session_reads_anew_after_remove(app):
+    scoped = with_scoped_session(app)
+    app.query("INSERT INTO accounts VALUES (1, 0)")
+
+    @app.db.step
+    def deposit(_, name: str) -> list[int]:
+        before = scoped.get(Account, 1)
+        scoped.remove()
+        scoped.execute(sa.text("UPDATE accounts SET cents = 5"))
+        return [before.cents, scoped.get(Account, 1).cents]
+
+    assert await run_once(deposit) == [0, 5]
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize("use", ["statement", "object", "flushed object", "close"])
+@in_loop
+async def test_a_step_fails_if_the_scoped_session_discards_changes(app, use):
+    scoped = with_scoped_session(app)
+
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        sql.session.add(account := Account(cents=1))
+        shared = scoped()
+        if use == "statement":
+            await settled(shared.execute(sa.delete(Account)))
+        elif use != "close":
+            account.cents += 1
+        if use == "flushed object":
+            await settled(shared.flush())
+        await settled(scoped.close() if use == "close" else scoped.remove())
+        await sql.enter(name)
+
+    assert "the whole step was rolled back" in str(await failure_of(run_once(deposit)))
+    assert (app.entries(), balances(app)) == ([], [])
 
 
 @with_sqlalchemy
