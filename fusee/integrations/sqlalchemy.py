@@ -363,7 +363,7 @@ class _Driver(Driver):
         """Keep a burst of async steps out of the pool's queue, where requests wait too (DB-28)."""
         pool = self._engine.pool
         overflow: int = getattr(pool, "_max_overflow", -1)
-        if not self.is_async or overflow < 0 or pool.size() <= 0:
+        if not (self.is_async and isinstance(pool, sa.QueuePool)) or overflow < 0:
             return nullcontext()
         loop, turns = asyncio.get_running_loop(), self._turns
         if turns is None or turns[0] is not loop:
