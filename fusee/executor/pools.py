@@ -76,6 +76,7 @@ if TYPE_CHECKING:
     from fusee.executor.timeouts import TimeoutMonitor
     from fusee.io.host.environment import Environment
     from fusee.record.kinds import LimitRule
+    from fusee.sdk.step import StepSpec
     from fusee.wire.calls import FinishStatus, OfferEvent, OfferState
 
 T = TypeVar("T")
@@ -134,6 +135,8 @@ class RemoteAttempts:
         """The attempts whose outcome is wanted."""
         self._by_number: dict[int, _Remote] = {}
         """The attempts that the broker is told of, also those that only wait to return permits."""
+        self._modules: dict[tuple[str, str], str] = {}
+        """By pool and name, the module of a step's function; "" after the warning about two."""
         self._counts: Counter[str] = Counter()
         self._backlog: defaultdict[str, OrderedDict[_Remote, None]] = defaultdict(OrderedDict)
 
@@ -165,6 +168,8 @@ class RemoteAttempts:
             return
         if spec.is_elsewhere:
             data = plain_payload(bytes(_read_arguments(data)["input"]))
+        elif self._modules.get((spec.pool, spec.name)) != spec.fn.__module__:
+            self._note_module(spec)
         task.pool, task.awaits_pool = spec.pool, True
         # After a restore, or in a new directory, a key may return with another input (RP-2).
         started = task.started
@@ -177,6 +182,19 @@ class RemoteAttempts:
         remote = self._by_task[task] = _Remote(attempt, offer, data)
         self._backlog[spec.pool][remote] = None
         self._admit(spec.pool)
+
+    def _note_module(self, spec: StepSpec) -> None:
+        """Warn if two modules have this step. It is no error, as one may be a stub or a copy."""
+        key, module = (spec.pool, spec.name), spec.fn.__module__
+        if len(self._modules) >= OFFERS_MAX:
+            self._modules.clear()
+        if (first := self._modules.setdefault(key, module)) not in (module, ""):
+            self._modules[key] = ""
+            text = (
+                "modules %s and %s both have a step '%s' in pool '%s', and a step worker runs its"
+                " one function for both; if they differ, give one of them another pool or name"
+            )
+            LOGGER.warning(text, first, module, spec.name, spec.pool)
 
     def _limits_of(self, task: StepTask) -> list[tuple[LimitRule, str | None]]:
         """Return the concurrency limits of a step. A server gets only the digest of a key."""

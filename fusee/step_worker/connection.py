@@ -7,6 +7,7 @@ import socket
 import threading
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from ssl import SSLEOFError
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
@@ -24,9 +25,13 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee.work")
 PAUSE_S_MIN, PAUSE_S_MAX = 0.05, 1.0
 TIMEOUT_S_MIN, FIRST_TIMEOUT_S = 2.0, 60.0
+BYTES_PER_S_MIN = 8_000
+"""A request that keeps timing out gets more time, until a link of this speed could carry it."""
 _PREFIX = "/api/v1"
 _BAD_BODY = (400, 413, 422)
 _TRANSIENT = (408, 409, 429)
+_DENIED = (401, 403)
+_NOT_FUSEE = "this is not the HTTP API of Fusee; is the setting api on?"
 _NO_TOKEN = "a valid token is needed: give --token-file a file that has only the token"
 _PLAIN_HEAD = re.compile(
     rb"HTTP/1\.1 200 [^\r]*\r\n"
@@ -86,6 +91,7 @@ class StepApi:
         self.current = 0
         """The index of the address that has answered last."""
         self.timeout_s = FIRST_TIMEOUT_S
+        self.has_answered = False
         self.trouble = ""
         """Why the last request has failed; empty if it has not."""
 
@@ -107,12 +113,15 @@ class Connection:
             ConfigError: The API does not take this step worker.
         """
         api, data, pause_s = self._api, msgspec.json.encode(body), PAUSE_S_MIN
+        upload_s = 0.0
         while not self._is_ended.is_set():
             was_open = self._http is not None
             try:
-                return self._post_once(route, data)
+                return self._post_once(route, data, api.timeout_s + upload_s)
             except (OSError, HTTPException) as error:
                 self.close()
+                if isinstance(error, TimeoutError):
+                    upload_s = min(2 * (upload_s + api.timeout_s), len(data) / BYTES_PER_S_MIN)
                 # A server closes idle connections.
                 if self._is_ended.is_set() or (was_open and isinstance(error, ConnectionError)):
                     continue
@@ -139,27 +148,37 @@ class Connection:
         if http is not None:
             http.close()
 
-    def _post_once(self, route: str, data: bytes) -> Answer:
+    def _post_once(self, route: str, data: bytes, timeout_s: float) -> Answer:
         api = self._api
         http = self._http or self._connect()
         address = api.addresses[self._index]
-        if http.sock.gettimeout() != api.timeout_s:
-            http.sock.settimeout(api.timeout_s)
+        if http.sock.gettimeout() != timeout_s:
+            http.sock.settimeout(timeout_s)
         head = (
             f"POST {address.path}{_PREFIX}/steps/{route} HTTP/1.1\r\nHost: {address.authority}\r\n"
             f"{api.headers}Content-Length: {len(data)}\r\n\r\n"
         )
-        http.sock.sendall(head.encode() + data)  # Two writes would wake the server twice.
+        # A proxy may refuse a body and close. If it has not answered, the read fails too.
+        with suppress(ConnectionError, SSLEOFError):
+            http.sock.sendall(head.encode() + data)  # Two writes would wake the server twice.
         status, text = self._read_response(http.sock)
         if status >= 500 or status in _TRANSIENT:
-            raise HTTPException(f"status {status}: {_message_in(text)}")
+            raise HTTPException(f"status {status}: {_message_in(text) or _NOT_FUSEE}")
         if status in _BAD_BODY:
-            raise EncodeError(f"the HTTP API has refused it: {_message_in(text)}")
+            reason = _message_in(text) or (
+                f"a proxy answers {len(data):,} bytes with status {status}; check its limit for"
+                " the size of a body, and whether it needs https"
+            )
+            raise EncodeError(f"the HTTP API has refused it: {reason}")
         try:
             answer = _read_answer(text)
         except ValueError:
-            reason = _NO_TOKEN if status == 401 else _message_in(text)
+            if api.has_answered and status not in _DENIED and not _message_in(text):
+                # During a deploy, a proxy may lack its route or show a maintenance page.
+                raise HTTPException(f"status {status}: {_NOT_FUSEE}") from None
+            reason = _NO_TOKEN if status == 401 else _message_in(text) or _NOT_FUSEE
             raise ConfigError(f"{address.url} answers with status {status}: {reason}") from None
+        api.has_answered = True
         if api.trouble:
             LOGGER.info("%s answers", address.url)
         # An answer takes up to a third of a lease period. That leaves time for another address.
@@ -215,7 +234,8 @@ def _address_of(url: str) -> _Address:
 
 
 def _message_in(text: bytes) -> str:
+    """Return the message in an error of the HTTP API, or "" if another program has answered."""
     try:
         return str(msgspec.json.decode(text)["error"]["message"])
     except (ValueError, TypeError, KeyError):
-        return "this is not the HTTP API of Fusee; is the setting api on?"
+        return ""

@@ -78,6 +78,7 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee.work")
 BEAT_INTERVAL_S_MAX = 1.0
+DECLINED_S = 10.0
 UNWIND_S = 1.0
 """How long a closing step worker waits for functions that it has cut off, and then for the API."""
 ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
@@ -199,6 +200,8 @@ class StepWorker:
         kill_after_s: float = KILL_AFTER_S,
     ) -> None:
         self._steps = {(spec.pool, spec.name): spec for spec in steps}
+        self._declined: dict[str, float] = {}
+        """By name, until when polls leave out a step that came from another pool."""
         self._api = api
         self._cipher = cipher
         self._interceptors = interceptors
@@ -335,7 +338,7 @@ class StepWorker:
                 if self._is_closing:
                     return
                 slots, self._free = self._free, 0
-            jobs = self._take(connection.post("poll", {**self._wants, "slots": slots}))
+            jobs = self._take(connection.post("poll", self._asking(slots)))
             with self._lock:
                 self._free += slots - len(jobs)
             for job in jobs:
@@ -440,15 +443,14 @@ class StepWorker:
         if self._is_closing or job.is_stop_requested:
             return GIVEN_BACK
         call = job.call
+        if (spec := self._steps.get((call.pool, call.step))) is None:
+            return self._decline(call)
         CURRENT.set(job)
         if self._is_traced and call.trace:
             from opentelemetry import context, propagate
 
             context.attach(propagate.extract(call.trace))
         try:
-            spec = self._steps.get((call.pool, call.step))
-            if spec is None:
-                raise LookupError(f"the step worker has no step '{call.step}' in '{call.pool}'")
             arguments = _arguments_of(spec, call)
             spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
             args, kwargs = spec.signature.decode_step_call(arguments, {}, is_input=True)
@@ -473,6 +475,24 @@ class StepWorker:
             return _outcome_of(job, payload)
         except PayloadError as error:
             return _unrecorded(job, error)
+
+    def _decline(self, call: StepCall) -> bytes:
+        """Give back a step that is in another pool here. A poll lists pools and names apart."""
+        if call.step not in self._declined:
+            text = "step '%s' is not in pool '%s' here, so it waits for a step worker that has it"
+            LOGGER.warning(text, call.step, call.pool)
+        self._declined[call.step] = time.monotonic() + DECLINED_S
+        time.sleep(PAUSE_S_MIN)  # A poll that is already waiting may get it again.
+        return GIVEN_BACK
+
+    def _asking(self, slots: int) -> dict[str, Any]:
+        """Return the fields of a poll. A declined step is old, so it would keep others waiting."""
+        wants = {**self._wants, "slots": slots}
+        if self._declined:
+            now_s = time.monotonic()
+            names = {name for _, name in self._steps if self._declined.get(name, now_s) <= now_s}
+            wants["steps"] = sorted(names) or wants["steps"]  # An empty list would mean all.
+        return wants
 
     async def _await(
         self, job: _Job, awaitable: Awaitable[Any]
@@ -517,7 +537,7 @@ class StepWorker:
         """Send an outcome until it is decided, and return the next attempt for this slot."""
         job.has_ended = True
         while True:
-            wants = {**self._wants, "slots": 0 if self._is_closing or self._hung.is_pausing else 1}
+            wants = self._asking(0 if self._is_closing or self._hung.is_pausing else 1)
             try:
                 answer = connection.post("finish", {**wants, **job.field("outcome", outcome)})
             except EncodeError as error:  # It is too large, or nested too deeply.

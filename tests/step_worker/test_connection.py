@@ -2,14 +2,16 @@
 
 import socket
 import threading
-from contextlib import closing
+import time
+from contextlib import closing, suppress
 
 import pytest
 
-from fusee import ConfigError
+from fusee import ConfigError, EncodeError
 from fusee.step_worker.connection import Connection, StepApi
 
 BODY = b'{"attempts": [], "stop": ["%s"], "lease": 10.0}' % (b"t" * 20_000)
+LARGE_BYTES = 16 * 2**20
 OK = b"HTTP/1.1 200 OK\r\n"
 LENGTH = b"Content-Length: %d\r\n" % len(BODY)
 CHUNKED = b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(BODY), BODY)
@@ -37,8 +39,9 @@ def serve(listener, connections, heads):
         [[OK + LENGTH + b"Connection: close\r\n\r\n" + BODY], [PLAIN]],
         [[OK + b"Server: x\r\n\r\n" + BODY], [PLAIN]],
         [[PLAIN, PLAIN[:-5]], [PLAIN]],
+        [[PLAIN, b"HTTP/1.1 404 Not Found\r\n\r\n"], [OK + b"\r\nBack soon"], [PLAIN]],
     ],
-    ids=["plain", "chunked", "both", "continue", "closing", "no length", "cut short"],
+    ids=["plain", "chunked", "both", "continue", "closing", "no length", "cut short", "deploy"],
 )
 def test_two_requests_get_their_answers(connections):
     heads = []
@@ -53,6 +56,45 @@ def test_two_requests_get_their_answers(connections):
     assert [answer.stop for answer in answers] == [["t" * 20_000]] * 2
     assert heads[0].startswith(f"POST /my%20app/api/v1/steps/poll HTTP/1.1\r\nHost: {address}\r\n")
     assert "\r\nAuthorization: Bearer secret\r\n" in heads[0]
+
+
+def post_large(answer, timeout_s):
+    """Post a body that no socket buffer holds. `answer` gets each connection and its reader."""
+
+    def accept():
+        with suppress(OSError):
+            while True:
+                with listener.accept()[0] as accepted, accepted.makefile("rb") as reader:
+                    b"".join(iter(reader.readline, b"\r\n"))
+                    with suppress(OSError):
+                        answer(accepted, reader)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        api = StepApi([f"127.0.0.1:{listener.getsockname()[1]}"])
+        api.timeout_s = timeout_s
+        try:
+            with closing(Connection(api)) as connection:
+                return connection.post("finish", {"a": "x" * (LARGE_BYTES - len('{"a":""}'))})
+        finally:
+            with suppress(OSError):
+                listener.shutdown(socket.SHUT_RDWR)
+
+
+def test_a_body_that_takes_longer_than_the_timeout_gets_more_time():
+    def answer(accepted, reader):
+        time.sleep(0.2)
+        reader.read(LARGE_BYTES)
+        accepted.sendall(PLAIN)
+
+    assert post_large(answer, timeout_s=0.1).lease == 10
+
+
+def test_the_refusal_of_a_proxy_that_does_not_read_the_body_arrives():
+    refusal = b"HTTP/1.1 413 Too Large\r\nContent-Length: 0\r\n\r\n"
+
+    with pytest.raises(EncodeError, match="limit for the size of a body"):
+        post_large(lambda accepted, _: accepted.sendall(refusal), timeout_s=60)
 
 
 def test_a_token_of_several_lines_is_refused():

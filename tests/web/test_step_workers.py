@@ -25,7 +25,7 @@ from fusee.cli.main import cli
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
-from fusee.sdk.step import pool_steps_in
+from fusee.sdk.step import pool_steps_in, spec_of
 from fusee.server import Server
 from fusee.step_worker.connection import Connection, StepApi
 from fusee.step_worker.worker import StepWorker
@@ -203,8 +203,22 @@ async def exporting(ctx: Context, fails: bool) -> int:
     return await ctx.step(export, fails)
 
 
+def moved_archive(module=__name__):
+    @fusee.step(pool="shop", name="archive")
+    def moved() -> str:
+        return "new pool"
+
+    moved.__module__ = module
+    return moved
+
+
+@workflow
+async def archiving(ctx: Context, module: str = __name__) -> str:
+    return await ctx.step(moved_archive(module))
+
+
 WORKFLOWS = [talking, filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
-WORKFLOWS += [exporting]
+WORKFLOWS += [exporting, archiving]
 PATIENT = {"step_lease": "10m"}
 
 
@@ -219,11 +233,11 @@ def served(web=None, **settings):
 
 
 @contextmanager
-def working(*ports, slots=2, keys=(), token="", drain_s=60):
+def working(*ports, slots=2, keys=(), token="", drain_s=60, steps=()):
     """Run a step worker in this process, and yield the queue of its failures."""
     failures = queue.Queue()
     api = StepApi([f"127.0.0.1:{port}/api/v1/" for port in ports], token)
-    steps = pool_steps_in(sys.modules[__name__])
+    steps = steps or pool_steps_in(sys.modules[__name__])
     cipher = cipher_of(keys) if keys else None
     worker = StepWorker(steps, api, slots=slots, cipher=cipher, on_failure=failures.put)
     worker.start()
@@ -248,6 +262,30 @@ def test_values_errors_and_details_arrive_as_they_do_from_a_local_step():
 def test_a_step_worker_skips_a_dead_address_and_runs_the_function_of_a_remote_step():
     with served() as (engine, client), working(*free_ports(1), client.port, slots=3):
         assert engine.start(doubling, "a", 40).result() == [2 * n for n in range(40)]
+
+
+@fusee.step(pool="store")
+def archive() -> str:
+    return "old pool"
+
+
+def test_a_step_that_has_changed_its_pool_waits_for_a_step_worker_with_the_new_code(caplog):
+    with served() as (engine, client), working(client.port, slots=1):
+        runs = [engine.start(archiving, name) for name in "abcde"]
+        wait_until(lambda: "is not in pool 'shop' here" in caplog.text)
+        assert engine.run(doubling, "other", 2) == [0, 2]
+
+        with working(client.port, steps=[spec_of(moved_archive())]):
+            assert {run.result() for run in runs} == {"new pool"}
+
+
+def test_the_engine_warns_once_if_two_modules_have_a_step_of_one_name(caplog):
+    with served() as (engine, client), working(client.port, steps=[spec_of(moved_archive())]):
+        for number, module in enumerate(["images", "images", "videos", "images", "videos"]):
+            engine.run(archiving, str(number), module)
+
+    assert caplog.text.count("both have a step 'archive'") == 1
+    assert "modules images and videos" in caplog.text
 
 
 def test_a_cancellation_reaches_an_async_function_without_waiting_for_a_poll():
