@@ -147,6 +147,8 @@ class FormatLevel(IntEnum):
     """A hosted run has a marker for each value that a schema has reordered, changed or refused."""
     QUEUED_CLEANUP = 6
     """A retried or reset run records the end of its `queue_timeout`, and then cleans up."""
+    DEBOUNCED_OPTIONS = 6
+    """A debounced start that replaces a run's input records its memo, priority and time limits."""
     AWAITED_CHILDREN = 6
     """A run records that it can go on only when a child ends."""
     STALLED_PRIMARIES = 6

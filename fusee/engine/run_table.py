@@ -245,6 +245,11 @@ class RunTable:
         run = self.newest_of_chain(workflow_id, ordinal)
         return None if run and self.may_go_on(workflow_id, run.ordinal, run.closed_status) else run
 
+    def chain_after(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
+        """Return the last run of a chain that begins right after a run, which may be gone."""
+        run = self.end_of_chain(workflow_id, ordinal + 1)
+        return run if run is not None and run.first_ordinal > ordinal else None
+
     def may_go_on(self, workflow_id: str, ordinal: int, status: int | None) -> bool:
         """Whether a run has continued as new, or the run of its reset or retry is gone (CN-4)."""
         if not status or status == Status.CONTINUED:

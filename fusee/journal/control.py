@@ -56,6 +56,7 @@ class ControlState(msgspec.Struct, eq=False):
         """Add the next record."""
         if isinstance(record, Configured):
             self.options = record
+            self.debounced_bytes += len(record.memo)
         elif isinstance(record, Queued):
             self._apply_queued(record)
         elif isinstance(record, Debounced):

@@ -43,12 +43,11 @@ class BaseLimit:
             TypeError: If the key is not a string, an integer or a UUID.
             ValueError: If this limit already has a key.
         """
-        if not isinstance(key, str | int | UUID):  # pyright: ignore[reportUnnecessaryIsInstance]
-            raise TypeError(f"the key of a limit is a str, int or UUID, not {type(key).__name__}")
+        text = key_text(key, "limit")
         if self.use.key is not None:
             raise ValueError(f"limit '{self.name}' already has a key; join the parts into one str")
         keyed = copy.copy(self)
-        keyed.use = LimitUse(self.use.rule, str(key))
+        keyed.use = LimitUse(self.use.rule, text)
         return keyed
 
     def __repr__(self) -> str:
@@ -101,6 +100,20 @@ class RateLimit(BaseLimit):
 
 LimitOption = Limit | RateLimit | Iterable[Limit | RateLimit]
 """The type of the option `limit=`."""
+
+
+def key_text(key: object, owner: str) -> str:
+    """Return the text by which a key of a limit or a queue is compared. Raises `TypeError`.
+
+    Equal keys must have one text, so this ignores the `__str__` of a subclass such as an enum.
+    """
+    if isinstance(key, str):
+        return str.__str__(key)
+    if isinstance(key, int):
+        return int.__repr__(key)
+    if isinstance(key, UUID):
+        return str(UUID(int=key.int))
+    raise TypeError(f"the key of a {owner} is a str, int or UUID, not {type(key).__name__}")
 
 
 def check_limit_name(name: str) -> str:

@@ -16,7 +16,7 @@ from fusee.base.durations import to_us
 from fusee.base.limits import PRIORITY_MAX, QUEUE_KEY_SPACE, QUEUE_NAMES_MAX
 from fusee.base.names import check_name
 from fusee.record.kinds import QueueOptions, QueueRule
-from fusee.sdk.limits import check_count, check_period
+from fusee.sdk.limits import check_count, check_period, key_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -107,9 +107,7 @@ class Queue:
 
 def key_hash(key: object) -> int:
     """Return what is stored of a key. It is never 0, which means no key."""
-    if not isinstance(key, str | int | UUID):
-        raise TypeError(f"the key of a queue is a str, int or UUID, not {type(key).__name__}")
-    return hash_of_id(ascii(str(key))) % (QUEUE_KEY_SPACE - 1) + 1
+    return hash_of_id(ascii(key_text(key, "queue"))) % (QUEUE_KEY_SPACE - 1) + 1
 
 
 def checked_rule(

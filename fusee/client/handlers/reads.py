@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from types import MethodType
 from typing import TYPE_CHECKING, TypeVar
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import astuple, replace
 
 from fusee.api import requests
-from fusee.base.errors import FuseeError
+from fusee.base.errors import FuseeError, RunNotFound
 from fusee.base.ids import Ticket
 from fusee.client.results import within
 from fusee.engine.commands.query import view_of
@@ -270,8 +271,11 @@ async def _result_of_next(
     local: LocalDispatcher, workflow_id: str, ordinal: int | None
 ) -> tuple[int, Closed]:
     """Wait for the end of a chain, and then for that of the chain which follows it (QU-10)."""
-    await result(local, requests.ResultRequest(workflow_id, ordinal))
-    last = local.core.table.follow(workflow_id, ordinal)
-    if last is None:
-        raise await missing_run(local, workflow_id, ordinal)
-    return await result(local, requests.ResultRequest(workflow_id, last.ordinal + 1))
+    with suppress(RunNotFound):  # The next run may outlive this one.
+        await result(local, requests.ResultRequest(workflow_id, ordinal))
+    table = local.core.table
+    if (last := table.follow(workflow_id, ordinal)) is not None:
+        ordinal = last.ordinal
+    elif ordinal is None or table.chain_after(workflow_id, ordinal) is None:
+        raise await missing_run(local, workflow_id, ordinal, hides_data=False)
+    return await result(local, requests.ResultRequest(workflow_id, ordinal + 1))

@@ -10,8 +10,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import AlreadyRunning, Backlogged, PayloadTooLarge, StorageFull
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DEBOUNCED_STARTS_MAX
 from fusee.engine.commands.control import has_request
 from fusee.engine.commands.signal import runs_open_since
@@ -21,14 +24,16 @@ from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS
-from fusee.record.kinds import Configured, Debounced, NextStart, Queued
+from fusee.record.encryption.turns import unreadable_in
+from fusee.record.kinds import Configured, Debounced, NextStart, Queued, QueueStage
+from fusee.record.schedules import SCHEDULE
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
-    from fusee.journal.control import ControlState
+    from fusee.journal.control import ControlRecord, ControlState
     from fusee.record.kinds import AnyRecord, QueueOptions, Started
 
 
@@ -82,9 +87,14 @@ def debounce(
         record = Debounced(
             now_us, started.request_id, started.input, start_us, headers=started.headers
         )
-    ticket = core.append(run, [record])
+    records: list[ControlRecord] = [record]
+    if not is_next and core.log.format_level >= FormatLevel.DEBOUNCED_OPTIONS:
+        records += _new_options(run, state, options, record)
+        records += _change_place(core, run, state, queue, now_us)
+    ticket = core.append(run, [*records])
     core.wake()
-    state.apply(record)
+    for one in records:
+        state.apply(one)
     if run.control is not None:
         run.control.state = state
     elif run.program is not None or state.is_suspended(now_us):
@@ -164,6 +174,40 @@ def _is_fit(
         return False
     own_us = 0 if own is None else own.timeout_us
     return not own_us or (queue is not None and 0 < queue.timeout_us <= own_us)
+
+
+def _new_options(
+    run: RunState, state: ControlState, given: Configured, record: Debounced
+) -> list[Configured]:
+    """Return the record that gives a fit run the memo and the `timeout` of a start, if any."""
+    options = state.options
+    if given.memo and SCHEDULE not in run.facts().attributes:  # A schedule reads its runs' memos.
+        options = replace(options, memo=given.memo)
+    if given.timeout_us:
+        options = replace(options, timeout_us=given.timeout_us, grace_us=given.grace_us)
+    if options == state.options or unreadable_in([options]) is not None:  # EN-5
+        return []
+    timeout_us = options.timeout_us if state.queued is None else 0  # Else the admission sets it.
+    deadline_us = timeout_us and min(record.start_us + timeout_us, LATEST_US)
+    return [replace(options, at_us=record.at_us, start_us=record.start_us, deadline_us=deadline_us)]
+
+
+def _change_place(
+    core: Core, run: RunState, state: ControlState, given: QueueOptions | None, now_us: int
+) -> list[Queued]:
+    """Return the record that gives a fit run a higher priority or a `queue_timeout`, if any.
+
+    A waiting run then leaves its queue here, and joins it again when it is loaded.
+    """
+    if given is None or state.queued is None or core.queues is None:
+        return []
+    options = replace(given, priority=max(given.priority, state.queued.options.priority))
+    if options == state.queued.options:
+        return []
+    for left in state.leaving_records(now_us):
+        core.append(run, [left])
+        core.queues.note(run, [left])
+    return [replace(state.queued, at_us=now_us, stage=QueueStage.OUTSIDE, options=options)]
 
 
 def _queue_of(core: Core, started: Started, following: Sequence[AnyRecord]) -> QueueOptions | None:

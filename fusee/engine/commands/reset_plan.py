@@ -268,7 +268,7 @@ def options_of(
     queues_again = state.queued is not None and (state.needs_slot or not is_open)
     now_us = plan.at_us
     for record in records:
-        if isinstance(record, Configured):
+        if isinstance(record, Configured) and Configured not in map(type, options):
             copy = replace(state.options, at_us=now_us)
             if plan.position > 1:  # The code has begun, perhaps because a cancel ended the delay.
                 copy = replace(copy, start_us=min(copy.start_us, plan.started_us))

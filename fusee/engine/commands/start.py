@@ -22,6 +22,7 @@ from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull, Unkn
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.commands.terminate import begin_termination, finish_termination
+from fusee.engine.control import state_of
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
 from fusee.engine.run_state import FinishedRun, newest_records
@@ -31,6 +32,7 @@ from fusee.record.group import STARTS
 from fusee.record.kinds import (
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
+    Configured,
     Queued,
     Scheduled,
     Started,
@@ -132,6 +134,14 @@ def _input_differs(recorded: Started, repeated: Started) -> bool:
     return not is_same or recorded.workflow != repeated.workflow
 
 
+def _with_last_input(run: RunState) -> Started:
+    """Return the first record of an open run, with the input of its last debounced start."""
+    first = run.codec.decode(run.head, run.groups[0]) if run.program is None else None
+    if first is not None and {Configured, Queued}.isdisjoint(map(type, first)):
+        return run.facts()  # It has begun at once, so its journal need not be read.
+    return state_of(run).replaced(run.facts())
+
+
 def _repeat_warning(before: RunState | FinishedRun, status: Status, ordinal: int) -> str:
     """Return a warning if a run that did not complete may have had effects, else ""."""
     try:
@@ -183,7 +193,7 @@ def _conflict(
     match policy.on_conflict:
         case "use_existing":
             # The input of a run that continues another is its own state, which no caller knows.
-            differs = run.continues is None and _input_differs(facts, started)
+            differs = run.continues is None and _input_differs(_with_last_input(run), started)
             return StartAdmission(run, run.last_ticket, False, differs)
         case "terminate_existing":
             if core.storage_full and started.parent is None:

@@ -179,7 +179,9 @@ def next_run(
 ) -> tuple[RunState | FinishedRun | None, bool]:
     """Return where a call waits for the chain after a run's, and whether that is still to come."""
     last = core.table.end_of_chain(workflow_id, ordinal)
-    if last is None or last.closed_status is None:
+    if last is None:
+        return core.table.chain_after(workflow_id, ordinal), False
+    if last.closed_status is None:
         return last, True
     return core.table.end_of_chain(workflow_id, last.ordinal + 1), False
 

@@ -179,6 +179,8 @@ class Admitter:
             queue = self.queues[name] = QueuePolicy(rule, self._stored, self._is_waiting)
             queue.full_us = settings.full_us
         queue.change(rule, self._core.log.now_us())
+        if rule.rate and settings.full_us < queue.full_us:  # The caller saves a lowered rate.
+            self._settings[name] = replace(settings, full_us=queue.full_us)
         self._note_change(queue)
         return queue
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter, OrderedDict, deque
 from typing import TYPE_CHECKING, NamedTuple
 
+from fusee.base.durations import LATEST_US
 from fusee.base.limits import QUEUE_KEY_SPACE
 
 if TYPE_CHECKING:
@@ -136,9 +137,11 @@ class QueuePolicy:
         return self._blocked.keys()
 
     def change(self, rule: QueueRule, now_us: int) -> None:
-        """Apply other bounds. Runs that have slots keep them."""
-        self.rule = rule
-        self.full_us = min(self.full_us, now_us + rule.burst * rule.interval_us)
+        """Apply other bounds. Runs that have slots keep them, and used tokens stay used."""
+        before_us, self.rule = self.rule.interval_us, rule
+        if before_us and self.full_us > now_us:
+            self.full_us = now_us + (self.full_us - now_us) * rule.interval_us // before_us
+        self.full_us = min(self.full_us, now_us + rule.burst * rule.interval_us, LATEST_US)
         for key in list(self._blocked):
             self._unblock(key)
 

@@ -210,6 +210,72 @@ async def test_the_shorter_timeout_of_an_earlier_start_does_not_end_the_last_inp
         assert await world.finish(run.result()) == "new"
 
 
+@pytest.mark.parametrize("queue", [None, SINGLE])
+@in_loop
+async def test_a_run_takes_the_memo_and_the_timeout_of_its_last_input(queue):
+    async with opened(slow) as world:
+        view = world.engine.options(debounce="5s", queue=queue)
+        await view.options(memo={"by": "anna"}).start(slow, "d", "old")
+        await view.options(memo={"by": "ben"}, timeout="1m").start(slow, "d", "new")
+    async with opened(slow, log=world.log) as again:
+        run, statuses = again.engine.get(slow, "d"), []
+        for seconds in (5, 59, 2):
+            await pass_time(again, seconds)
+            statuses.append((await run.describe()).status)
+        await run.reset(to=1)
+
+        assert statuses == ["running", "running", "timed_out"]
+        assert (await run.describe()).memo == {"by": "ben"}
+
+
+@pytest.mark.parametrize("waited_s", [0, 5])
+@pytest.mark.parametrize(
+    ("options", "status"), [({"priority": 1}, "completed"), ({"queue_timeout": 9}, "timed_out")]
+)
+@in_loop
+async def test_a_run_takes_the_queue_options_of_its_last_input(waited_s, options, status):
+    async with opened(slow, index) as world:
+        view = world.engine.options(queue=SINGLE)
+        blocker, _ = [await view.start(slow, name, "") for name in ("blocker", "ahead")]
+        await view.options(debounce="5s").start(index, "d", "old")
+        await pass_time(world, waited_s)
+
+        run = await view.options(debounce="5s", **options).start(index, "d", "new")
+        await pass_time(world, 5)
+        await pass_time(world, 10)
+        await blocker.signal(go, "end")
+        await world.settle()
+
+        assert (await run.describe()).status == status
+        assert not any(queue.waiting for queue in await world.engine.queues.list())
+
+
+@in_loop
+async def test_the_handle_of_a_next_run_outlives_the_earlier_run():
+    async with opened(slow) as world:
+        first, following = await begun_with_next(world)
+        await first.terminate()
+
+        await world.engine.delete("d", 1)
+        await following.signal(go, "end")
+
+        assert await world.finish(following.result()) == "last"
+
+
+@pytest.mark.parametrize("waited_s", [0, 5])
+@pytest.mark.parametrize("text", ["old", "new"])
+@in_loop
+async def test_use_existing_compares_its_input_with_the_last_one(text, waited_s, caplog):
+    async with opened(slow) as world:
+        for given in ("old", "new"):
+            await world.engine.options(debounce="5s").start(slow, "d", given)
+        await pass_time(world, waited_s)
+
+        await world.engine.options(on_conflict="use_existing").start(slow, "d", text)
+
+    assert ("has another input" in caplog.text) == (text == "old")
+
+
 @pytest.mark.parametrize("earlier", [None, SINGLE.key("ben"), KEYED.key("anna")])
 @in_loop
 async def test_the_last_input_waits_for_a_slot_of_its_own_queue_and_key(earlier):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from enum import Enum
 from itertools import pairwise
+from uuid import UUID
 
 import pytest
 
@@ -166,6 +168,39 @@ async def test_a_rate_spaces_the_admissions_also_across_a_restart():
         times.append(await again.finish(again.engine.get(stamp, "d").result()))
 
     assert [round(at - times[0]) for at in times] == [0, 0, 10, 20]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@in_loop
+async def test_lowering_a_rate_does_not_refill_its_bucket(restarts):
+    async def time_of_next(world):
+        return await world.finish(world.engine.options(queue=SLOW).run(stamp, "next"))
+
+    async with opened(stamp) as world:
+        times = [await world.engine.options(queue=SLOW).run(stamp, name) for name in "ab"]
+        await world.engine.queues.set(SLOW, rate=1, per="1h")
+        if not restarts:
+            times.append(await time_of_next(world))
+    if restarts:
+        async with opened(stamp, log=world.log) as again:
+            times.append(await time_of_next(again))
+
+    assert [round((at - times[0]) / 60) for at in times] == [0, 0, 60]
+
+
+@pytest.mark.parametrize(
+    ("key", "text"),
+    [
+        (Enum("Region", {"EU": "eu"}, type=str).EU, "eu"),
+        (Enum("Tier", {"GOLD": 7}, type=int).GOLD, "7"),
+        (True, "1"),
+        (-7, "-7"),
+        (UUID(int=7), str(UUID(int=7))),
+    ],
+)
+def test_a_key_of_a_queue_or_a_limit_is_the_text_of_its_value(key, text):
+    assert KEYED.key(key).options == KEYED.key(text).options
+    assert repr(fusee.Limit("accounts", 1).key(key).use.key) == repr(text)
 
 
 @in_loop
