@@ -41,8 +41,8 @@ def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: b
     check_unique([new if one.slot == old.slot else one for one in view.replicas])
 
 
-def check_rest(view: GroupView, old: ReplicaView) -> None:
-    """Refuse to give up the primary if the others could not elect one. Raises `CannotJoin`.
+def election_warning(view: GroupView, old: ReplicaView) -> str:
+    """Return a warning if `old` is the primary and the others could not elect one, or else "".
 
     A learner shows only that it reaches the primary, so the next election cannot count on it. A
     member with a full disk does count, because replacing such members in turn is their remedy.
@@ -50,12 +50,14 @@ def check_rest(view: GroupView, old: ReplicaView) -> None:
     others = [one for one in view.replicas if one.slot != old.slot]
     voters = [one for one in others if one.is_reachable and one.status not in NON_VOTING]
     left = largest_connected_set([one for one in voters if CUT_OFF not in one.flags])
-    if old.role is ReplicaRole.PRIMARY and len(left) < view.quorum:
-        missing = " and ".join(one.name for one in others if one not in left)
-        raise CannotJoin(
-            f"{old.name} is the primary, and the other members could not elect another. First"
-            f" bring back, reconnect or replace {missing}, or run: fusee cluster failover"
-        )
+    if old.role is not ReplicaRole.PRIMARY or not others or len(left) >= view.quorum:
+        return ""
+    missing = " and ".join(one.name for one in others if one not in left)
+    return (
+        f"{old.name} is the primary, and the other members need the new replica to elect another."
+        " If it cannot reach them, the group has no primary until you repair that path, or bring"
+        f" back or reconnect {missing}"
+    )
 
 
 def check_again(

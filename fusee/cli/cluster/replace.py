@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.admin.plans.add_learners import CannotJoin, make_learner
-from fusee.admin.plans.replace import check_again, check_old, check_rest, successor_of
+from fusee.admin.plans.replace import check_again, check_old, election_warning, successor_of
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.cluster.grace import StepGrace
@@ -71,6 +71,8 @@ def replace(
         raise click.BadParameter(str(error), param_hint="--with") from None
     view = require_initialised(target.poll())
     target, grace = target.pinned_to(view), StepGrace(grace_s)
+    if (old := view.named(replica)) is not None and (warning := election_warning(view, old)):
+        click.echo(f"warning: {warning}", err=True)
     try:
         member, epoch = asyncio.run(
             replace_member(target, view, replica, address, yes, timeout_s, grace)
@@ -132,7 +134,6 @@ async def _commit_replacement(
     if old is None:
         raise unknown_replica_failure(view, name)
     check_old(view, old, new, is_sure=is_sure)
-    check_rest(view, old)
     member = await make_learner(
         view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S)
     )

@@ -23,11 +23,9 @@ def play(play: ClusterHarness) -> None:
         group, primary = play.group, await play.lead()
         old, state = primary.world, primary.node.node.replica.state
         behind, gone = (one for one in group.machines if one is not old)
+        behind.leave()
         await play.start(old, "a", [["effect", 0]])
         new = group.succeed(old)
-        await play.until(lambda: state.wish is not None, "the command does not begin")
-        play.expect(state.ending is None, "the backup has the end of the epoch already")
-        behind.leave()  # Any earlier, and the command would refuse.
         await play.until(lambda: state.ending is not None, "the epoch does not end")
         new.leave()
         await until_it_knows(old)

@@ -11,11 +11,9 @@ def play(play: ClusterHarness) -> None:
         group, primary = play.group, await play.lead()
         old, state = primary.world, primary.node.node.replica.state
         behind, gone = (one for one in group.machines if one is not old)
+        behind.leave()
         await play.start(old, "a", [["effect", 0]])
         new = group.succeed(old, off_s=FOR_GOOD_S)
-        await play.until(lambda: state.wish is not None, "the command does not begin")
-        play.expect(state.ending is None, "the backup has the end of the epoch already")
-        behind.leave()  # Any earlier, and the command would refuse.
         await play.until(lambda: state.ending is not None, "the epoch does not end")
         group.network.change({(one.slot, new.slot) for one in (old, gone)})
         await play.sleep(0.5)

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of, make_learner
-from fusee.admin.plans.replace import check_old, check_rest
+from fusee.admin.plans.replace import check_old, election_warning
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.io.host.environment import Environment
 from fusee.io.wal.files import load_superblock
@@ -84,14 +84,13 @@ def test_a_member_that_does_its_part_is_replaced_only_if_the_operator_is_sure():
     check_old(view, view.replicas[1], blank(1), is_sure=True)
 
 
-def test_the_primary_is_replaced_only_if_the_others_could_elect_one():
+def test_replacing_the_primary_gets_a_warning_if_the_others_could_not_elect_one():
     view, lost = without(0)
     full = evaluate_group([heard(standing(slot, is_full=True)) for slot in range(3)])
 
-    with pytest.raises(CannotJoin, match="reconnect or replace r0"):
-        check_rest(view, view.replicas[view.primary.slot])
-    check_rest(view, lost)
-    check_rest(full, full.replicas[full.primary.slot])
+    assert election_warning(view, view.replicas[view.primary.slot]).endswith("reconnect r0")
+    assert election_warning(view, lost) == ""
+    assert election_warning(full, full.replicas[full.primary.slot]) == ""
 
 
 def test_the_only_replica_is_not_replaced_for_nobody_else_has_its_log():
