@@ -9,6 +9,9 @@ tag, which is never encrypted:
 A result with another origin or place belongs to another run, so the step uses a key that ends with
 its own origin and place. A repeated start may get another ordinal than the first time, so a step of
 a restored engine also searches the keys of the neighbouring ordinals.
+
+A result at a neighbouring position, or of a child with another ordinal, may be that of the same
+call or of an equal one. The step cannot tell, so it does its work and warns.
 """
 
 from __future__ import annotations
@@ -22,8 +25,8 @@ if TYPE_CHECKING:
     from fusee.executor.attempt import Attempt
     from fusee.integrations.connection import Connection
 
-SEARCHED_ORDINALS = 100
-"""How far, in each direction, a repeated start may have moved."""
+SEARCHED_DISTANCE = 100
+"""By how many ordinals or positions, in each direction, a repeated step may have moved."""
 _TAGGED: Final = b"\xff"
 """No other stored value begins with this byte."""
 _PLACE_END, _TAG_BYTES = 21, 37
@@ -31,12 +34,14 @@ _INHERITED: Final = 2**32 - 1
 """The place of a run that another request has started, such as a child. It identifies no run,
 because one origin may start several children of one ID."""
 _FIND_MOVED = f"""
-    WITH RECURSIVE ordinals (n) AS (
-        SELECT CAST(:low AS BIGINT) UNION ALL SELECT n + 1 FROM ordinals WHERE n < :high
+    WITH RECURSIVE distances (n) AS (
+        SELECT CAST(-{SEARCHED_DISTANCE} AS BIGINT)
+        UNION ALL SELECT n + 1 FROM distances WHERE n < {SEARCHED_DISTANCE}
     )
     SELECT step_key, result FROM fusee_results WHERE namespace = :namespace AND step_key IN (
-        SELECT :head || CAST(n AS TEXT) || :tail FROM ordinals
-        UNION ALL SELECT :head || CAST(n AS TEXT) || :own_tail FROM ordinals
+        SELECT :head || CAST(n + :ordinal AS TEXT) || :tail FROM distances
+        UNION ALL SELECT :head || CAST(n + :ordinal AS TEXT) || :own_tail FROM distances
+        UNION ALL SELECT :run_head || CAST(n + :position AS TEXT) FROM distances
     ) AND substr(result, 1, {_PLACE_END}) = :run AND substr(result, 1, {_TAG_BYTES}) != :tag"""
 """The same group has the same request ID twice only if it had deleted the first run (ID-2)."""
 
@@ -51,14 +56,16 @@ class Origin:
         self._request_id = origin_in(task.started.headers)
         self.tag = b""
         """What the stored result begins with."""
+        self._is_restored = attempt.group_id not in ("", attempt.namespace)
+        self._is_own = is_own = self._request_id == task.started.request_id
+        self._run = task.run
         self._may_have_moved = False
         if self._request_id:
-            is_own = self._request_id == task.started.request_id
             ordinal = int(self._key.rsplit("/", 2)[1])
             place = (ordinal - task.run.first_ordinal) % _INHERITED if is_own else _INHERITED
             group_id = bytes.fromhex(attempt.group_id).ljust(16, b"\0")
             self.tag = _TAGGED + self._request_id + place.to_bytes(4) + group_id
-            self._may_have_moved = is_own and attempt.group_id != attempt.namespace
+            self._may_have_moved = attempt.group_id != attempt.namespace
 
     @property
     def own_key(self) -> str:
@@ -75,17 +82,30 @@ class Origin:
             return None
         return bytes(stored[:_PLACE_END]) == self.tag[:_PLACE_END]
 
+    def may_be_of_another_message(self, stored: bytes) -> bool:
+        """Return whether a result may follow a forgotten signal or update. Those have no origin."""
+        if not self._is_restored or (self.tag and bytes(stored[:_TAG_BYTES]) == self.tag):
+            return False
+        signals = self._run.signals
+        return self._run.updates is not None or (signals is not None and bool(signals.count))
+
+    def is_same_call(self, key: str) -> bool:
+        """Return whether a key from `find_moved` is certainly an earlier key of this step."""
+        position = key.rpartition("/")[2].removesuffix(self._suffix)
+        return self._is_own and position == self._key.rpartition("/")[2]
+
     async def find_moved(self, connection: Connection) -> list[tuple[str, bytes]]:
-        """Return the keys and results that this start has stored under other ordinals."""
+        """Return the neighbouring keys and results that this start has stored before a restore."""
         if not self._may_have_moved:
             return []
         workflow_id, ordinal, position = self._key.rsplit("/", 2)
         found = await connection.execute(
             _FIND_MOVED,
             namespace=self._namespace,
-            low=max(1, int(ordinal) - SEARCHED_ORDINALS),
-            high=int(ordinal) + SEARCHED_ORDINALS,
+            ordinal=int(ordinal),
+            position=int(position),
             head=f"{workflow_id}/",
+            run_head=f"{workflow_id}/{ordinal}/",
             tail=f"/{position}",
             own_tail=f"/{position}{self._suffix}",
             run=self.tag[:_PLACE_END],

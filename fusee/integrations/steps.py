@@ -316,12 +316,24 @@ class TransactionalCall:
 
     async def _copy_moved_result(self, connection: Connection) -> bytes | None:
         """Store and return the payload that this start has had under another ordinal (DB-25)."""
+        equal_key = None
         for key, stored in await self._origin.find_moved(connection):
             data = from_stored(without_tag(stored), self._attempt.cipher, self._place_of(key))
-            if data.startswith(self._digest):
+            if not data.startswith(self._digest):
+                continue
+            if self._origin.is_same_call(key):
                 self._set_doubt(True)
                 await self._store(connection, self._to_stored(data[len(self._digest) :]))
                 return data[len(self._digest) :]
+            equal_key = key
+        if equal_key is not None and not self._calls:
+            LOGGER.warning(
+                "step %s is called, although the same start made an equal call as %s before a"
+                " restore. Unless the workflow makes that call twice, its writes are applied twice;"
+                " check them",
+                self._attempt.key,
+                equal_key,
+            )
         return None
 
     def _to_stored(self, payload: bytes) -> bytes:
@@ -387,6 +399,12 @@ class TransactionalCall:
                 "step %s was not called, and returns a stored result, which may be the result of"
                 " another start. After a restore, check whether its work is missing. To let Fusee"
                 " tell starts apart, give each a request_id, or write it to the outbox",
+                key,
+            )
+        elif self._written is None and self._origin.may_be_of_another_message(stored):
+            LOGGER.warning(
+                "step %s was not called, and returns a result that may be from before a restore."
+                " If its run has got another signal or update than then, its work is missing",
                 key,
             )
         if bytes(stored) != self._written:

@@ -187,3 +187,67 @@ async def test_each_continued_run_finds_its_own_result_under_another_ordinal(
 
     assert lost == repeated == ["a 1", "a 2", "a 3"]
     assert len(app.entries()) == 3
+
+
+@with_each_driver
+@in_loop
+async def test_a_step_that_has_moved_to_another_position_warns(app, tmp_path, caplog):
+    step, takes_detour = entering(app, []), False
+
+    @fusee.workflow
+    async def order(ctx: Context, name: str) -> None:
+        if await ctx.step("route", lambda: takes_detour):
+            await ctx.sleep(0.001)
+        await ctx.step(step, name)
+
+    async with forgetting(tmp_path, order) as engine:
+        await run(engine, order, "same")
+    takes_detour = True
+    async with restored(tmp_path, order) as engine:
+        await run(engine, order, "same")
+        await run(engine, order, "new")
+
+    assert "a/1/3 is called, although the same start made an equal call as a/1/2" in caplog.text
+    assert caplog.text.count("an equal call") == 1
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_child_that_has_moved_to_another_ordinal_warns(app, tmp_path, caplog):
+    child = calling(entering(app, []))
+
+    @fusee.workflow
+    async def parent(ctx: Context, name: str) -> None:
+        await ctx.options(reuse="allow").child(child, "child", name)
+
+    async with forgetting(tmp_path, parent, child) as engine:
+        await run(engine, parent, "same")
+    async with restored(tmp_path, parent, child) as engine:
+        await run(engine, parent, "new")
+        await run(engine, parent, "same")
+
+    assert "child/2/1 is called, although the same start made an equal call" in caplog.text
+    assert caplog.text.count("an equal call") == 1
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_stored_result_that_follows_a_signal_is_returned_with_a_warning(
+    app, tmp_path, caplog
+):
+    step = entering(app, [])
+
+    @fusee.workflow
+    async def order(ctx: Context) -> str:
+        await ctx.wait_for("go")
+        return await ctx.step(step, "a")
+
+    for opened in (forgetting, restored):
+        async with opened(tmp_path, order) as engine:
+            handle = await engine.options(request_id="same").start(order, "a")
+            await handle.signal("go", 1)
+            assert await handle.result() == "a 1"
+
+    assert caplog.text.count("another signal or update") == 1
