@@ -7,17 +7,22 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterable
+from enum import Enum
+from functools import lru_cache
 from typing import TYPE_CHECKING, Self, cast
 from uuid import UUID
 
 from fusee.base.durations import to_us
 from fusee.base.limits import LIMIT_SIZE_MAX
+from fusee.base.logging import logger
 from fusee.base.names import check_name
 from fusee.engine.permits import LimitUse
 from fusee.record.kinds import LimitRule
 
 if TYPE_CHECKING:
     from fusee.sdk.retry import Duration
+
+WARNED_ENUMS_MAX = 100
 
 
 class BaseLimit:
@@ -105,15 +110,24 @@ LimitOption = Limit | RateLimit | Iterable[Limit | RateLimit]
 def key_text(key: object, owner: str) -> str:
     """Return the text by which a key of a limit or a queue is compared. Raises `TypeError`.
 
-    Equal keys must have one text, so this ignores the `__str__` of a subclass such as an enum.
+    The text of an enum member may differ from that of its value. Open runs have stored the hash of
+    that text, so it must stay, and such a key gets a warning.
     """
-    if isinstance(key, str):
-        return str.__str__(key)
-    if isinstance(key, int):
-        return int.__repr__(key)
-    if isinstance(key, UUID):
-        return str(UUID(int=key.int))
-    raise TypeError(f"the key of a {owner} is a str, int or UUID, not {type(key).__name__}")
+    if not isinstance(key, str | int | UUID):
+        raise TypeError(f"the key of a {owner} is a str, int or UUID, not {type(key).__name__}")
+    if isinstance(key, Enum) and str(key) != str(key.value):
+        _warn_of_enum(type(key).__qualname__, owner)
+    return str(key)
+
+
+@lru_cache(WARNED_ENUMS_MAX)
+def _warn_of_enum(name: str, owner: str) -> None:
+    logger("fusee").warning(
+        "a member of %s is the key of a %s. Its value is equal to it but counts as another key, so"
+        " work under the two may overlap; pass the member's value everywhere",
+        name,
+        owner,
+    )
 
 
 def check_limit_name(name: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from enum import Enum
+from enum import Enum, StrEnum
 from itertools import pairwise
 from uuid import UUID
 
@@ -189,18 +189,20 @@ async def test_lowering_a_rate_does_not_refill_its_bucket(restarts):
 
 
 @pytest.mark.parametrize(
-    ("key", "text"),
+    ("key", "text", "warnings"),
     [
-        (Enum("Region", {"EU": "eu"}, type=str).EU, "eu"),
-        (Enum("Tier", {"GOLD": 7}, type=int).GOLD, "7"),
-        (True, "1"),
-        (-7, "-7"),
-        (UUID(int=7), str(UUID(int=7))),
+        (Enum("Region", {"EU": "eu"}, type=str).EU, "Region.EU", 2),
+        (StrEnum("Tier", {"GOLD": "gold"}).GOLD, "gold", 0),
+        (-7, "-7", 0),
+        (UUID(int=7), str(UUID(int=7)), 0),
     ],
 )
-def test_a_key_of_a_queue_or_a_limit_is_the_text_of_its_value(key, text):
-    assert KEYED.key(key).options == KEYED.key(text).options
-    assert repr(fusee.Limit("accounts", 1).key(key).use.key) == repr(text)
+def test_a_key_is_its_text_and_warns_once_if_its_value_has_another(key, text, warnings, caplog):
+    for _ in range(2):
+        assert KEYED.key(key).options == KEYED.key(text).options
+        assert fusee.Limit("accounts", 1).key(key).use.key == text
+
+    assert caplog.text.count("counts as another key") == warnings
 
 
 @in_loop
