@@ -20,6 +20,7 @@ from fusee.engine.commands.control import has_request
 from fusee.engine.commands.signal import runs_open_since
 from fusee.engine.commands.start import StartAdmission, StartPolicy, no_queues, start
 from fusee.engine.control import state_of
+from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
@@ -93,6 +94,8 @@ def debounce(
         records += _change_place(core, run, state, queue, now_us)
     ticket = core.append(run, [*records])
     core.wake()
+    if started.attributes and not is_next:
+        _warn_of_attributes(core, run, started)
     for one in records:
         state.apply(one)
     if run.control is not None:
@@ -190,6 +193,19 @@ def _new_options(
     timeout_us = options.timeout_us if state.queued is None else 0  # Else the admission sets it.
     deadline_us = timeout_us and min(record.start_us + timeout_us, LATEST_US)
     return [replace(options, at_us=record.at_us, start_us=record.start_us, deadline_us=deadline_us)]
+
+
+def _warn_of_attributes(core: Core, run: RunState, started: Started) -> None:
+    """Warn if a start has search attributes that its run lacks. Only code can change them."""
+    own = run.facts().attributes
+    names = sorted(name for name, value in started.attributes.items() if own.get(name) != value)
+    if names and core.input_warnings.is_first_of(started.workflow):
+        text = (
+            f"run {run.key} takes the input of a debounced start, but not its search attributes"
+            f" ({', '.join(names)}); set them in workflow '{started.workflow}' with ctx.set_search."
+            " Fusee logs this once for each workflow"
+        )
+        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
 
 
 def _change_place(

@@ -25,6 +25,7 @@ from tests.support.memory_worlds import MORNING_US, opened
 
 SINGLE = Queue("single", concurrency=1)
 KEYED = Queue("documents", concurrency_per_key=1)
+AUTHOR = fusee.SearchKey[str]("author")
 go = Signal[str]("go")
 
 
@@ -549,3 +550,15 @@ async def test_a_schedule_refuses_a_debounce_and_its_runs_can_make_a_debounced_s
         await schedules.trigger("s")
 
         assert await world.finish(run.result()) == ("scheduled", 5)
+
+
+@pytest.mark.parametrize(("authors", "count"), [("aaa", 0), ("abc", 1)])
+@in_loop
+async def test_search_attributes_that_a_run_does_not_take_are_logged_once(authors, count, caplog):
+    async with opened(index) as world:
+        for author in authors:
+            view = world.engine.options(debounce="5s", search=[AUTHOR.set(author)])
+            await view.start(index, "d", author)
+        await world.settle()
+
+    assert caplog.text.count("but not its search attributes (author)") == count
