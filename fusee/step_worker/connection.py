@@ -236,6 +236,7 @@ def _address_of(url: str) -> _Address:
 def _message_in(text: bytes) -> str:
     """Return the message in an error of the HTTP API, or "" if another program has answered."""
     try:
-        return str(msgspec.json.decode(text)["error"]["message"])
+        error = msgspec.json.decode(text)["error"]
+        return str(error["message"]) if "type" in error else ""
     except (ValueError, TypeError, KeyError):
         return ""

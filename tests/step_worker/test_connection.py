@@ -40,8 +40,19 @@ def serve(listener, connections, heads):
         [[OK + b"Server: x\r\n\r\n" + BODY], [PLAIN]],
         [[PLAIN, PLAIN[:-5]], [PLAIN]],
         [[PLAIN, b"HTTP/1.1 404 Not Found\r\n\r\n"], [OK + b"\r\nBack soon"], [PLAIN]],
+        [[PLAIN, b'HTTP/1.1 404 Not Found\r\n\r\n{"error": {"message": "no route"}}'], [PLAIN]],
     ],
-    ids=["plain", "chunked", "both", "continue", "closing", "no length", "cut short", "deploy"],
+    ids=[
+        "plain",
+        "chunked",
+        "both",
+        "continue",
+        "closing",
+        "no length",
+        "cut short",
+        "deploy",
+        "gateway",
+    ],
 )
 def test_two_requests_get_their_answers(connections):
     heads = []

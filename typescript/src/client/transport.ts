@@ -2,7 +2,7 @@
 
 import http from "node:http";
 import https from "node:https";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { ConfigError, EngineError, OutcomeUnknown } from "../errors.js";
 import { parseJson } from "../values.js";
 
@@ -14,6 +14,8 @@ export interface Request {
   /** JSON, if the request has a body. */
   body?: unknown;
   signal?: AbortSignal | undefined;
+  /** After how long a silence the next replica gets the request. */
+  silenceMs?: number;
 }
 
 export interface Response {
@@ -41,7 +43,7 @@ export interface HttpOptions {
 
 const UNAVAILABLE = new Set([502, 503, 504]);
 /** No route waits longer than a minute for this client, so a longer silence is a lost peer. */
-const SILENCE_MAX_MS = 90_000;
+export const SILENCE_MAX_MS = 90_000;
 const BACKOFF_MAX_MS = 1000;
 
 /** Sends each request to one replica after the other, until one serves it. */
@@ -61,11 +63,14 @@ export class HttpTransport implements Transport {
     this.#retryMs = retrySeconds * 1000;
   }
 
-  send(request: Request): Promise<Response> {
+  /** If `check` throws, the answer counts as a broken connection. */
+  send(request: Request, check?: (response: Response) => void): Promise<Response> {
     return this.#repeat(request, async (answer) => {
-      let body = "";
-      for await (const chunk of answer) body += chunk;
-      return bodyOf(body);
+      let text = "";
+      for await (const chunk of answer) text += chunk;
+      const body = bodyOf(text);
+      check?.({ status: answer.statusCode ?? 0, body });
+      return body;
     });
   }
 
@@ -107,19 +112,28 @@ export class HttpTransport implements Transport {
   }
 
   /** This does not use `fetch`, which would resolve a run's ID such as `..` as a path. */
-  #request(url: URL, { method, path, headers, body, signal }: Request) {
+  #request(url: URL, { method, path, headers, body, signal, silenceMs }: Request) {
     return new Promise<http.IncomingMessage>((resolve, reject) => {
       const options = {
         method,
         path: `${url.pathname.replace(/(\/api\/v1)?\/*$/, "")}/api/v1${path}`,
         headers: { "content-type": "application/json", ...this.#headers, ...headers },
-        timeout: SILENCE_MAX_MS,
+        timeout: silenceMs ?? SILENCE_MAX_MS,
         signal,
       };
       const sent = (url.protocol === "https:" ? https : http).request(url, options, (answer) =>
         resolve(answer.setEncoding("utf8")),
       );
-      sent.on("timeout", () => sent.destroy(new Error("no answer in time")));
+      sent.on("socket", (socket) => {
+        // After a function has blocked the event loop, timers fire before a waiting answer is read.
+        const onTimeout = async () => {
+          const { bytesRead } = socket;
+          await nextTurn();
+          if (socket.bytesRead === bytesRead) sent.destroy(new Error("no answer in time"));
+        };
+        socket.on("timeout", onTimeout);
+        sent.once("close", () => socket.off("timeout", onTimeout));
+      });
       sent.on("error", reject).end(body === undefined ? undefined : JSON.stringify(body));
     });
   }

@@ -1,9 +1,14 @@
 /** A step worker: it takes the remote steps of a pool over HTTP, as docs/step-protocol.md specifies. */
 
 import { randomUUID } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { jsonOf } from "../client/api.js";
-import { type HttpOptions, HttpTransport } from "../client/transport.js";
+import {
+  type HttpOptions,
+  HttpTransport,
+  type Response,
+  SILENCE_MAX_MS,
+} from "../client/transport.js";
 import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
 import { ConfigError, StepCancelled } from "../errors.js";
@@ -40,6 +45,7 @@ interface Call extends AttemptCall {
 interface Answer {
   attempts: { token: string; call: Call }[];
   stop: string[];
+  lease: number;
   ended?: string[];
   status?: "pending" | "recorded" | "refused";
 }
@@ -71,6 +77,9 @@ const SLOTS_MAX = 500;
 const RETRY_MS = 250;
 /** How long a closing step worker tries to give its last attempts back. */
 const GIVE_BACK_MS = 2000;
+const SILENCE_MIN_MS = 2000;
+/** A report gets the time that a link of this speed needs to carry it. */
+const CHARACTERS_PER_MS = 8;
 
 export class StepWorker {
   /** Resolves after `close`. Rejects if the engine refuses the step worker, as for a bad token. */
@@ -78,9 +87,12 @@ export class StepWorker {
 
   readonly #options: StepWorkerOptions;
   readonly #abandonMs: number;
+  readonly #drainMs: number;
   readonly #transport: HttpTransport;
   readonly #steps = new Map<string, AnyStep>();
   readonly #running = new Map<string, Job>();
+  /** The tokens of the attempts that have not begun, and have not been asked to stop. */
+  readonly #waiting = new Set<string>();
   /** The tokens of the hung functions. They have no slot, but keep their leases and permits. */
   readonly #abandoned = new Set<string>();
   readonly #requests = new Set<AbortController>();
@@ -88,6 +100,8 @@ export class StepWorker {
   #slotFreed = deferred<void>();
   #state: "open" | "closing" | "ended" = "open";
   #isUnreachable = false;
+  #hasBeenAccepted = false;
+  #leaseMs = 10_000;
 
   /** Starts taking steps. While no engine answers, the step worker keeps trying. */
   static start(options: StepWorkerOptions): StepWorker {
@@ -102,6 +116,7 @@ export class StepWorker {
     if (typeof abandonSeconds !== "number" || !(abandonSeconds >= 0))
       throw new ConfigError("abandonSeconds must be a number of seconds, at least 0");
     this.#abandonMs = Math.min(abandonSeconds * 1000, TIMER_MS_MAX);
+    this.#drainMs = Math.min((options.drainSeconds ?? 10) * 1000, TIMER_MS_MAX);
     if (steps.length === 0) throw new ConfigError("a step worker needs at least one step");
     for (const one of steps) {
       const name = nameOf(one, "step");
@@ -138,7 +153,7 @@ export class StepWorker {
       const running = [...this.#running]
         .filter(([token]) => !this.#abandoned.has(token))
         .map(([, { done }]) => done);
-      await within((this.#options.drainSeconds ?? 10) * 1000, running);
+      await within(this.#drainMs, running);
       const givenBack = [...this.#running].map(([token, { attempt }]) => {
         attempt.stop();
         const outcome = { partial: true, details: attempt.newestDetails };
@@ -165,16 +180,32 @@ export class StepWorker {
         continue;
       }
       const { attempts } = await this.#post("poll", { ...wants, slots: free });
-      for (const { token, call } of attempts) {
-        if (this.#state === "open") this.#begin(token, call);
-        else await this.#post("finish", { token, outcome: { partial: true } });
-      }
+      await this.#beginInTurn(attempts);
     }
+  }
+
+  /** Functions that compute block the event loop, so this renews the leases between them. */
+  async #beginInTurn(attempts: Answer["attempts"]): Promise<void> {
+    let renewedAt = performance.now();
+    for (const { token } of attempts) this.#waiting.add(token);
+    for (const { token, call } of attempts) {
+      if (performance.now() - renewedAt > this.#leaseMs / 20) {
+        await this.#post("poll", { running: this.#leased(), closing: true });
+        renewedAt = performance.now();
+      }
+      if (this.#waiting.delete(token) && this.#state === "open") this.#begin(token, call);
+      else await this.#post("finish", { token, outcome: { partial: true } });
+      if (this.#waiting.size > 0) await nextTurn();
+    }
+  }
+
+  #leased(): string[] {
+    return [...this.#running.keys(), ...this.#waiting];
   }
 
   /** The engine holds each of these polls for a third of a lease, or until an attempt must stop. */
   async #renewLeases(): Promise<void> {
-    for (;;) await this.#post("poll", { running: [...this.#running.keys()] });
+    for (;;) await this.#post("poll", { running: this.#leased() });
   }
 
   #begin(token: string, call: Call): void {
@@ -244,29 +275,51 @@ export class StepWorker {
 
   /** Repeats a request until an engine answers it. Every answer may ask attempts to stop. */
   async #post(route: string, fields: object): Promise<Answer> {
-    const body = { worker: NAME, ...fields };
+    const uploadMs = route === "poll" ? 0 : JSON.stringify(fields).length / CHARACTERS_PER_MS;
     for (; this.#state !== "ended"; await sleep(RETRY_MS)) {
+      // A new engine may have a longer lease period. With `closing`, it says so at once.
+      const isProbe = route === "poll" && (this.#isUnreachable || !this.#hasBeenAccepted);
+      const body = { worker: NAME, ...fields, ...(isProbe && { closing: true }) };
+      // An answer takes up to a third of a lease period. That leaves time for another replica.
+      const answerMs = Math.max((this.#leaseMs * 2) / 3, SILENCE_MIN_MS);
+      const silenceMs = answerMs + Math.min(uploadMs, SILENCE_MAX_MS);
       const controller = new AbortController();
       this.#requests.add(controller);
       const response = await this.#transport
-        .send({
-          method: "POST",
-          path: `/steps/${route}`,
-          headers: {},
-          body,
-          signal: controller.signal,
-        })
+        .send(
+          {
+            method: "POST",
+            path: `/steps/${route}`,
+            headers: {},
+            body,
+            signal: controller.signal,
+            silenceMs,
+          },
+          (response) => this.#checkSender(response),
+        )
         .catch((error: Error) => this.#warn(error))
         .finally(() => this.#requests.delete(controller));
       if (!response || response.status >= 500 || [408, 409, 429].includes(response.status))
         continue;
       this.#isUnreachable = false;
       const answer = jsonOf(response) as Answer;
-      for (const token of answer.stop) this.#running.get(token)?.attempt.stop();
+      this.#hasBeenAccepted = true;
+      this.#leaseMs = answer.lease * 1000;
+      for (const token of answer.stop) {
+        this.#running.get(token)?.attempt.stop();
+        this.#waiting.delete(token);
+      }
       for (const token of answer.ended ?? []) this.#abandonLater(token);
       return answer;
     }
     throw new StepCancelled("the step worker has closed");
+  }
+
+  /** Throws if a proxy answers in place of the API, as it may during a deploy. */
+  #checkSender({ status, body }: Response): void {
+    if (!this.#hasBeenAccepted || [400, 401, 403, 413, 422].includes(status)) return;
+    const { attempts, error } = (body ?? {}) as { attempts?: unknown; error?: { type?: string } };
+    if (!Array.isArray(attempts) && !error?.type) throw new Error(`status ${status} from a proxy`);
   }
 
   #warn(error: Error): undefined {
