@@ -28,7 +28,7 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
-from fusee.integrations.step_sessions import StepSession, watch_engine
+from fusee.integrations.step_sessions import StepSessions, watch_engine
 from fusee.integrations.steps import scope_of_step
 from fusee.integrations.watchdog import WatchedPing
 
@@ -98,8 +98,8 @@ class Database(BaseDatabase):
         engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level by default.
         sessions: Creates the session of a step, such as a `sessionmaker` or SQLModel's `Session`.
             It must use `engine`, or the `bind` that it is given. The default is SQLAlchemy's
-            `Session` or `AsyncSession`. A `scoped_session` returns the step's session while that
-            step runs.
+            `Session` or `AsyncSession`. Inside a step, a `scoped_session` returns a second
+            session in the step's transaction.
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
@@ -474,25 +474,32 @@ class _Connection(Connection):
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         # The session's own commits and rollbacks only concern a savepoint.
-        session = self._driver.sessions(
-            bind=self._connection, join_transaction_mode="create_savepoint"
+        connection, sessions = self._connection, self._driver.sessions
+        registry = self._driver.registry
+        session = sessions(
+            bind=connection, join_transaction_mode="create_savepoint", expire_on_commit=False
         )
-        inner: Any = getattr(session, "sync_session", session)
-        own = getattr(self._connection, "sync_connection", self._connection)
-        step = StepSession(inner, own, is_async=self._driver.is_async)
+        own = getattr(connection, "sync_connection", connection)
+        step = StepSessions(session, own, has_scoped=registry is not None)
         if not self._driver.is_postgresql:
             event.listen(own, "before_cursor_execute", self._refuse_if_interrupted)
-        registry = self._driver.registry
+        create = functools.partial(sessions, bind=connection.engine)
         try:
             with (
                 step.running(function.__qualname__),
-                nullcontext() if registry is None else registry.providing(session, step),
+                nullcontext() if registry is None else registry.providing(step, create),
             ):
                 value = await _result(function(session, *args, **kwargs))
                 if step.end_function():
                     await _result(session.commit())
+                if registry is not None:
+                    await _run_sync(connection, step.commit_scoped)
         finally:
-            await _result(session.close())
+            try:
+                if registry is not None:
+                    await _run_sync(connection, step.close_scoped)
+            finally:
+                await _result(session.close())
         return value
 
     def _refuse_if_interrupted(self, *_: object) -> None:

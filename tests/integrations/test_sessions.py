@@ -1,5 +1,8 @@
 """SQLAlchemy's sessions, as applications configure them, in steps and with the outbox."""
 
+import asyncio
+import random
+
 import pytest
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
@@ -48,21 +51,18 @@ def balances(app):
 
 
 @with_one_driver
-@pytest.mark.parametrize(("expires", "cents"), [(True, 101), (False, 1)])
 @in_loop
-async def test_a_commit_in_a_step_expires_objects_as_it_does_elsewhere(app, expires, cents):
-    @app.database(sessions=sessionmaker(expire_on_commit=expires)).step
+async def test_objects_keep_their_values_after_a_commit_in_a_step(app):
+    @app.database(sessions=sessionmaker()).step
     def deposit(session, name: str) -> int:
-        with session:
-            session.add(account := Account(cents=0))
-            session.flush()
-            session.execute(sa.text("UPDATE accounts SET cents = cents + 100"))
-            session.commit()
-            account.cents += 1
-            session.commit()
-        return account.cents
+        with session.begin():
+            session.add(account := Account(cents=1))
+        cents = account.cents
+        with session.begin():
+            account.cents = cents + 1
+        return vars(account)["cents"]
 
-    assert (await run_once(deposit), balances(app)) == (cents, [cents])
+    assert (await run_once(deposit), balances(app)) == (2, [2])
 
 
 @with_sqlalchemy
@@ -120,14 +120,16 @@ async def test_closing_a_session_with_changes_gets_a_warning(app, method, warnin
 
 def with_scoped_session(app):
     sessions = maker(app, app.engine)
-    scoped = async_scoped_session(sessions, int) if app.is_async else scoped_session(sessions)
+    scope = asyncio.current_task if app.is_async else None
+    scoped = (async_scoped_session if app.is_async else scoped_session)(sessions, scope)
     app.db = app.database(sessions=scoped)
     return scoped
 
 
 @with_sqlalchemy
+@pytest.mark.parametrize("end", ["remove", "close", "rollback", "commit"])
 @in_loop
-async def test_a_helper_that_removes_the_scoped_session_leaves_the_steps_changes(app, caplog):
+async def test_a_helper_that_ends_the_scoped_session_leaves_the_steps_changes(app, end, caplog):
     scoped = with_scoped_session(app)
 
     @app.step
@@ -136,13 +138,14 @@ async def test_a_helper_that_removes_the_scoped_session_leaves_the_steps_changes
         sql.session.add(account := Account(cents=1))
         for _ in range(2):
             await settled(scoped.execute(sa.select(Account)))
-            await settled(scoped.remove())
+            await settled(sql.session.flush())
+            await settled(getattr(scoped, end)())
             account.cents += 1
 
     await run_once(deposit)
 
     assert (app.entries(), balances(app)) == (["a"], [3])
-    assert "uncommitted changes" not in caplog.text
+    assert "the transactional step" not in caplog.text
 
 
 @with_one_driver
@@ -162,23 +165,99 @@ async def test_a_step_that_only_uses_the_scoped_session_reads_anew_after_remove(
 
 
 @with_sqlalchemy
-@pytest.mark.parametrize("use", ["statement", "object", "flushed object", "close"])
 @in_loop
-async def test_a_step_fails_if_the_scoped_session_discards_changes(app, use):
+async def test_two_sessions_commit_and_roll_back_in_any_order(app):
+    scoped, kept = with_scoped_session(app), []
+
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        choose, sessions = random.Random(1).choice, [sql.session, scoped]
+        pending, is_buried = [[], []], [False, False]
+        for number in range(300):
+            session = sessions[who := choose([0, 1])]
+            action = choose(["read", "write", "fail", "commit", "rollback", "close"])
+            if action == "read":
+                await settled(session.execute(sa.select(sa.func.count(Account.id))))
+            elif action == "write":
+                await settled(session.execute(sa.insert(Account).values(cents=number)))
+                pending[who].append(number)
+                is_buried[1 - who] = bool(pending[1 - who])
+            elif action == "fail":
+                nested = await settled(session.begin_nested())
+                with pytest.raises(sa.exc.DBAPIError):
+                    await settled(session.execute(sa.insert(Account).values(cents=None)))
+                await settled(nested.rollback())
+            elif action == "commit" or not is_buried[who]:
+                await settled(getattr(session, action)())
+                kept.extend(pending[who] if action == "commit" else [])
+                pending[who], is_buried[who] = [], False
+        kept.extend(pending[0] + pending[1])
+
+    await run_once(deposit)
+
+    assert sorted(balances(app)) == sorted(kept)
+
+
+@with_one_driver
+@pytest.mark.parametrize("fails", [False, True])
+@in_loop
+async def test_a_helper_uses_the_scoped_session_as_it_does_elsewhere(app, fails):
+    scoped = with_scoped_session(app)
+
+    @app.db.step
+    def deposit(session, name: str) -> None:
+        session.execute(sa.insert(Account).values(cents=1))
+        session.add(unfinished := Account())
+        with scoped(autoflush=False) as helper:
+            helper.execute(sa.insert(Account).values(cents=-1))
+        with scoped.begin():
+            scoped.connection().execute(sa.insert(Account).values(cents=2))
+        cursor = session.connection().connection.cursor()
+        with scoped():
+            scoped.get(Account, 1)
+            cursor.execute("INSERT INTO accounts (cents) VALUES (3)")
+        with pytest.raises(sa.exc.DBAPIError), scoped():
+            scoped.execute(sa.text("SELECT missing"))
+        assert scoped.get_bind() is app.engine
+        unfinished.cents = 4
+        if fails:
+            raise ValueError
+
+    await (failure_of(run_once(deposit)) if fails else run_once(deposit))
+
+    assert sorted(balances(app)) == ([] if fails else [1, 2, 3, 4])
+
+
+@with_sqlalchemy
+@in_loop
+async def test_parallel_helpers_have_sessions_of_their_own(app):
+    if not app.is_async:
+        pytest.skip("only an async step has tasks")
+    scoped = with_scoped_session(app)
+
+    async def read(number):
+        async with scoped() as session:
+            return await session.scalar(sa.select(number))
+
+    @app.db.step
+    async def deposit(session, name: str) -> None:
+        session.add(Account(cents=sum(await asyncio.gather(read(1), read(2)))))
+
+    await run_once(deposit)
+
+    assert balances(app) == [3]
+
+
+@with_sqlalchemy
+@in_loop
+async def test_a_step_fails_if_a_rollback_undoes_the_writes_of_another_session(app):
     scoped = with_scoped_session(app)
 
     @app.step
     async def deposit(sql, name: str) -> None:
-        sql.session.add(account := Account(cents=1))
-        shared = scoped()
-        if use == "statement":
-            await settled(shared.execute(sa.delete(Account)))
-        elif use != "close":
-            account.cents += 1
-        if use == "flushed object":
-            await settled(shared.flush())
-        await settled(scoped.close() if use == "close" else scoped.remove())
+        await settled(scoped.execute(sa.insert(Account).values(cents=1)))
         await sql.enter(name)
+        await settled(scoped.rollback())
 
     assert "the whole step was rolled back" in str(await failure_of(run_once(deposit)))
     assert (app.entries(), balances(app)) == ([], [])

@@ -159,7 +159,7 @@ async def test_a_translated_schema_is_used_unless_the_search_path_has_the_tables
 @with_sqlalchemy
 @pytest.mark.parametrize("fails", [False, True])
 @in_loop
-async def test_the_scoped_session_is_that_of_the_step(app, fails):
+async def test_the_scoped_session_commits_with_the_step(app, fails):
     Base.metadata.create_all(plain_engine(app.url))
     if app.is_async:
         scoped = async_scoped_session(async_sessionmaker(app.engine), scopefunc=lambda: 1)
