@@ -187,6 +187,10 @@ async def record_runs(engine):
     late = await late.reset(to=2, reapply="none")
     await until(late.describe, lambda info: info.cancel_requested, every_s=0.01)
 
+    for priority, wait in enumerate(("1h", 0.001)):
+        options = engine.options(debounce=wait, priority=priority, memo={"start": priority})
+        await options.start(refunder, "debounced-options")
+
     await at_rest(await engine.start(payment, "stalled"))
     core = engine.runtime.core
     now_us = core.log.now_us()
@@ -220,6 +224,9 @@ async def check_runs_finish(engine):
 
     await finish(engine.get(payment, "delegated"))
     assert await engine.get(refunder, "late-in-its-queue").result() == "debit then, refund now"
+    debounced = engine.get(refunder, "debounced-options")
+    assert (await debounced.describe()).memo == {"start": 1}
+    assert await finish(debounced) == "go"
 
     stalled = engine.get(payment, "stalled")
     with pytest.raises(fusee.RunHeld, match="stood still"):
