@@ -223,10 +223,10 @@ async def check_runs_finish(engine):
     assert [row.id async for row in engine.runs("dismissed = true")] == ["dismissed"]
 
     await finish(engine.get(payment, "delegated"))
-    assert await engine.get(refunder, "late-in-its-queue").result() == "debit then, refund now"
     debounced = engine.get(refunder, "debounced-options")
     assert (await debounced.describe()).memo == {"start": 1}
-    assert await finish(debounced) == "go"
+    assert await finish(debounced) == "go"  # Its priority puts it first.
+    assert await engine.get(refunder, "late-in-its-queue").result() == "debit then, refund now"
 
     stalled = engine.get(payment, "stalled")
     with pytest.raises(fusee.RunHeld, match="stood still"):
