@@ -26,6 +26,7 @@ from tests.support import children
 from tests.support.order_group import order_group
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
+STORE_RESULT = "INSERT INTO fusee_results" if HAS_POSTGRESQL else "UPDATE fusee_results SET"
 WITH_BUG = """
 import sys, sim.bug_injection, sim.bugs
 sim.bug_injection.install(sim.bugs.load(sys.argv[1]))
@@ -68,7 +69,7 @@ def test_a_kill_at_any_point_breaks_nothing(ledger, tmp_path):
         "committed UPDATE fusee_outbox SET #1",
         "before DELETE FROM fusee_outbox #1",
         "after UPDATE accounts SET #1",
-        "committed UPDATE fusee_results SET #2",
+        f"committed {STORE_RESULT} #2",
     } <= set(points)
 
 
