@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from typing import Any
 
 import sqlalchemy as sa
-from sqlalchemy import event
 
+from fusee.integrations.engine_events import listen
 from fusee.integrations.stray_writes import is_write
 
 _OTHER_WRITE = re.compile(r"\s*(?:ALTER|CALL|COPY|CREATE|DO|DROP|NOTIFY|REFRESH)\b", re.IGNORECASE)
@@ -68,8 +68,8 @@ class Savepoints:
         """Whether a rollback was exact only if some statement of unknown effect had none."""
         self._segments: list[_Segment] = []
         self._is_paused = self._has_failed = False
-        event.listen(connection, "before_cursor_execute", self._note_statement, named=True)
-        event.listen(connection, "after_cursor_execute", self._note_success)
+        listen(connection, "before_cursor_execute", self._note_statement, named=True)
+        listen(connection, "after_cursor_execute", self._note_success)
         self.of_step = SessionConnection(self)
 
     def stop(self) -> None:

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
 
 import sqlalchemy as sa
-from sqlalchemy import event, exc
+from sqlalchemy import exc
 from sqlalchemy.orm import Session
 
 from fusee.base.errors import ConfigError
@@ -25,6 +25,7 @@ from fusee.integrations.connection import (
     run_inline,
 )
 from fusee.integrations.database import BaseDatabase, StepOptions
+from fusee.integrations.engine_events import ensure_listener, listen
 from fusee.integrations.relay import Relay
 from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
@@ -339,8 +340,7 @@ class _Driver(Driver):
         self._turns: tuple[asyncio.AbstractEventLoop, asyncio.Semaphore] | None = None
         watch_engine(target := getattr(engine, "sync_engine", engine))
         if not self.is_postgresql:
-            if not event.contains(target, "savepoint", _begin_before_savepoint):
-                event.listen(target, "savepoint", _begin_before_savepoint)
+            ensure_listener(target, "savepoint", _begin_before_savepoint)
         elif not isinstance((dialect := engine.dialect).do_ping, WatchedPing):
             dialect.do_ping = WatchedPing(dialect.do_ping, dialect.get_driver_connection)
 
@@ -482,7 +482,7 @@ class _Connection(Connection):
         own = getattr(connection, "sync_connection", connection)
         step = StepSessions(session, own, has_scoped=registry is not None)
         if not self._driver.is_postgresql:
-            event.listen(own, "before_cursor_execute", self._refuse_if_interrupted)
+            listen(own, "before_cursor_execute", self._refuse_if_interrupted)
         create = functools.partial(sessions, bind=connection.engine)
         try:
             with (

@@ -13,6 +13,7 @@ from sqlalchemy import event
 from sqlalchemy.orm import Session
 
 from fusee.base.errors import ConfigError, NonRetryable
+from fusee.integrations.engine_events import ensure_listener, listen
 from fusee.integrations.savepoints import Effect, Savepoints, SessionConnection
 from fusee.integrations.stray_writes import is_write, warn_once
 
@@ -46,13 +47,9 @@ _GUESSED = (
 
 def watch_engine(engine: sa.Engine) -> None:
     """Let each step notice the other sessions and connections that its function uses."""
-    listeners: list[tuple[Any, str, Any]] = [
-        (engine, "engine_connect", _on_connection),
-        (Session, "after_transaction_create", _on_transaction),
-    ]
-    for listener in listeners:
-        if not event.contains(*listener):
-            event.listen(*listener)
+    ensure_listener(engine, "engine_connect", _on_connection)
+    if not event.contains(Session, "after_transaction_create", _on_transaction):
+        event.listen(Session, "after_transaction_create", _on_transaction)
 
 
 def _on_connection(connection: sa.Connection) -> None:
@@ -79,7 +76,7 @@ class StepSessions:
         self._writers: set[sa.Connection] = set()
         """The connections that have written since their session's last commit or rollback."""
         self._was_closed = self._has_discarded = self._has_escaped = False
-        event.listen(connection, "before_cursor_execute", self._note_own_statement)
+        listen(connection, "before_cursor_execute", self._note_own_statement)
         self._join(self._own, connection if self._savepoints is None else self._savepoints.of_step)
 
     def add(self, session: Any) -> None:
@@ -139,7 +136,7 @@ class StepSessions:
 
     def watch_connection(self, connection: sa.Connection) -> None:
         """Notice the writes of another connection."""
-        event.listen(connection, "before_cursor_execute", self._note_other_statement)
+        listen(connection, "before_cursor_execute", self._note_other_statement)
 
     def watch_session(self, session: Session) -> None:
         """Note that a session has begun a transaction, in which the function may leave changes."""

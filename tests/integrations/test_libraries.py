@@ -7,7 +7,7 @@ from contextlib import closing, suppress
 
 import pytest
 import sqlalchemy as sa
-from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, scoped_session, sessionmaker
 
 import fusee
@@ -164,6 +164,25 @@ async def test_a_session_that_ignores_the_steps_connection_is_refused(app):
 
     assert "a connection of its own" in str(await failure_of(run_once(place)))
     assert app.column("SELECT id FROM orders") == []
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize("depth", [1, 2])
+@pytest.mark.parametrize("is_scoped", [False, True])
+@in_loop
+async def test_a_step_works_on_an_engine_from_execution_options(app, depth, is_scoped):
+    engine, sessions = app.engine, None
+    for number in range(depth):
+        engine = engine.execution_options(number=number)
+    if is_scoped and app.is_async:
+        sessions = async_scoped_session(async_sessionmaker(engine), asyncio.current_task)
+    elif is_scoped:
+        sessions = scoped_session(sessionmaker(engine))
+    app.db = Database(engine, sessions=sessions)
+
+    await run_once(entering(app, []))
+
+    assert app.entries() == ["a"]
 
 
 @with_one_driver
