@@ -96,7 +96,7 @@ class Context:
         info: The run's ID, ordinal, workflow name and version.
     """
 
-    __slots__ = ("_activation", "_child_options", "_options", "info")
+    __slots__ = ("_activation", "_child_options", "_has_start_options", "_options", "info")
 
     def __init__(
         self, activation: Activation, info: RunIdentity, options: StepOptions = NO_OPTIONS
@@ -104,6 +104,8 @@ class Context:
         self._activation = activation
         self._options = options
         self._child_options: ChildOptions = NO_CHILD_OPTIONS
+        self._has_start_options = False
+        """Whether the next step must report an option that puts off only a child's start."""
         self.info = info
 
     # ------------------------------------------------------------ steps
@@ -151,8 +153,8 @@ class Context:
         spec = getattr(fn, SPEC, None)
         if spec is None or spec.fn is not fn:
             spec = spec_of(fn)
-        if self._child_options.run.delay_us:
-            raise TypeError(_DELAYED_STEP)
+        if self._has_start_options:
+            self._check_start_options()
         return self._activation.call_step(spec, name, args, kwargs, self._options)
 
     def options(
@@ -219,7 +221,21 @@ class Context:
         child = context._child_options
         if debounce is not None or debounce_max is not None or child.run.debounce_us:
             context._child_options = child.debounced(debounce, debounce_max, close_policy)
+        run = context._child_options.run
+        context._has_start_options = bool(run.delay_us or run.queue or run.debounce_us)
         return context
+
+    def _check_start_options(self) -> None:
+        """Refuse a step's delay. Warn once of its queue or debounce, as children may share them."""
+        run = self._child_options.run
+        if run.delay_us:
+            raise TypeError(_DELAYED_STEP)
+        self._has_start_options = False
+        self.log.warning(
+            "%s= applies only to children, and has no effect on a step. Call the step in a child"
+            " workflow, limit it with limit=, or send it to step workers with @step(pool=...)",
+            "queue" if run.queue else "debounce",
+        )
 
     # ------------------------------------------------------------ children
 
@@ -535,8 +551,8 @@ class Context:
         Raises:
             UpgradeRequired: If the run started below format level 4, and the group is below 5.
         """
-        if self._child_options.run.delay_us:
-            raise TypeError(_DELAYED_STEP)
+        if self._has_start_options:
+            self._check_start_options()
         return call_completion(
             self._activation,
             name,

@@ -73,6 +73,17 @@ async def test_a_step_option_on_children_gives_one_warning_for_each_call(
     assert caplog.text.count(f"{next(iter(option))}= applies only to steps") == 2
 
 
+@pytest.mark.parametrize("option", [{"queue": "mail"}, {"debounce": "1s"}])
+@in_loop
+async def test_a_child_option_on_steps_gives_one_warning_for_each_context(option, caplog):
+    async def call(ctx):
+        first = await ctx.options(**option).options(name="first").step(echo, 1)
+        return [first, *await ctx.options(**option).map(echo, [2, 3]), await ctx.step(echo, 4)]
+
+    assert await result_of(call) == [1, 2, 3, 4]
+    assert caplog.text.count(f"{next(iter(option))}= applies only to children") == 2
+
+
 @in_loop
 async def test_only_a_forgotten_completion_gives_a_warning(
     caplog: pytest.LogCaptureFixture,
