@@ -13,6 +13,8 @@ def play(play: ModelQueueHarness) -> None:
         await debounce("same", queue=QUEUE.name, queue_timeout_us=400_000)
         await debounce("longer", queue=QUEUE.name, queue_timeout_us=100_000)
         await debounce("longer", queue=QUEUE.name, queue_timeout_us=900_000)
+        await debounce("unlimited", queue=QUEUE.name, queue_timeout_us=100_000)
+        await debounce("unlimited")
         await play.world.sleep(0.3)
         await debounce("same", queue=QUEUE.name, queue_timeout_us=400_000)
 
