@@ -44,7 +44,8 @@ LATE_MODULES = _modules("""
     sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
     sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.group_times
     search.instants search.parser search.resolve search.tokenizer store.items store.search.executor
-    store.search.held store.search.overview store.search.sql wire.body wire.frame
+    store.search.held store.search.hold_counts store.search.overview store.search.sql wire.body
+    wire.frame
 """)
 """`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
 METRICS_MODULES = _modules("""

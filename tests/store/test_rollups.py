@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import itertools
 import random
 from collections import Counter
 from contextlib import closing
@@ -10,6 +12,7 @@ from urllib.parse import parse_qs, quote_plus, urlsplit
 import pytest
 from msgspec.structs import replace
 
+from fusee.admin.status.engine_status import _count_runs
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.page_types import PERIODS
 from fusee.record.attributes import DISMISSED
@@ -210,6 +213,22 @@ def test_the_counts_of_the_list_are_those_of_queries(shop, query):
     assert sum(counts.held.values()) == counts.states.get("held", 0)
 
 
+@pytest.mark.parametrize("code", [CODE, CODE[:1], None], ids=["code", "little code", "no engine"])
+def test_a_count_by_hold_equals_one_that_reads_the_runs(shop, code):
+    log, database, held = shop
+    count = counter(log, SearchExecutor(database.connection, code=code), held)
+    statuses = "", "status = 'Running'", "status = 'failed'"
+    workflows = "", "workflow = 'checkout'", f"workflow = '{SCHEDULE_WORKFLOW}'"
+    holds = "", "held IS NULL", "held IS NOT NULL", "held = 'no-code'", "held != 'no-code'"
+
+    for *tests, field in itertools.product(statuses, workflows, holds, ("held", "workflow")):
+        found, read = (
+            count(f"{' AND '.join(filter(None, [*tests, more]))} GROUP BY {field}")
+            for more in ("", "run > 0")
+        )
+        assert (found.total, found.groups) == (read.total, read.groups), (tests, field)
+
+
 @pytest.mark.slow
 def test_the_overview_depends_neither_on_transactions_nor_on_a_copy(shop):
     log, database, held = shop
@@ -292,8 +311,15 @@ def test_a_duration_is_in_the_bin_that_begins_with_it():
 
 
 def steps_of_pages(runs):
-    """Return SQLite's steps for the overview and for the list's counts, and the rollups' rows."""
+    """Return SQLite's steps for the overview, the status and the counts, and the rollups' rows."""
+
+    async def count(query):
+        return executor.count(ListRequest(query), {}, log.now_us)
+
     log = ShopLog()
+    log.code = CODE[2]
+    log.start("schedule")
+    log.code = CODE[0]
     for number in range(runs):
         name = f"run-{number}"
         log.now_us += 300 * MINUTE_US // runs
@@ -317,6 +343,9 @@ def steps_of_pages(runs):
         counts = executor.count_statuses("", 1000, {}, log.now_us)
         assert overview.problem_counts == {"held": 0, "retrying": runs / 4, "failed": runs / 4}
         assert counts.states == {"retrying": runs / 4, "waiting": runs / 4}
+        assert asyncio.run(_count_runs(count)).open == runs / 2
+        executor.code = []
+        assert asyncio.run(_count_runs(count)).held == {"no-code": runs / 2 + 1}
         return steps["."], database.connection.execute("SELECT count(*) FROM activity").fetchone()
 
 

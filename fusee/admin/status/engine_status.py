@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     """Counts the runs that match a query. It returns None if the engine does not count them."""
 
 COUNT_S = 3.0
-"""How long the primary may take for a count, which reads each open run."""
+"""How long the primary may take for a count. An older release reads each open run."""
 BLOCKED_S = LOOP_SILENT_MS_MAX / 1000
 """A primary whose engine does not answer within this time is blocked, as for `/livez`."""
 _HELD_SCHEDULES = f"workflow = '{SCHEDULE_WORKFLOW}' AND held IS NOT NULL GROUP BY held"

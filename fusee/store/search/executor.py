@@ -42,6 +42,7 @@ from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, last_expiry_us, read_transaction
 from fusee.store.search.held import HeldNumbers, Window, held_table
+from fusee.store.search.hold_counts import count_holds
 from fusee.store.search.overview import RollupReader
 from fusee.store.search.sql import (
     CODE,
@@ -416,6 +417,8 @@ class SearchExecutor:
 
     def _counts(self, resolved: Search) -> Counter[Any]:
         """Count the matching runs by group. Without `GROUP BY`, there is one group."""
+        if (groups := count_holds(resolved, lambda: self._rollups(self._held))) is not None:
+            return groups
         start = self._start(resolved.where)
         runs = Sql("runs") if start is None else _joined_source(start)
         if start is None and begins_at_number(resolved.where):

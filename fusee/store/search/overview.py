@@ -150,6 +150,15 @@ class RollupReader:
         """Return the names of the workflows that have runs, in order."""
         return sorted({workflow for workflow, _ in +self._statuses}.difference(_INTERNAL))
 
+    def open_runs(self) -> dict[tuple[str, str | None], int]:
+        """Count the open runs by workflow and hold, without those that the engine hides."""
+        counts: Counter[tuple[str, str | None]] = Counter()
+        for (workflow, reason), count in self._holds.items():
+            counts[workflow, reason] += count
+        for (workflow, _), count in self._states.items():
+            counts[workflow, None] += count
+        return {key: count for key, count in counts.items() if key[0]}
+
     def counts(self, workflow: str | None) -> StatusCounts:
         """Count the runs of one workflow, or all that a list shows (SC-6)."""
         names = self.workflows() if workflow is None else [workflow] if workflow else []
