@@ -35,7 +35,7 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Mapping
 
     from fusee.engine.journal_decoder import JournalDecoder
     from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
