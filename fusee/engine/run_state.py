@@ -276,6 +276,8 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     """When the step's first attempt started; 0 if this is the first attempt."""
     transfer: Forwarded | Relayed | Awaited | None = None
     """Set if the run has changed its owner while the function runs."""
+    run_again: Callable[[], None] | None = None
+    """Set if this worker has lost the run meanwhile, and has got it back. It repeats the step."""
 
     @property
     def key(self) -> str:

@@ -92,6 +92,8 @@ class StepTask(msgspec.Struct, eq=False):
     """Set by the executor if a step worker of this pool is to run the function."""
     awaits_pool: bool = False
     """Set by the executor while no step worker runs that attempt."""
+    is_transactional: bool = False
+    """Set by the executor. The attempt's failure then counts only where it began (DB-31)."""
     waits_for: str = ""
     """Set by the executor while a transactional step waits for its database: the reason."""
     is_restart: bool = False

@@ -59,6 +59,11 @@ def drop_straggler(core: Core, run: RunState, position: int, attempt: int) -> No
     if task is None or type(task.transfer) is not Awaited or task.attempt != attempt:
         return
     del run.in_flight[position]
+    run_again(core, run, position)
+
+
+def run_again(core: Core, run: RunState, position: int) -> None:
+    """Repeat the attempt of a step that has ended without an outcome."""
     program = run.program
     if program is None:
         if run.held is None:

@@ -199,6 +199,7 @@ class StepRunner:
         elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
         elif spec.is_transactional:
+            task.is_transactional = True
             attempt.is_in_doubt = task.call.may_have_committed
             if task.cancel_requested:
                 attempt.request_stop()

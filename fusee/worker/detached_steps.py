@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
@@ -19,6 +20,7 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.client.outcome_sender import OutcomeSender, Unsent
 from fusee.engine.outcome_transfer import accept, forward_late_results, pending_attempts
+from fusee.engine.stragglers import run_again
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
@@ -115,6 +117,7 @@ class DetachedSteps:
             # A function that was asked to stop may end without an outcome, so the run starts anew.
             if pending.get(task.position) == step and self._runner.is_undisturbed(task):
                 task.run, task.transfer = run, None
+                task.run_again = partial(run_again, self._core, run, task.position)
                 run.in_flight[task.position] = task
             else:
                 unwanted.append(task)

@@ -177,6 +177,11 @@ def fail_attempt(
     assert type(task) is AttemptState
     if task.is_partial and type(task.transfer) is Forwarded:
         task.transfer = None
+    if task.is_transactional:  # Another owner of the run may have committed the step (DB-31).
+        task.was_interrupted = True  # The next owner must not get an uncommitted failure either.
+        if task.transfer is not None or task.run_again is not None:
+            _drop_failure(core, task)
+            return
     ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
     finish_attempt(core, task, ended)
     failed = task.run.attempts.get(task.position)
@@ -184,6 +189,14 @@ def fail_attempt(
         text = core.failing_steps.warning(task, failed, hides_error=core.encryption.encrypts)
         if text:
             core.gate.when(task.run.last_ticket, core.say, [(WARNING, text)])
+
+
+def _drop_failure(core: Core, task: AttemptState) -> None:
+    """End an attempt without an outcome. The run's owner repeats it, and so looks its key up."""
+    is_awaited_here = task.transfer is None and not is_lost(task) and task.run.is_open
+    finish_attempt(core, task, None)
+    if is_awaited_here and task.run_again is not None:
+        task.run_again()
 
 
 def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed | None) -> None:
