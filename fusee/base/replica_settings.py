@@ -33,6 +33,13 @@ def is_of_server(settings: ReplicaSettings) -> bool:
     return settings.values.get(MODE) == "server"
 
 
+def mode_of(settings: ReplicaSettings | None) -> str:
+    """Return a replica's mode as a message names it, or "" if its release does not report one."""
+    if settings is None or MODE not in settings.values:
+        return ""
+    return "a server" if is_of_server(settings) else "an engine"
+
+
 def differing_keys(replicas: Collection[ReplicaSettings]) -> tuple[str, ...]:
     """Return the settings on which replicas disagree.
 

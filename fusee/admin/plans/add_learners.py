@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.admin.status.group_view import WRONG_KEYS
-from fusee.base.replica_settings import is_of_server
+from fusee.base.replica_settings import is_of_server, mode_of
 from fusee.log.superblock import Member
 from fusee.vr.reconfig.members import FIRST_EPOCH
 from fusee.wire.admin_messages import (
@@ -77,7 +77,21 @@ def check_new(view: GroupView, new: StatusReply, slots: range) -> None:
         raise CannotJoin(
             f"{new.name} cannot keep writing: free space on its disk, or start it on another disk"
         )
+    _check_mode(view, new)
     _check_key(view, new)
+
+
+def _check_mode(view: GroupView, new: StatusReply) -> None:
+    """Refuse a server in a group of engines, and an engine in a group of servers.
+
+    A group that already has both takes either, because a replacement may be its remedy.
+    """
+    mode, modes = mode_of(new.settings), {one.mode for one in view.replicas if one.mode}
+    if mode and modes and mode not in modes:
+        raise CannotJoin(
+            f"{new.name} is {mode}, but each replica of {view.cluster} is {modes.pop()}: start it"
+            " as the others are started, and repeat the command"
+        )
 
 
 def _check_key(view: GroupView, new: StatusReply) -> None:

@@ -15,6 +15,7 @@ import msgspec
 
 from fusee.admin.status.replies import Reply
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.replica_settings import mode_of
 from fusee.log.superblock import Member
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.reconfig.members import FIRST_EPOCH
@@ -219,7 +220,7 @@ def _require_replies(seeds: Sequence[str], asked: Sequence[PollResult]) -> list[
 
 
 def _check_alike(reports: Sequence[StatusReply]) -> None:
-    """Check the group's size, its cluster name, and that no two replicas are the same."""
+    """Check the group's size, its cluster name and mode, and that no two replicas are the same."""
     if len(reports) not in GROUP_SIZES:
         raise InitRefused(
             f"a group has one, three or five replicas, not {len(reports)}: give --seed for each"
@@ -235,6 +236,10 @@ def _check_alike(reports: Sequence[StatusReply]) -> None:
         raise InitRefused(
             f"the replicas belong to different clusters: {', '.join(sorted(clusters))}"
         )
+    modes = {mode: one.name for one in reports if (mode := mode_of(one.settings))}
+    if len(modes) > 1:
+        told = ", but ".join(f"{name} is {mode}" for mode, name in modes.items())
+        raise InitRefused(f"{told}: start all replicas as engines, or all with fusee server")
     for what in ("name", "address"):
         values = [getattr(one, what) for one in reports]
         twice = next((value for value in values if values.count(value) > 1), None)

@@ -43,6 +43,7 @@ from fusee.admin.status.moved import with_moved
 from fusee.admin.status.replies import NoReply, PollResult, Reply, group_of
 from fusee.admin.status.takeover import takeover_problems
 from fusee.base.ids import OpNumber
+from fusee.base.replica_settings import mode_of
 from fusee.vr.quorum import quorum_op, quorum_size
 from fusee.wire.admin_messages import PeerReport, ReplicaCondition
 
@@ -285,6 +286,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         log_fault=report.log_fault,
         key_id=report.key_id,
         missing_code=report.missing_code,
+        mode=mode_of(report.settings),
         repaired_ago_ms=_repaired_ago_ms(report),
         refused=report.refused,
         silence_ms=report.silence_ms,

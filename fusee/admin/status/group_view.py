@@ -250,6 +250,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """The key with which it encrypts as the primary; empty if it would not encrypt."""
     missing_code: tuple[str, ...] = ()
     """The workflow versions that it lacks and that open runs or schedules need."""
+    mode: str = ""
+    """Whether it is an engine or a server, as `mode_of` returns it."""
 
     @property
     def is_reachable(self) -> bool:

@@ -11,6 +11,7 @@ import pytest
 from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_init
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.base.errors import DirectoryRefused
+from fusee.base.replica_settings import MODE, ReplicaSettings
 from fusee.io.host.environment import Environment
 from fusee.io.wal.files import load_superblock
 from fusee.io.wal.replica_open import open_replica_log
@@ -275,6 +276,14 @@ def reserved_for(slot, **changes):
         (
             [blank(0), blank(1), blank(2, cluster="payments")],
             "different clusters: orders, payments",
+        ),
+        (
+            [
+                blank(0),
+                blank(1, settings=ReplicaSettings({MODE: "embedded"})),
+                blank(2, settings=ReplicaSettings({MODE: "server"})),
+            ],
+            "r1 is an engine, but r2 is a server",
         ),
         ([blank(0), blank(1), blank(2, name="r1")], "two replicas have the name r1"),
         (
