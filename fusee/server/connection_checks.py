@@ -31,7 +31,10 @@ AFTER_FAULT_NS = 10_000_000_000
 """The shorter interval after a fault that an operator is probably correcting."""
 CHECKS_PER_TICK_MAX = 5
 MISSES_MIN = 2
-"""One check may miss a server only because that is starting or stopping."""
+"""One check may miss a server only because that is starting or stopping.
+
+That cannot explain a check in which no address has failed: the URL then lists too few.
+"""
 
 
 class ConnectionChecks:
@@ -92,7 +95,7 @@ class ConnectionChecks:
         return [
             StrandedSession(one.name, one.takes_shards, answer.count, printable(answer.failure))
             for one, (misses, answer) in self._misses.items()
-            if misses >= MISSES_MIN
+            if misses >= MISSES_MIN or not answer.failure
         ]
 
     def troubled(self) -> list[SessionCertificate]:

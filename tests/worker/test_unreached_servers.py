@@ -56,8 +56,16 @@ async def test_a_missing_or_wrong_address_is_reported_and_a_stopped_server_is_no
         await group.close()
 
 
+@pytest.mark.parametrize(
+    ("failure", "expected"),
+    [
+        ("10.0.4.13:7002: closed at once", [False, False, False, True, False]),
+        ("", [True, False, True, True, False]),
+    ],
+    ids=["an address that fails, twice in a row", "a short URL, at once"],
+)
 @with_manual_time
-async def test_only_two_misses_in_a_row_are_reported(tmp_path):
+async def test_a_miss_is_reported_unless_a_restart_could_explain_it(tmp_path, failure, expected):
     async with served(tmp_path) as site:
         await site.owner()
         (session,) = site.server.coordinator.sessions.values()
@@ -65,7 +73,7 @@ async def test_only_two_misses_in_a_row_are_reported(tmp_path):
         checks.add(session)
 
         for count in (2, 3, 2, 2, 3):
-            checks.on_reached(session, ServersReached(count))
+            checks.on_reached(session, ServersReached(count, failure if count < 3 else ""))
             reported.append(bool(checks.stranded()))
 
-    assert reported == [False, False, False, True, False]
+    assert reported == expected
