@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -155,7 +156,7 @@ def recover(
 def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, ReadOnlyLog]:
     """Lock and read every directory. Report those that cannot be read."""
     remains: dict[str, ReadOnlyLog] = {}
-    for path in dict.fromkeys(directories):
+    for path in {os.path.realpath(one): one for one in directories}.values():
         device = stack.enter_context(closed_directory(path))
         click.echo(f"reading the whole log of {path}", err=True)  # A long log takes minutes.
         try:

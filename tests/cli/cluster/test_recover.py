@@ -53,6 +53,15 @@ def test_a_lost_group_whose_log_was_let_go_of_goes_on_with_any_run_store(fusee, 
     assert runs_in(fusee, tmp_path / "new") == runs
 
 
+def test_a_directory_that_is_named_twice_is_read_once(fusee, shop_dir, tmp_path):
+    founded(shop_dir)
+    (tmp_path / "link").symlink_to(shop_dir)
+
+    shown = fusee("cluster", "recover", shop_dir, tmp_path / "link")
+
+    assert "kept: everything that" in shown.stdout, shown.stderr
+
+
 def was_paused(fusee, directory):
     """Open a directory, resume it, and return whether it was paused."""
 
