@@ -138,6 +138,9 @@ class StatusTracker:
         self._noted = epoch, command, by
 
     def _begin(self, state: ReplicaState, cause: Cause) -> None:
+        if not state.has_vote and not state.view:  # A new learner knows no view of its group yet.
+            self._begun_view, self._why = state.view, None
+            return
         cause, command = self._why or cause, ""
         before, self._begun_table = self._begun_table, state.table
         epoch, noted_command, operator = self._noted
