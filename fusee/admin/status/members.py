@@ -205,6 +205,17 @@ def is_joining(report: StatusReply, group_id: bytes) -> bool:
 
 # ---------------------------------------------------------------- why a member degrades its group
 
+_MOVE = (
+    "To use another disk, stop the replica, move its directory, and start it there. Then: fusee"
+    " cluster check"
+)
+"""`fusee cluster replace` refuses the only replica of a group."""
+_ONLY_REPLICA_FULL_REMEDY = (
+    "Starts are refused. Free space on the disk or enlarge it, but delete no file of the data"
+    f" directory. It may also be out of inodes. {_MOVE}"
+)
+_ONLY_REPLICA_STUCK_REMEDY = f"Check the disk. {_MOVE}"
+
 
 def is_clock_apart(ahead_ms: float | None) -> bool:
     """Whether a wall clock is too far from the median of its group. None means not known."""
@@ -214,6 +225,7 @@ def is_clock_apart(ahead_ms: float | None) -> bool:
 def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
     """Return what is wrong with a member, or None if it is healthy."""
     name = replica.name
+    is_alone = leader is not None and len(leader.report.members) == 1
     if replica.status == ReplicaCondition.BLANK:
         what = "has not joined yet" if RESERVED in replica.flags else "has lost its directory"
         return Reason(ReasonCode.REPLICA_BLANK, f"{name} {what}", name)
@@ -242,9 +254,11 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
     if "repairing" in replica.flags:
         return Reason(ReasonCode.REPLICA_REPAIRING, f"{name} repairing its log", name)
     if "full" in replica.flags:
-        return Reason(ReasonCode.DISK_FULL, f"disk of {name} nearly full", name)
+        remedy = _ONLY_REPLICA_FULL_REMEDY if is_alone else ""
+        return Reason(ReasonCode.DISK_FULL, f"disk of {name} nearly full", name, remedy=remedy)
     if "store_stuck" in replica.flags:
-        return Reason(ReasonCode.STORE_STUCK, f"run store of {name} stuck", name)
+        remedy = _ONLY_REPLICA_STUCK_REMEDY if is_alone else ""
+        return Reason(ReasonCode.STORE_STUCK, f"run store of {name} stuck", name, remedy=remedy)
     if BEHIND in replica.flags:
         return Reason(ReasonCode.REPLICA_BEHIND, f"{name} far behind", name)
     if replica.unconnected:

@@ -288,6 +288,12 @@ def test_a_full_disk_is_something_to_be_done():
     assert view.replicas[1].flags == ("full",)
 
 
+@pytest.mark.parametrize("fault", ["is_full", "is_store_stuck"])
+def test_the_only_replica_is_not_told_to_replace_itself(fault):
+    (reason,) = look(heard(standing(0, size=1, **{fault: True}))).reasons
+    assert "move its directory" in reason.remedy
+
+
 def test_run_stores_that_differ_are_something_to_be_done():
     view = look(*(heard(standing(slot, is_disputed=slot == 0)) for slot in range(3)))
     assert codes(view) == [(ReasonCode.STORES_DIFFER, "r0")]
