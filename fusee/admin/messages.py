@@ -161,6 +161,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     certificates: PortCertificates = PortCertificates()
     is_disk_hung: bool = False
     """Whether a write to its log has not returned for seconds."""
+    has_left_calls: bool = False
+    """Whether it is an engine, and a server has left stored calls in its directory."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

@@ -169,6 +169,8 @@ class Measurements:
         """How many runs a primary suspects of stalling its predecessors."""
         self.deadlocks: tuple[str, ...] = ()
         """The cycles of runs that wait for each other's slots."""
+        self.has_left_calls = False
+        """Whether a server has left stored calls that this engine does not execute."""
         self.held_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and reason. It is replaced as a whole, never changed."""
         self.retrying_runs: dict[tuple[str, str], int] | None = None

@@ -217,6 +217,7 @@ class Core:
         "encryption",
         "failing_steps",
         "gate",
+        "has_left_calls",
         "held_until_us",
         "hidden",
         "holds_logged",
@@ -309,6 +310,8 @@ class Core:
         """The engine is closing. No change of role ends `draining` any more."""
         self.is_paused = False
         """The directory was restored. No turn runs and no timer fires until a resume (AR-8)."""
+        self.has_left_calls = False
+        """A server has left stored calls in the directory, which an engine does not execute."""
         self.watch = TurnMonitor()
         self.crash_guard: CrashGuard | None = None
         """Set from the start of a reign until its inherited runs have proved harmless."""
@@ -395,6 +398,10 @@ class Core:
     def note_pause(self, is_paused: bool) -> None:
         """Record whether the directory is paused after a restore (AR-8)."""
         self.is_paused = is_paused
+
+    def note_left_calls(self, has_left_calls: bool) -> None:
+        """Record whether a server has left stored calls in the directory."""
+        self.has_left_calls = has_left_calls
 
     def adopt_corrections(self, corrections: ClockCorrections) -> None:
         """Follow the committed corrections of group time."""

@@ -229,7 +229,9 @@ class RunScheduler:
     def _warn_of_stored_calls(self) -> None:
         table = self.core.table
         try:
-            if table.newest_between(WAITING_CALLS_ID, 1, table.last_ordinal(WAITING_CALLS_ID)):
+            call = table.newest_between(WAITING_CALLS_ID, 1, table.last_ordinal(WAITING_CALLS_ID))
+            self.core.note_left_calls(call is not None)
+            if call is not None:
                 self.core.say([(WARNING, _CALLS_WAIT)])
         except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
             self.core.say([(WARNING, f"a server's stored calls could not be read: {error}")])

@@ -79,6 +79,7 @@ class OwnerTarget:
             ignored_jump_us=runtime.core.log.ignored_jump_us(),
             stall_suspects=0 if guard is None else guard.stall_suspects,
             deadlocks=[] if runtime.core.queues is None else [*runtime.core.queues.deadlocks()],
+            has_left_calls=runtime.core.has_left_calls,
             is_storage_full=runtime.core.storage_full,
             is_disk_hung=runtime.backend.is_disk_hung(),
             backup_failing_s=0.0 if archive is None else archive.failing_s,

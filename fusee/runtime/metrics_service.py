@@ -151,6 +151,7 @@ class MetricsService(Service):
         guard = core.crash_guard
         measurements.stall_suspects = 0 if guard is None else guard.stall_suspects
         measurements.deadlocks = () if core.queues is None else tuple(core.queues.deadlocks())
+        measurements.has_left_calls = core.has_left_calls
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             measurements.limits, measurements.retrying_runs = {}, None

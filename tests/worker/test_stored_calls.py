@@ -9,9 +9,11 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, workflow
+from fusee.admin.status.engine_status import standalone_status
 from fusee.admin.status.problems import EngineFacts, problems_of
 from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest
 from fusee.offline.key_usage import read_key_usage
+from fusee.runtime.admin_target import OwnerTarget
 from tests.server.scripted import with_manual_time
 from tests.support.aio import spin, until
 from tests.support.locked_store import locked_store
@@ -301,15 +303,34 @@ async def test_a_caller_that_waits_for_a_result_learns_of_a_refusal(tmp_path):
             await worker.options(wait_for_worker=False).start(collect, "run", "b")
 
 
+async def no_answer(_question):
+    return None
+
+
 @with_manual_time
 async def test_an_engine_warns_of_the_calls_that_a_server_has_left(tmp_path, caplog):
     async with deployed(tmp_path) as site:
         await send(await site.join(), "run", "a")
 
-    async with Engine.open(tmp_path / "data", workflows=[collect]):
+    async with Engine.open(tmp_path / "data", workflows=[collect]) as engine:
         await spin(5)
+        info = OwnerTarget(engine.runtime).info()
 
     assert "that no worker has executed" in caplog.text
+    (problem,) = (await standalone_status(info, no_answer, no_answer)).reasons
+    assert (problem.code, problem.text) == ("stored_calls_stuck", "stored calls wait for a server")
+
+
+@with_manual_time
+async def test_an_engine_is_healthy_once_a_worker_has_executed_the_calls(tmp_path):
+    async with deployed(tmp_path) as site:
+        client = await site.join()
+        await send(client, "run", "a")
+        await site.workers(1, collect)
+        await client.get(collect, "run").signal("item", "end")
+
+    async with Engine.open(tmp_path / "data", workflows=[collect]) as engine:
+        assert not OwnerTarget(engine.runtime).info().has_left_calls
 
 
 @with_manual_time

@@ -49,6 +49,7 @@ def _of_engine(vitals: Vitals) -> Iterator[ReasonCode]:
         failing_schedules=vitals.measurements.failing_schedules,
         stall_suspects=vitals.measurements.stall_suspects,
         deadlocks=vitals.measurements.deadlocks,
+        has_left_calls=vitals.leads and vitals.measurements.has_left_calls,
         certificates=vitals.port_certificates,
         workers=vitals.measurements.workers,
         backup_failing_s=0.0 if vitals.archive is None else vitals.archive.failing_s,

@@ -195,6 +195,7 @@ def _facts_of(info: OwnerInfo, runs: RunCounts | None) -> EngineFacts:
         ignored_jump_us=info.ignored_jump_us,
         stall_suspects=info.stall_suspects,
         deadlocks=info.deadlocks,
+        has_left_calls=info.has_left_calls,
         # Without a count, the held runs in the engine's memory are still known.
         held_runs=info.held_runs if runs is None else sum(runs.held.values()),
         held_reasons=() if runs is None else tuple(runs.held),

@@ -180,6 +180,11 @@ _REMEDIES = {
     " Find out what removed its objects, such as a lifecycle rule or a lost mount. To see what can"
     " still be restored: fusee backup status",
 }
+_LEFT_CALLS_REMEDY = (
+    "These starts or signals were acknowledged, but only a server executes them. Stop the engine,"
+    " or every replica of a group, and run a server and a worker until none is left: fusee run"
+    " MODULE:ATTR --workers 1"
+)
 _STANDALONE_HUNG_REMEDY = (
     "Nothing commits until a write returns. Check the disk and the kernel log, and whether a"
     " snapshot has left the file system frozen. Then: fusee cluster check"
@@ -206,6 +211,8 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
     stall_suspects: int = 0
     deadlocks: Sequence[str] = ()
     """The members of each cycle of runs that wait for each other's slots."""
+    has_left_calls: bool = False
+    """Whether a server has left stored calls that this engine does not execute."""
     held_runs: int = 0
     held_reasons: Sequence[str] = ()
     """The reasons of the holds, if they were counted."""
@@ -254,6 +261,9 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if count := facts.held_runs:
         text = f"{count:,} {'run' if count == 1 else 'runs'} held"
         yield Reason(ReasonCode.RUNS_HELD, text, remedy=_held_remedy(facts))
+    if facts.has_left_calls:
+        text = "stored calls wait for a server"
+        yield Reason(ReasonCode.STORED_CALLS_STUCK, text, remedy=_LEFT_CALLS_REMEDY)
     if names := facts.failing_schedules:
         subject = "schedule" if len(names) == 1 else "schedules"
         text = f"{subject} {_listed(names)} cannot start a run"
