@@ -50,6 +50,7 @@ OF_A_REPLICA = {
     "missing_code": "fusee_problem",
     "certificate_expired_at_s": "fusee_problem",
     "key_id": "fusee_problem",  # Only `grow` and `replace` read it. A lacked key is `keys_differ`.
+    "mode": "fusee_problem",  # Replicas in different modes have `settings_differ`.
     "unconnected": "fusee_peer_connected",
     "trouble": "fusee_peer_flag",
     "last_known": "fusee_peer_silence_seconds",
