@@ -100,6 +100,19 @@ class WorkerListener:
         )
         self._unix_server = loop.create_task(serving)
 
+    def listen_again(self, path: Path) -> bool:
+        """Replace a Unix socket whose name is gone. Raises `ConfigError`.
+
+        Return False if the listener is still starting, or has given its socket up.
+        """
+        old, serving = self._unix, self._unix_server
+        if old is None or old[1] < 0 or serving is None or not serving.done():
+            return False
+        self.listen_unix(path)
+        os.close(old[1])
+        serving.result().close()  # Its connections stay open.
+        return True
+
     def unbind(self) -> None:
         """Remove the socket's name. Call this before the directory's lock is released."""
         if self._unix is not None and self._unix[1] >= 0:

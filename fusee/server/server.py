@@ -13,6 +13,7 @@ from msgspec import UNSET, UnsetType
 from fusee.base.addresses import SERVER_PORT, is_loopback, join_address, split_address
 from fusee.base.durations import to_us
 from fusee.base.errors import ConfigError
+from fusee.base.logging import logger
 from fusee.embed.arguments import resolve_config
 from fusee.embed.engine import Engine, backend_opener
 from fusee.io.host.cpus import usable_cpus
@@ -39,6 +40,8 @@ if TYPE_CHECKING:
     from fusee.runtime.config import EngineConfig, ServerConfig, StrPath
     from fusee.runtime.lifecycle import Runtime
     from fusee.server.coordinator import Coordinator
+
+LOGGER = logger("fusee.server")
 
 
 class Server:
@@ -170,15 +173,30 @@ class _ListenerService(Service):
         self._path = path
         self._tls = tls
         self._clock = clock
+        self._failure = ""
+        """Why the socket could not be created again, as it was last logged."""
 
     def start(self) -> None:
         self._listener.listen_unix(self._path)
         self.has_started = True
 
     def tick(self) -> None:
+        if self.has_started and not os.path.lexists(self._path):
+            self._restore_socket()
         if self._tls is not None:
             self._tls.tick(self._clock.wall_us() / 1e6)
             self._listener.drop_distrusted()
+
+    def _restore_socket(self) -> None:
+        """Create the socket again, for example after a cleaner of old files has deleted it."""
+        try:
+            if self._listener.listen_again(self._path):
+                self._failure = ""
+                LOGGER.warning("%s was deleted, and the server has created it again", self._path)
+        except ConfigError as error:
+            if str(error) != self._failure:
+                self._failure = str(error)
+                LOGGER.error("no new worker or client can use the Unix socket: %s", error)
 
     def close(self) -> None:
         self._listener.unbind()

@@ -253,6 +253,25 @@ async def test_a_socket_of_a_running_server_is_not_taken_over(tmp_path):
         await site.owner()
 
 
+@with_manual_time
+async def test_a_deleted_socket_is_created_again_and_its_sessions_go_on(tmp_path, caplog):
+    folder = tmp_path / "run"
+    folder.mkdir()
+    async with served(folder) as site:
+        owner = await site.owner()
+        shutil.rmtree(folder)
+        await pass_time(2 * LEASE_S, owner)
+        assert caplog.text.count("no new worker or client can use the Unix socket") == 1
+
+        folder.mkdir()
+        await pass_time(LEASE_S, owner)
+
+        await site.client()
+        assert (len(owner.leases), owner.is_closed) == (64, False)
+        assert caplog.text.count("the server has created it again") == 1
+    assert not site.server.socket.exists()
+
+
 def test_an_address_for_other_machines_needs_certificates(tmp_path):
     with pytest.raises(ConfigError, match=r"server\.plain = true"):
         Server.open(tmp_path, listen="192.0.2.1:7002")
