@@ -28,6 +28,8 @@ class Position(msgspec.Struct, frozen=True):
         return Position(batch.op, batch.hash, batch.ts_us)
 
     def __str__(self) -> str:
+        if self.op and not self.ts_us:  # Only changes of the members have been committed.
+            return f"op {self.op} (no runs yet)"
         time = instant(self.ts_us).isoformat(timespec="microseconds").replace("+00:00", "Z")
         return f"op {self.op} ({time})" if self.op else "op 0 (empty)"
 

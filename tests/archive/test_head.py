@@ -65,3 +65,8 @@ def test_an_older_base_cannot_restore_across_a_gap():
 )
 def test_expiry_keeps_the_base_that_the_oldest_point_needs(oldest_us, kept):
     assert [one.at.op for one in head_with_gap().without_expired(oldest_us).bases] == kept
+
+
+def test_a_position_without_a_time_shows_none():
+    assert str(Position(2, b"", 0)) == "op 2 (no runs yet)"
+    assert str(Position(2, b"", 1_000_000)) == "op 2 (1970-01-01T00:00:01.000000Z)"
