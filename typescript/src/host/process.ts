@@ -3,6 +3,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { deferred } from "../deferred.js";
 import { ConfigError, EngineStopped, PayloadTooLarge } from "../errors.js";
+import { setTimeout, whenSettled } from "../timers.js";
 import { parseJson } from "../values.js";
 import { type Incoming, MESSAGE_BYTES_MAX, type Outgoing } from "./protocol.js";
 
@@ -11,10 +12,7 @@ const UNSENT_CHARACTERS_MAX = 64 * 1024;
 /** A process that the host has started may keep its pipes open after the host has ended. */
 const PIPES_GRACE_MS = 500;
 
-/** Resolves when all promise callbacks have run, before any timer or I/O callback can. */
-export function settled(): Promise<void> {
-  return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
-}
+export { settled } from "../timers.js";
 
 export class HostProcess {
   readonly #child: ChildProcessWithoutNullStreams;
@@ -68,7 +66,7 @@ export class HostProcess {
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");
     }
-    if (!this.#unsent) queueMicrotask(() => process.nextTick(() => this.flush()));
+    if (!this.#unsent) whenSettled(() => this.flush());
     this.#unsent += line;
     if (this.#unsent.length > UNSENT_CHARACTERS_MAX) this.flush();
   }

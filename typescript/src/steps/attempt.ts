@@ -9,6 +9,7 @@ import {
   RetryAfter,
   StepCancelled,
 } from "../errors.js";
+import { setTimeout } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 
 /** What a step's function knows about its attempt. */

@@ -1,7 +1,6 @@
 /** A step worker: it takes the remote steps of a pool over HTTP, as docs/step-protocol.md specifies. */
 
 import { randomUUID } from "node:crypto";
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { jsonOf } from "../client/api.js";
 import {
   type HttpOptions,
@@ -16,6 +15,7 @@ import { type Failure, failureOf, TRACEBACK_BYTES_MAX, tracebackOf } from "../fa
 import { checkOptions, durationOf } from "../options.js";
 import { check } from "../schema.js";
 import { drainOnSignal } from "../shutdown.js";
+import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
 
@@ -186,12 +186,12 @@ export class StepWorker {
 
   /** Functions that compute block the event loop, so this renews the leases between them. */
   async #beginInTurn(attempts: Answer["attempts"]): Promise<void> {
-    let renewedAt = performance.now();
+    let renewedAt = now();
     for (const { token } of attempts) this.#waiting.add(token);
     for (const { token, call } of attempts) {
-      if (performance.now() - renewedAt > this.#leaseMs / 20) {
+      if (now() - renewedAt > this.#leaseMs / 20) {
         await this.#post("poll", { running: this.#leased(), closing: true });
-        renewedAt = performance.now();
+        renewedAt = now();
       }
       if (this.#waiting.delete(token) && this.#state === "open") this.#begin(token, call);
       else await this.#post("finish", { token, outcome: { partial: true } });
