@@ -16,6 +16,7 @@ from fusee.base.names import check_name
 from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import VERSION, BadCiphertext, Cipher, decrypt
 from fusee.record.failure.encode import decode_failure
+from fusee.record.failure.exact_fields import keep_fields_of_traceback
 from fusee.record.failure.recorded import TRACEBACK_MARK
 
 Kind = Literal["call", "details", "items", "outcome"]
@@ -71,6 +72,7 @@ class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True
         error = StepFailed(self.message, self.type or "Error")
         if self.traceback:
             error.add_note(TRACEBACK_MARK + self.traceback)
+            keep_fields_of_traceback(error, self.traceback)
         if self.cause is not None:
             error.__cause__ = self.cause.error()
         return error

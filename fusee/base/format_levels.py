@@ -157,6 +157,8 @@ class FormatLevel(IntEnum):
     """A run counts the processes that have ended more than 10 s after it resumed a step."""
     MIXED_ERROR_BASES = 6
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
+    EXACT_ERROR_FIELDS = 6
+    """A hosted run gets the fields of the application's own errors without masks."""
     SHRINKING = 6
     """A member table may be smaller than the one before it, and give a member another slot."""
     CLOCK_CORRECTIONS = 6

@@ -26,6 +26,7 @@ from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.failure.credentials import Redactor, mask_text
 from fusee.record.failure.decode import decode_failure, is_error
+from fusee.record.failure.exact_fields import FIELDS_ATTRIBUTE
 from fusee.record.failure.libraries import adjust_state, is_library_class, validation_details
 from fusee.record.failure.recorded import (
     EXACT_VERSION,
@@ -222,6 +223,8 @@ class _ExactRecorder:
             node.notes.append("The converter of this error's class failed, and was not used")
         state = {name: item for name, item in _state_of(exc) if is_attribute_name(name)}
         state.pop(TEXT_ATTRIBUTE, None)
+        if FIELDS_ATTRIBUTE in state and write_level() < FormatLevel.EXACT_ERROR_FIELDS:
+            del state[FIELDS_ATTRIBUTE]  # An earlier release would replay with the masked copy.
         adjust_state(exc, state)
         is_library = is_library_class(type(exc))
         for name, item in list(state.items())[:_ITEMS_MAX]:

@@ -13,6 +13,7 @@ import msgspec
 from fusee.base.errors import StepFailed
 from fusee.record.codec.tags import KEY
 from fusee.record.encryption.turns import Unreadable
+from fusee.record.failure.exact_fields import with_exact_fields
 from fusee.record.failure.recorded import (
     FAILURE_TAG,
     ExceptionRecord,
@@ -40,10 +41,12 @@ class FailureReader:
     """Reads failures until they have `chars_max` characters together.
 
     What does not fit is left out, and marked with `is_shortened`. Each failure keeps at least its
-    type and the beginning of its message.
+    type and the beginning of its message. With `is_for_code`, the notes have the exact fields of
+    errors from other languages, for an SDK that gives a caller the error as it was thrown.
     """
 
-    def __init__(self, chars_max: int = FAILURE_CHARS_MAX) -> None:
+    def __init__(self, chars_max: int = FAILURE_CHARS_MAX, *, is_for_code: bool = False) -> None:
+        self._is_for_code = is_for_code
         self._total_left = chars_max
         self._left = 0
         self._records: dict[int, ExceptionRecord] = {}
@@ -72,7 +75,8 @@ class FailureReader:
         recorded = frames_in(record.traceback)
         frames = self._fitting(recorded)
         cause, context = self._linked(record.cause, path), self._linked(record.context, path)
-        notes = [note for note in record.notes if self._has_room(note)]
+        notes = with_exact_fields(record.notes, record.state) if self._is_for_code else record.notes
+        notes = [note for note in notes if self._has_room(note)]
         members = [one for link in record.group or () if (one := self._linked(link, path))]
         is_shortened = (
             message != record.text
