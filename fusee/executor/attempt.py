@@ -12,7 +12,7 @@ from fusee.base.errors import EngineStopped, StepCancelled
 from fusee.base.exits import on_error
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
-from fusee.engine.ops.step import is_lost
+from fusee.engine.ops.step import has_moved, is_lost
 from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_details
 
 if TYPE_CHECKING:
@@ -224,7 +224,12 @@ class Attempt(ObservedStep):
     def may_act(self) -> bool:
         """Whether its function may be called now. That of an abandoned step may outlive its run."""
         is_wanted = not self.is_lost or self.task.call.on_cancel == "abandon"
-        return is_wanted and self._host.may_act()
+        return is_wanted and self._host.may_act() and not self.has_moved
+
+    @property
+    def has_moved(self) -> bool:
+        """Whether its run has left this process, so that another may report the step (DB-19)."""
+        return has_moved(self.task)
 
     def request_stop(self) -> None:
         """Ask the function to stop: cancel its task, or set the flag that a thread reads."""

@@ -170,7 +170,7 @@ class TransactionalCall:
             if (moved := await self._copy_moved_result(connection)) is not None:
                 return attempt.spec.result.decode_stored(moved)
             if not attempt.may_act:  # The next primary may have reported the step by now (DB-19).
-                raise _RollBack("this process has lost its quorum or its lease")
+                raise _RollBack("this process has lost its quorum, its lease or the run")
             self._set_doubt(False)
             attempt.wait_for_database("")
             self._raise_if_stopped()
@@ -252,6 +252,7 @@ class TransactionalCall:
             self._raise_if_stopped()
         is_only_cancelled = attempt.task.cancel_requested and self._stops <= 1
         is_unwanted = attempt.is_lost and (attempt.is_in_doubt or not attempt.may_act)
+        is_unwanted |= attempt.has_moved
         if attempt.closing or is_unwanted or (attempt.cancelled and not is_only_cancelled):
             attempt.saw_stop = True  # This error is no outcome, not even for the next primary.
             kind = StillInDoubt if attempt.is_in_doubt else StepCancelled

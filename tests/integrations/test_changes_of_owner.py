@@ -1,4 +1,4 @@
-"""A transactional step's failure does not count once its run has changed its owner (DB-31)."""
+"""A transactional step is reported as it has committed, whoever owns its run (DB-19, DB-31)."""
 
 import asyncio
 import functools
@@ -119,3 +119,85 @@ async def test_the_next_owner_repeats_a_failed_straggler_once(app, tmp_path):
         with pytest.raises(WorkflowFailed, match=f"{LONG}/1 failed: ValueError: no rate"):
             await it.run.result()
         assert (len(step.calls), app.entries()) == (2, [])
+
+
+@with_one_driver
+@pytest.mark.parametrize("on_cancel", ["wait", "abandon"])
+@pytest.mark.parametrize("is_straggler", [False, True])
+@with_manual_time
+async def test_a_worker_that_returns_does_not_commit_what_another_has_reported_as_failed(
+    app, tmp_path, is_straggler, on_cancel
+):
+    begun, may_connect = [], threading.Event()
+
+    @app.step(name="enter")
+    async def enter(sql, name: str) -> None:
+        await sql.enter(name)
+        if not may_connect.is_set():
+            raise ValueError("no rate")
+
+    @functools.wraps(enter)
+    def slow_to_connect(name: str) -> None:
+        begun.append(name)
+        if len(begun) == 1:
+            may_connect.wait(120)
+        enter(name)
+
+    workflow = calling(slow_to_connect, on_cancel=on_cancel)
+    async with deployed(tmp_path) as site:
+        (one,) = await site.workers(1, workflow)
+        run = await (await site.join()).start(workflow, LONG, "a")
+        await until(lambda: begun, every_s=0.005)
+        if not is_straggler:
+            site.isolate(one)
+        two = await site.join(workflow)
+        if is_straggler:
+            await in_time(until(lambda: two.runtime.core.table.remembered(LONG)))
+            site.isolate(one)
+        with pytest.raises(WorkflowFailed, match="no rate"):
+            await in_time(run.result())
+        site.rejoin(one)
+        await in_time(until(one.runtime.runner.may_act))
+
+        may_connect.set()
+        await until(lambda: not one.runtime.runner.running, every_s=0.005)
+
+        assert app.entries() == []
+
+
+@with_one_driver
+@with_manual_time
+async def test_a_step_that_gives_up_just_before_its_run_returns_is_repeated(app, tmp_path):
+    calls, may_connect, has_given_up, may_end = [], *(threading.Event() for _ in range(3))
+
+    @app.step(name="enter")
+    async def enter(sql, name: str) -> None:
+        await sql.enter(name)
+
+    @functools.wraps(enter)
+    def slow(name: str) -> None:
+        calls.append(name)
+        may_connect.wait(120)
+        try:
+            enter(name)
+        finally:
+            has_given_up.set()
+            may_end.wait(120)
+
+    workflow = calling(slow)
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, workflow)
+        run = await (await site.join()).start(workflow, "a", "a")
+        await until(lambda: calls, every_s=0.005)
+        site.isolate(worker)
+        await in_time(until(lambda: not shards_of(worker)))
+        may_connect.set()
+        await until(has_given_up.is_set, every_s=0.005)
+        site.rejoin(worker)
+        await in_time(until(lambda: worker.runtime.core.table.remembered("a")))
+        await pass_time(1)
+
+        may_end.set()
+
+        await until(app.entries, every_s=0.005)
+        assert (await run.result(), calls) == (None, ["a", "a"])

@@ -167,6 +167,12 @@ def is_lost(task: StepTask) -> bool:
     return task.run.in_flight.get(task.position) is not task
 
 
+def has_moved(task: StepTask) -> bool:
+    """Return whether the run of an attempt has left this engine, and has not come back."""
+    assert type(task) is AttemptState
+    return task.transfer is not None
+
+
 def fail_attempt(
     core: Core, task: StepTask, error: BaseException, started_us: int, *, is_final: bool
 ) -> None:
@@ -180,7 +186,7 @@ def fail_attempt(
     if task.is_transactional:  # Another owner of the run may have committed the step (DB-31).
         task.was_interrupted = True  # The next owner must not get an uncommitted failure either.
         if task.transfer is not None or task.run_again is not None:
-            _drop_failure(core, task)
+            finish_attempt(core, task, None)  # The owner repeats it, and so looks its key up.
             return
     ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
     finish_attempt(core, task, ended)
@@ -189,14 +195,6 @@ def fail_attempt(
         text = core.failing_steps.warning(task, failed, hides_error=core.encryption.encrypts)
         if text:
             core.gate.when(task.run.last_ticket, core.say, [(WARNING, text)])
-
-
-def _drop_failure(core: Core, task: AttemptState) -> None:
-    """End an attempt without an outcome. The run's owner repeats it, and so looks its key up."""
-    is_awaited_here = task.transfer is None and not is_lost(task) and task.run.is_open
-    finish_attempt(core, task, None)
-    if is_awaited_here and task.run_again is not None:
-        task.run_again()
 
 
 def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed | None) -> None:
@@ -219,7 +217,11 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
     if task.transfer is not None and type(task.transfer) is Relayed:
         task.transfer.on_end(ended)
         return
-    if ended is None or run.closed_status is not None:
+    if run.closed_status is not None:
+        return
+    if ended is None:
+        if task.is_transactional and task.run_again is not None and not core.draining:
+            task.run_again()
         return
     if task.call.finish is not None:
         task.call.finish(core, run, ended)
