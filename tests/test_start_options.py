@@ -18,7 +18,7 @@ import fusee
 from fusee.cli.main import cli
 from fusee.embed.schedules import Schedules, SyncSchedules
 from fusee.embed.sync import SyncEngine
-from fusee.host.messages import ChildFields
+from fusee.host.messages.terms import ChildFields
 from fusee.integrations.database import BaseDatabase
 from fusee.web.api.routes.schedules import ScheduleBody
 from fusee.web.api.routes.starts import StartBody, StartParameters

@@ -23,6 +23,7 @@ from fusee.base.names import check_name
 from fusee.engine.ops.step import is_lost
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.eager_task import CallbackTask
+from fusee.host.messages import outgoing, terms
 from fusee.host.values import ABSENT, error_of, exception_of, raw_of, value_of
 from fusee.record.codec.payload import codec_for
 from fusee.sdk.current import CURRENT, encode_details
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.host.look_ahead import Offer
-    from fusee.host.messages import Finish, Heartbeat, Write
+    from fusee.host.messages.incoming import Finish, Heartbeat, Write
     from fusee.host.pipe import Pipe
     from fusee.runtime.lifecycle import Runtime
     from fusee.sdk.current import FullBuffer
@@ -75,7 +76,7 @@ class _Running:
         self.finish: Finish | None = None
         self.refusal: FuseeError | None = None
         """Why a heartbeat was refused. It fails the attempt, as it would in Python."""
-        self.answers: deque[dict[str, Any]] = deque()
+        self.answers: deque[outgoing.Written] = deque()
         """The answers to its writes that wait for room."""
         self.answering: asyncio.Task[None] | None = None
 
@@ -105,16 +106,16 @@ class Attempts:
         attempt = cast("Attempt", CURRENT.get())
         message = self._message(attempt, run, operation, given)
         if (offer := self.offer_turn(run, operation, attempt.task)) is not None:
-            message["early"] = offer.now_us
+            message.early = offer.now_us
         runtime = self.runtime_of()
         log, clock = runtime.core.log, runtime.environment.clock
-        task = CallbackTask(partial(self._tell, "stop", message))
+        task = CallbackTask(partial(self._tell, outgoing.Stop, message))
         while True:
             if log.may_act_until_ns < FOREVER_NS:
                 left_ms = (log.may_act_until_ns - clock.monotonic_ns()) / 1e6
                 if left_ms <= 0:
                     raise MayNotAct
-                message["until"] = time.monotonic() * 1e3 + self._offset_ms + left_ms
+                message.until = time.monotonic() * 1e3 + self._offset_ms + left_ms
             finish = await self._finish_of(_Running(attempt, task), message)
             if finish.stopped or (finish.expired and attempt.is_stop_requested):
                 attempt.saw_stop = attempt.is_stop_requested or attempt.is_closing
@@ -125,42 +126,37 @@ class Attempts:
                 if offer is not None:
                     offer.counts = not (attempt.saw_stop or is_lost(attempt.task))
                 return value
-            message.pop("early", None)  # A turn may have withdrawn the offer meanwhile.
+            message.early = None  # A turn may have withdrawn the offer meanwhile.
             if finish.clock is not None:
                 self._offset_ms = max(self._offset_ms, finish.clock - time.monotonic() * 1e3)
 
-    def _message(self, attempt: Attempt, run: int, operation: int, given: Any) -> dict[str, Any]:
+    def _message(self, attempt: Attempt, run: int, operation: int, given: Any) -> outgoing.Attempt:
         task = attempt.task
-        message: dict[str, Any] = {
-            "type": "attempt",
-            "run": run,
-            "id": operation,
-            "name": task.name,
-            "key": task.key,
-            "attempt": task.attempt,
-        }
+        message = outgoing.Attempt(0, run, operation, task.name, task.key, task.attempt)
         if given is not ABSENT:
-            message["input"] = raw_of(given)
+            message.input = raw_of(given)
         if task.details:
-            message["details"] = Raw(task.details)
+            message.details = Raw(task.details)
         if task.timeout_s:
-            message["timeout"] = task.timeout_s
+            message.timeout = task.timeout_s
         if task.started.headers:
-            message["headers"] = dict(attempt.headers)
+            message.headers = dict(attempt.headers)
         if trace := self.runtime_of().runner.trace_headers() or task.started.trace_context:
-            message["trace"] = trace
+            message.trace = trace
         return message
 
-    def _tell(self, news: str, message: dict[str, Any]) -> None:
-        self._pipe.send({"type": news, "token": message["token"]})
+    def _tell(
+        self, news: type[outgoing.Stop | outgoing.Closing], message: outgoing.Attempt
+    ) -> None:
+        self._pipe.send(news(message.token))
 
-    async def _finish_of(self, running: _Running, message: dict[str, Any]) -> Finish:
-        token = message["token"] = next(self._tokens)
+    async def _finish_of(self, running: _Running, message: outgoing.Attempt) -> Finish:
+        token = message.token = next(self._tokens)
         # Others would share its write, but a lone attempt has nothing to wait for.
         (self._pipe.send if self._running else self._pipe.send_now)(message)
         self._running[token] = running
         waiters = running.attempt._closing_waiters()  # pyright: ignore[reportPrivateUsage]
-        waiters.append(partial(self._tell, "closing", message))
+        waiters.append(partial(self._tell, outgoing.Closing, message))
         try:
             await running.task
         finally:
@@ -187,14 +183,14 @@ class Attempts:
             running.attempt.take_heartbeat(encode_details(value_of(message.details)))
         except FuseeError as error:
             running.refusal = error
-            self._pipe.send({"type": "stop", "token": message.token})
+            self._pipe.send(outgoing.Stop(message.token))
 
     def write(self, message: Write) -> None:
         """Take an item of a stream, and answer once its step may write more."""
-        answer: dict[str, Any] = {"type": "written", "token": message.token}
+        answer = outgoing.Written(message.token)
         running = self._running.get(message.token)
         if running is None:
-            answer["error"] = {"type": "StepCancelled", "message": "the attempt has ended"}
+            answer.error = terms.Error("StepCancelled", "the attempt has ended")
             self._pipe.send(answer)
             return
         if len(running.answers) >= WRITES_MAX:
@@ -204,7 +200,7 @@ class Attempts:
             name = check_name(message.stream, what="stream name")
             full = running.attempt.write_item(name, _ITEM.encode(value_of(message.value)))
         except (FuseeError, ValueError) as error:
-            answer["error"] = error_of(error)
+            answer.error = error_of(error)
         running.answers.append(answer)
         if running.answering is None:
             if full is None:
@@ -216,7 +212,7 @@ class Attempts:
         try:
             await full.wait()
         except FuseeError as error:
-            running.answers[0]["error"] = error_of(error)
+            running.answers[0].error = error_of(error)
         running.answering = None
         while running.answers:
             self._pipe.send(running.answers.popleft())

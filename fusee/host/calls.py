@@ -7,10 +7,12 @@ import re
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import unquote
 
+import msgspec
 from msgspec import Raw
 from starlette.requests import Request
 
 from fusee.base.limits import WEB_BODY_BYTES_MAX
+from fusee.host.messages.outgoing import Chunk, Reply
 from fusee.web.api import PREFIX
 from fusee.web.api.app import answer_route, create_api
 from fusee.web.api.routes import ROUTES
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
 
     from starlette.types import Message, Receive, Scope, Send
 
-    from fusee.host.messages import Call
+    from fusee.host.messages.incoming import Call
     from fusee.host.pipe import Pipe
     from fusee.web.access import AccessPolicy
     from fusee.web.target import WebTarget
@@ -79,38 +81,38 @@ class Calls:
 
     def refuse(self, call_id: int, status: int, kind: str, text: str) -> None:
         """Answer a call with an error in the API's form."""
-        body = {"error": {"type": kind, "message": text}}
-        self._pipe.send({"type": "reply", "id": call_id, "status": status, "body": body})
+        body = msgspec.json.encode({"error": {"type": kind, "message": text}})
+        self._pipe.send(Reply(call_id, status, Raw(body)))
 
     async def _answer(self, call: Call) -> None:
         pipe = self._pipe
         unread: list[Message] = [{"type": "http.request", "body": bytes(call.body)}]
-        reply: dict[str, Any] = {"type": "reply", "id": call.id}
+        reply = Reply(call.id, 0)
 
         async def receive() -> Message:
             return unread.pop() if unread else await asyncio.Future["Message"]()
 
         async def send(message: Message) -> None:
             if message["type"] == "http.response.start":
-                reply["status"] = message["status"]
+                reply.status = message["status"]
                 kind: bytes = dict(message["headers"]).get(b"content-type", b"")
                 if kind.startswith(b"text/event-stream"):
-                    reply["more"] = True
+                    reply.more = True
                     pipe.send(reply)
-            elif "more" not in reply:
-                pipe.send({**reply, "body": Raw(message.get("body") or b"null")})
+            elif not reply.more:
+                pipe.send(Reply(call.id, reply.status, Raw(message.get("body") or b"null")))
             elif text := message.get("body", b"").decode():
-                pipe.send({"type": "chunk", "id": call.id, "text": text})
+                pipe.send(Chunk(call.id, text))
                 await pipe.wait_for_room()
 
         try:
             await self._until_open()
             await self._route(_scope_of(call), len(call.body), receive, send)
         except Exception as error:
-            if "status" not in reply:
+            if not reply.status:
                 self.refuse(call.id, status_of(error), type(error).__name__, str(error))
-        if "more" in reply:
-            pipe.send({"type": "chunk", "id": call.id, "done": True})
+        if reply.more:
+            pipe.send(Chunk(call.id, done=True))
 
     async def _route(self, scope: Scope, body_bytes: int, receive: Receive, send: Send) -> None:
         if body_bytes <= WEB_BODY_BYTES_MAX and scope["method"] in _DIRECT:

@@ -9,20 +9,18 @@ from typing import Any
 from msgspec import Raw
 
 from fusee.base.errors import DecodeError
-from fusee.host.messages import Answer, AnyCommand
+from fusee.host.messages.commands import Answer, AnyCommand
+from fusee.host.messages.events import Check
 from fusee.host.values import value_of
 from fusee.sdk.messages import Signal
 
-Exchange = Callable[[dict[str, Any]], list[AnyCommand]]
+Exchange = Callable[[Check], list[AnyCommand]]
 """Sends an event, and returns the program's commands."""
 
 
-def checked(exchange: Exchange, schema: int, value: Raw | None) -> Raw:
+def checked(exchange: Exchange, schema: int, value: Raw) -> Raw:
     """Return the value to store, which is empty for an absent one. Raises `DecodeError`."""
-    event: dict[str, Any] = {"type": "check", "schema": schema}
-    if value is not None:
-        event["value"] = value
-    match exchange(event):
+    match exchange(Check(schema, value)):
         case [Answer(error=None) as answer]:
             return answer.value
         case [Answer(error=error)] if error is not None:

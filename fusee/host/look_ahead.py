@@ -20,7 +20,7 @@ from fusee.record.kinds import OpKind, Outcome
 
 if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
-    from fusee.host.messages import Commands
+    from fusee.host.messages.incoming import Commands
     from fusee.record.kinds import Completed
     from fusee.sdk.activation import Activation
 

@@ -9,9 +9,9 @@ import msgspec
 
 from fusee.base.durations import instant
 from fusee.base.names import check_name
-from fusee.host import messages
 from fusee.host.attempts import OPERATION, hosted_start, hosted_step
 from fusee.host.checks import checked_signal
+from fusee.host.messages import commands, terms
 from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes, value_of
 from fusee.sdk.queues import with_queue
 from fusee.sdk.step import NO_OPTIONS, make_options, remote_step, spec_of
@@ -57,7 +57,7 @@ class Operations:
         self._exchange = exchange
         self._signals: dict[tuple[str, int], Signal[Any]] = {}
 
-    def signal_of(self, command: messages.Wait | messages.OnSignal) -> Any:
+    def signal_of(self, command: commands.Wait | commands.OnSignal) -> Any:
         """Return the name of a signal, or if it has a schema, a `Signal` that checks its values."""
         if command.schema is None:
             return command.name
@@ -66,25 +66,25 @@ class Operations:
             self._signals[key] = checked_signal(self._exchange, *key)
         return self._signals[key]
 
-    def call(self, command: messages.Operation) -> Op[Any]:
+    def call(self, command: commands.Operation) -> Op[Any]:
         """Return the handle of an operation. Raises what the same call raises in Python."""
         context = self._context
         match command:
-            case messages.Step() | messages.AwaitCompletion():
+            case commands.Step() | commands.AwaitCompletion():
                 token = OPERATION.set((self._closures, command.id))
                 try:
-                    is_step = isinstance(command, messages.Step)
+                    is_step = isinstance(command, commands.Step)
                     return self._step(command) if is_step else self._completion(command)
                 finally:
                     OPERATION.reset(token)
-            case messages.Sleep() if command.until is not None:
+            case commands.Sleep() if command.until is not None:
                 return context.sleep_until(instant(command.until), name=command.name)
-            case messages.Sleep():
+            case commands.Sleep():
                 return context.sleep(command.duration, name=command.name)
-            case messages.Wait():
+            case commands.Wait():
                 signal = self.signal_of(command)
                 return context.wait_for(signal, timeout=command.timeout, default=ABSENT)
-            case messages.StartChild():
+            case commands.StartChild():
                 child = self._children[command.id] = self._child(command)
                 return child
             case _:
@@ -94,7 +94,7 @@ class Operations:
         name, options = check_name(step.name, what="step name"), NO_OPTIONS
         given = step.retry, step.timeout, step.read_only, step.on_cancel
         if (*given, step.heartbeat, step.limits) != _NOT_GIVEN:
-            limits = msgspec.convert(step.limits or [], list[messages.LimitFields])
+            limits = msgspec.convert(step.limits or [], list[terms.LimitFields])
             options = make_options(
                 None,
                 retry_of(step.retry),
@@ -112,8 +112,8 @@ class Operations:
             command.name, Any, hosted_start, timeout=command.timeout, heartbeat=command.heartbeat
         )
 
-    def _child(self, command: messages.StartChild) -> Child[Any]:
-        fields = msgspec.convert(command.options or {}, messages.ChildFields)
+    def _child(self, command: commands.StartChild) -> Child[Any]:
+        fields = msgspec.convert(command.options or {}, terms.ChildFields)
         options = msgspec.structs.asdict(fields)
         options["search"] = None if fields.search is None else search_changes(fields.search)
         key = options.pop("queue_key")
@@ -127,12 +127,12 @@ class Operations:
             return context.get_child(workflow, command.workflow_id)
         return context.child(workflow, command.workflow_id, *arguments_of(command.input))
 
-    def _message(self, command: messages.Operation) -> Op[Any]:
-        if isinstance(command, messages.ChildStarted):
+    def _message(self, command: commands.Operation) -> Op[Any]:
+        if isinstance(command, commands.ChildStarted):
             return self._child_of(command.child).started()
-        if isinstance(command, messages.CancelRun):
+        if isinstance(command, commands.CancelRun):
             return self._context.external(command.workflow_id).cancel(command.reason)
-        assert isinstance(command, messages.Send), command
+        assert isinstance(command, commands.Send), command
         if command.child is not None:
             return self._child_of(command.child).signal(command.name, value_of(command.value))
         target = self._context.external(command.workflow_id)

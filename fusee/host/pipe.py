@@ -22,7 +22,9 @@ import msgspec
 
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
-from fusee.host.messages import AnyMessage, Commands, Error
+from fusee.host.messages import outgoing
+from fusee.host.messages.incoming import AnyMessage, Commands
+from fusee.host.messages.terms import Error
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -69,19 +71,19 @@ class Pipe:
 
     # ------------------------------------------------------------ writing
 
-    def send(self, message: object) -> None:
+    def send(self, message: outgoing.AnyMessage) -> None:
         """Send a message, in one write with all others of this iteration of the loop."""
         self._add(message)
         self._schedule()
 
-    def send_now(self, message: object) -> None:
+    def send_now(self, message: outgoing.AnyMessage) -> None:
         """Send a message without waiting for the end of this iteration."""
         self._add(message)
         self._write()
         if self._unsent:
             self._schedule()
 
-    def _add(self, message: object) -> None:
+    def _add(self, message: outgoing.AnyMessage) -> None:
         self._unsent += _encode(message).replace(b"\n", b" ")  # A payload may have white space.
         self._unsent += b"\n"
 
@@ -104,7 +106,7 @@ class Pipe:
             self._has_room.clear()
             await self._has_room.wait()
 
-    def send_last(self, message: object) -> None:
+    def send_last(self, message: outgoing.AnyMessage) -> None:
         """Send a message before the process ends. Give up if the program does not read."""
         self._add(message)
         until_s = time.monotonic() + _LAST_WORDS_S
@@ -117,7 +119,7 @@ class Pipe:
         """Tell the program and the log why the host cannot go on, and end the process."""
         with suppress(OSError):
             os.write(2, f"fusee host: {text}\n".encode(errors="backslashreplace"))
-        self.send_last({"type": "fatal", "error": Error(kind, text)})
+        self.send_last(outgoing.Fatal(Error(kind, text)))
         os._exit(1)
 
     def refuse(self, what: str) -> NoReturn:
@@ -126,7 +128,7 @@ class Pipe:
 
     # ------------------------------------------------------------ reading
 
-    def greet(self, hello: object) -> bytes:
+    def greet(self, hello: outgoing.Hello) -> bytes:
         """Send the first message, and return the program's undecoded: its protocol may differ."""
         self._add(hello)
         while not self._unread:
@@ -139,11 +141,11 @@ class Pipe:
         self.loop.add_reader(self._input, self._on_readable)
         self._schedule()
 
-    def ask(self, run: int, turn: object) -> list[Commands]:
+    def ask(self, turn: outgoing.Turn) -> list[Commands]:
         """Send a turn at the next wait, and return the list that will get its answer."""
         self._add(turn)
         place: list[Commands] = []
-        self._asked.append((run, place))
+        self._asked.append((turn.run, place))
         return place
 
     def answer(self, place: list[Commands]) -> Commands:

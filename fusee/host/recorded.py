@@ -7,16 +7,17 @@ ahead, and the journal machine then checks each call as usual.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from uuid import UUID
 
 from fusee.base.format_levels import FormatLevel
-from fusee.host.messages import Now, Random
+from fusee.host.messages.commands import Now, Random
+from fusee.host.messages.events import Recorded
 from fusee.record.kinds import SCHEDULED_BUFFERED, Drawn, OpKind, Scheduled
 from fusee.sdk.ops.patches import is_past_journal
 
 if TYPE_CHECKING:
-    from fusee.host.messages import Uuid
+    from fusee.host.messages.commands import Uuid
     from fusee.journal.history import History
     from fusee.sdk.activation import Activation
 
@@ -24,18 +25,18 @@ _RANDOM_BITS = 53
 _UNUSED_BITS = 64 - _RANDOM_BITS
 
 
-def recorded_draws(history: History | None) -> dict[str, list[Any]]:
+def recorded_draws(history: History | None) -> Recorded:
     """Return the times, random numbers and UUIDs of a journal, each in the order of their calls."""
-    draws: dict[str, list[Any]] = {}
+    draws = Recorded()
     for record in () if history is None else history.scheduled.values():
         if isinstance(record, Drawn):
             number = int.from_bytes(record.value, "big")
             if record.op == OpKind.NOW:
-                draws.setdefault("now", []).append(int.from_bytes(record.value[:8], "big"))
+                draws.now.append(int.from_bytes(record.value[:8], "big"))
             elif record.op == OpKind.RANDOM:
-                draws.setdefault("random", []).append((number >> _UNUSED_BITS) / 2**_RANDOM_BITS)
+                draws.random.append((number >> _UNUSED_BITS) / 2**_RANDOM_BITS)
             else:
-                draws.setdefault("uuid", []).append(str(UUID(int=number, version=4)))
+                draws.uuid.append(str(UUID(int=number, version=4)))
     return draws
 
 

@@ -20,9 +20,9 @@ from fusee.base.errors import FuseeError, ReadOnlyViolation, Reject
 from fusee.engine.lifecycle import hold
 from fusee.engine.program import RELOAD, RunOutcome
 from fusee.engine.run_state import Hold
-from fusee.host import messages
 from fusee.host.attempts import Closures
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
+from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
 from fusee.host.schema_effects import SchemaEffects
@@ -52,7 +52,6 @@ if TYPE_CHECKING:
     from fusee.sdk.op import Op
     from fusee.sdk.workflow import Workflow
 
-Event = dict[str, Any]
 _MAIN = 0
 """The number of the workflow's own function among its handlers."""
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
@@ -80,7 +79,7 @@ class Runs:
         hosted = self.loaded.get(run)
         return None if hosted is None else hosted.offer_turn(operation, task)
 
-    def hold_stray(self, core: Core, message: messages.Stray) -> None:
+    def hold_stray(self, core: Core, message: incoming.Stray) -> None:
         """Hold a run whose code has called its context outside a turn (J-7)."""
         if (hosted := self.loaded.get(message.run)) is None:
             return
@@ -120,18 +119,18 @@ class HostedRun:
         self._pending: dict[int, Op[Any]] = {}
         self._ids: dict[int, int] = {}
         """The IDs of the pending operations, by position."""
-        self._ahead: tuple[int, list[messages.Commands]] | None = None
+        self._ahead: tuple[int, list[incoming.Commands]] | None = None
         """The operation whose result the program has got ahead, and the place of its answer."""
         self._offer: Offer | None = None
         """The offer of an early turn since the last turn."""
         self._has_handlers = False
         loader: Any = activation.services
         self._core: Core = loader._core_of()
-        self._events: deque[Event] = deque()
+        self._events: deque[events.AnyEvent] = deque()
         self._is_applying = False
         self._site = ""
         self._handlers = count(_MAIN + 1)
-        self._ends: dict[int, messages.Handled | messages.End | None] = {_MAIN: None}
+        self._ends: dict[int, commands.Handled | commands.End | None] = {_MAIN: None}
         """For the workflow and each running handler: how it has ended, once it has."""
         self._wakeups: dict[int, asyncio.Future[None]] = {}
         self._end_indexes: dict[int, int] = {}
@@ -145,7 +144,7 @@ class HostedRun:
         del self._runs.loaded[self._number], self._runs.by_program[self.activation]
         self._pipe.offered.pop(self._number, None)
         self.activation.machine.locate = str
-        evict = {"type": "evict", "run": self._number}
+        evict = outgoing.Evict(self._number)
         if self.activation.run_state.in_flight:
             send = self._pipe.loop.call_soon_threadsafe
             weakref.finalize(self._closures, send, self._pipe.send, evict).atexit = False
@@ -159,34 +158,33 @@ class HostedRun:
     async def run(self, given: Any) -> Any:
         """Run the workflow, and end as it does."""
         info = self._context.info
-        begin: Event = {
-            "type": "begin",
-            "id": info.id,
-            "ordinal": info.ordinal,
-            "workflow": info.workflow,
-            "version": info.version,
-            "format_level": self.activation.format_level,
-            "headers": dict(self._context.headers),
-            "recorded": recorded_draws(self.activation.machine.history),
-        }
+        begin = events.Begin(
+            info.id,
+            info.ordinal,
+            info.workflow,
+            info.version,
+            self.activation.format_level,
+            dict(self._context.headers),
+            recorded_draws(self.activation.machine.history),
+        )
         if given is not ABSENT:
-            begin["input"] = raw_of(given)
+            begin.input = raw_of(given)
         self._turn(begin)
-        end = await self._end_of(_MAIN, {"type": "cancel"})
+        end = await self._end_of(_MAIN, events.CancelWorkflow)
         self._site = end.site
-        if isinstance(end, messages.Return):
+        if isinstance(end, commands.Return):
             return value_of(end.value)
-        if isinstance(end, messages.Continue):
+        if isinstance(end, commands.Continue):
             context: Any = self._context
             return context.continue_as_new(*arguments_of(end.input), version=end.version)
-        if isinstance(end, messages.Fail):
+        if isinstance(end, commands.Fail):
             error = exception_of(end.error)
             if end.hold:
                 vars(error)["holds"] = True
             raise error
         raise asyncio.CancelledError
 
-    async def _end_of(self, handler: int, cancel: Event) -> Any:
+    async def _end_of(self, handler: int, cancel: Callable[[str], events.AnyEvent]) -> Any:
         """Wait for the end of the workflow or a handler, and pass on each cancellation."""
         while self._ends[handler] is None:
             wakeup = self._wakeups[handler] = self.activation.loop.create_future()
@@ -194,11 +192,11 @@ class HostedRun:
                 await wakeup
             except asyncio.CancelledError as cancelled:
                 if self._ends[handler] is None:
-                    self._turn({**cancel, "reason": text_of(cancelled)})
+                    self._turn(cancel(text_of(cancelled)))
         self._wakeups.pop(handler, None)
         return self._ends.pop(handler)
 
-    def _note_end(self, handler: int, end: messages.Handled | messages.End) -> None:
+    def _note_end(self, handler: int, end: commands.Handled | commands.End) -> None:
         if self._ends.get(handler, end) is not None:
             self._pipe.refuse(f"a second end of a workflow or a handler in run {self._number}")
         self._ends[handler] = end
@@ -208,10 +206,12 @@ class HostedRun:
         if wakeup is not None and not wakeup.done():
             wakeup.set_result(None)
 
-    def _start_handler(self, kind: str, name: str, value: Any) -> int:
+    def _start_handler(
+        self, kind: type[events.Signal | events.Update], name: str, value: Any
+    ) -> int:
         handler = next(self._handlers)
         self._ends[handler] = None
-        self._turn({"type": kind, "name": name, "value": raw_of(value), "handler": handler})
+        self._turn(kind(name, raw_of(value), handler))
         return handler
 
     def _place_end(self, handler: int, position: int, task: object) -> None:
@@ -226,7 +226,7 @@ class HostedRun:
                 self._end_indexes[other] = later + (later >= index)
 
     async def _result_of(self, handler: int, position: int = 0) -> Any:
-        end = await self._end_of(handler, {"type": "cancel_handler", "handler": handler})
+        end = await self._end_of(handler, partial(events.CancelHandler, handler))
         task: Any = asyncio.current_task()
         task.add_done_callback(partial(self._place_end, handler, position))
         if end.cancelled:
@@ -236,20 +236,22 @@ class HostedRun:
         return value_of(end.value)
 
     def _on_signal(self, name: str, value: Any) -> Awaitable[Any]:
-        return self._result_of(self._start_handler("signal", name, value))
+        return self._result_of(self._start_handler(events.Signal, name, value))
 
     async def _on_update(self, name: str, value: Any) -> Any:
         position = self.activation.machine.position
-        return await self._result_of(self._start_handler("update", name, value), position)
+        return await self._result_of(self._start_handler(events.Update, name, value), position)
 
-    def _read(self, kind: str, name: str, value: Any = None) -> Any:
+    def _read(
+        self, kind: type[events.Query | events.Validate], name: str, value: Any = None
+    ) -> Any:
         """Have the program answer a query, or validate an update."""
-        match self._exchange({"type": kind, "name": name, "value": raw_of(value)}):
-            case [messages.Answer(error=messages.Error() as error)]:
-                if kind == "validate":
+        match self._exchange(kind(name, raw_of(value))):
+            case [commands.Answer(error=terms.Error() as error)]:
+                if kind is events.Validate:
                     raise Reject(error.message) from exception_of(error)
                 raise _HandlerError(f"{error.type}: {error.message}") from exception_of(error)
-            case [messages.Answer() as answer]:
+            case [commands.Answer() as answer]:
                 return value_of(answer.value)
             case _:
                 self.activation.queries.spoiled = True
@@ -259,8 +261,8 @@ class HostedRun:
 
     # ------------------------------------------------------------ turns
 
-    def _exchange(self, event: Event) -> list[messages.AnyCommand]:
-        receipt = self._effects.prepare(event)
+    def _exchange(self, event: events.AnyEvent) -> list[commands.AnyCommand]:
+        receipt = self._effects.prepare(event) if isinstance(event, events.Delivery) else None
         ahead, offer = self._ahead, self._offer
         self._ahead = self._offer = None
         if offer is not None and offer.place:
@@ -275,7 +277,9 @@ class HostedRun:
             is_in_order = True
         else:
             answer = self._answer(ahead[1])
-            is_in_order = event["type"] == "result" and event["id"] == ahead[0] and "value" in event
+            is_in_order = (
+                type(event) is events.Result and event.id == ahead[0] and bool(event.value)
+            )
         self._pipe.offered.pop(self._number, None)
         # The early turn may also have crossed this one.
         if not is_in_order or (offer is not None and offer.place and not offer.counts):
@@ -285,16 +289,15 @@ class HostedRun:
         if answer.hold:
             self._site = ""
             self._hold(answer.hold)
-        elif receipt is not None:
+        elif receipt is not None and isinstance(event, events.Delivery):
             self._effects.review(receipt, event, answer)
         return answer.commands
 
-    def _check(self, event: Event) -> list[messages.AnyCommand]:
+    def _check(self, event: events.AnyEvent) -> list[commands.AnyCommand]:
         """Exchange an event that is no part of the code's turns."""
-        turn = {"type": "turn", "run": self._number, "event": event}
-        return self._answer(self._pipe.ask(self._number, turn)).commands
+        return self._answer(self._pipe.ask(outgoing.Turn(self._number, event))).commands
 
-    def _answer(self, place: list[messages.Commands]) -> messages.Commands:
+    def _answer(self, place: list[incoming.Commands]) -> incoming.Commands:
         # Any code of the program may be blocking it, so the wait must not count against this run.
         watch = self._core.watch
         watched, watch.run = watch.run, None
@@ -309,18 +312,15 @@ class HostedRun:
         now_us = max(core.log.now_us(), activation.machine.now_us)
         return now_us - activation.draws.offset_us() if core.corrections.entries else now_us
 
-    def _ask(self, event: Event) -> list[messages.Commands]:
+    def _ask(self, event: events.AnyEvent) -> list[incoming.Commands]:
         activation = self.activation
         machine = activation.machine
-        now_us = self._now_us()
-        turn: Event = {"type": "turn", "run": self._number, "now": now_us, "event": event}
-        if machine.history is not None:
-            turn["replaying"] = True
-        if (patches := self._patches.applied(activation)) is not None:
-            turn["patches"] = patches
-        if machine.has_enough:
-            turn["should_continue"] = True
-        return self._pipe.ask(self._number, turn)
+        is_replay, patches = machine.history is not None, self._patches.applied(activation)
+        return self._pipe.ask(
+            outgoing.Turn(
+                self._number, event, self._now_us(), is_replay, patches, machine.has_enough
+            )
+        )
 
     def offer_turn(self, operation: int, task: StepTask) -> Offer | None:
         """See `Runs.offer_turn`."""
@@ -343,7 +343,7 @@ class HostedRun:
             return  # The program has taken that turn early, or still may.
         result = next_step_result(self.activation)
         if result is not None and (operation := self._ids.get(result.position)) is not None:
-            event = {"type": "result", "id": operation, "value": Raw(result.payload or b"null")}
+            event = events.Result(operation, Raw(result.payload or b"null"))
             self._ahead = operation, self._ask(event)
 
     def _hold(self, what: str) -> None:
@@ -357,7 +357,7 @@ class HostedRun:
         is_held = activation.ending is not None and bool(activation.ending.hold)
         return is_held or activation.loop.evicting or activation.machine.mismatch is not None
 
-    def _turn(self, event: Event) -> None:
+    def _turn(self, event: events.AnyEvent) -> None:
         self._events.append(event)
         if self._is_applying:
             return
@@ -370,30 +370,30 @@ class HostedRun:
         finally:
             self._is_applying = False
 
-    def _apply_all(self, commands: list[messages.AnyCommand]) -> None:
+    def _apply_all(self, given: list[commands.AnyCommand]) -> None:
         # The next run's input is fixed already, so it must inherit the buffered signals (CN-6).
-        continues = any(type(command) is messages.Continue for command in commands)
-        for command in commands:
+        continues = any(type(command) is commands.Continue for command in given)
+        for command in given:
             self._site = command.site
             if self._is_stopped():
                 return
             self._effects.note(command)
-            if isinstance(command, messages.Operation):
+            if isinstance(command, commands.Operation):
                 self._call(command)
-            elif not (continues and type(command) is messages.OnSignal):
+            elif not (continues and type(command) is commands.OnSignal):
                 try:
                     self._apply(command)
                 except _REFUSALS as error:
                     self._hold(f"a call that is refused ({text_of(error)})")
 
-    def _call(self, command: messages.Operation) -> None:
+    def _call(self, command: commands.Operation) -> None:
         assert self._operations is not None, "an evicted run takes no turn"
         if command.id in self._pending:
             self._pipe.refuse(f"two operations with the ID {command.id}")
         try:
             op = self._pending[command.id] = self._operations.call(command)
         except _REFUSALS as error:
-            self._events.append({"type": "result", "id": command.id, "error": error_of(error)})
+            self._events.append(events.Result(command.id, error=error_of(error)))
         else:
             self._ids[op.position] = command.id
             op.add_done_callback(partial(self._on_done, command.id))
@@ -403,38 +403,38 @@ class HostedRun:
         self._ids.pop(op.position, None)
         if self._pending.pop(operation, None) is None:
             return
-        event: Event = {"type": "result", "id": operation}
+        event = events.Result(operation)
         if error is not None:
-            event["error"] = error_of(error)
+            event.error = error_of(error)
             if not self._ends:  # The workflow and its handlers have ended.
                 text = "%s has failed after the workflow's end, so nothing awaits it: %s"
                 self._context.log.warning(text, operation_text(op.kind, op.name), text_of(error))
         elif (value := op.result()) is ABSENT:
-            event["timed_out"] = True
+            event.timed_out = True
         else:
-            event["value"] = raw_of(value)
+            event.value = raw_of(value)
         self._turn(event)
 
-    def _apply(self, command: messages.AnyCommand) -> None:
+    def _apply(self, command: commands.AnyCommand) -> None:
         """Apply a command that gets no result."""
         match command:
-            case messages.Return() | messages.Fail() | messages.Cancelled() | messages.Continue():
+            case commands.Return() | commands.Fail() | commands.Cancelled() | commands.Continue():
                 self._note_end(_MAIN, command)
-            case messages.Cancel():
+            case commands.Cancel():
                 if (op := self._pending.pop(command.id, None)) is not None:
                     op.cancel(command.reason or None)
-            case messages.Handled() if command.handler != _MAIN:
+            case commands.Handled() if command.handler != _MAIN:
                 self._note_end(command.handler, command)
-            case messages.Now() | messages.Random() | messages.Uuid():
+            case commands.Now() | commands.Random() | commands.Uuid():
                 record_draw(self.activation, command)
-            case messages.Patched():
+            case commands.Patched():
                 self._patch(command)
-            case messages.OnSignal() | messages.OnQuery() | messages.OnUpdate():
+            case commands.OnSignal() | commands.OnQuery() | commands.OnUpdate():
                 self._register(command)
             case _:
                 self._describe(command)
 
-    def _patch(self, command: messages.Patched) -> None:
+    def _patch(self, command: commands.Patched) -> None:
         machine = self.activation.machine
         if command.value:
             self._context.patched(command.name)
@@ -442,30 +442,30 @@ class HostedRun:
             position = machine.next_position
             machine.mismatch = missing_patch(machine.facts, position, command.name, command.site)
 
-    def _register(self, command: messages.OnSignal | messages.OnQuery | messages.OnUpdate) -> None:
+    def _register(self, command: commands.OnSignal | commands.OnQuery | commands.OnUpdate) -> None:
         context, name, self._has_handlers = self._context, command.name, True
-        if isinstance(command, messages.OnSignal):
+        if isinstance(command, commands.OnSignal):
             assert self._operations is not None, "an evicted run takes no turn"
             context.on_signal(self._operations.signal_of(command))(partial(self._on_signal, name))
-        elif isinstance(command, messages.OnQuery):
-            context.on_query(name)(partial(self._read, "query", name))
+        elif isinstance(command, commands.OnQuery):
+            context.on_query(name)(partial(self._read, events.Query, name))
         else:
             handler = context.on_update(name)(partial(self._on_update, name))
             if command.validates:
-                handler.validator(partial(self._read, "validate", name))
+                handler.validator(partial(self._read, events.Validate, name))
 
-    def _describe(self, command: messages.AnyCommand) -> None:
+    def _describe(self, command: commands.AnyCommand) -> None:
         context = self._context
         match command:
-            case messages.SetSearch():
+            case commands.SetSearch():
                 context.set_search(*search_changes(command.attributes))
-            case messages.WriteItem():
+            case commands.WriteItem():
                 Stream[Any](command.stream).write_sync(value_of(command.value))
-            case messages.SetStatus():
+            case commands.SetStatus():
                 context.set_status_text(command.text)
-            case messages.Log():
+            case commands.Log():
                 getattr(context.log, command.level)("%s", command.text)
-            case messages.DeferUpdates():
+            case commands.DeferUpdates():
                 context.defer_updates()
             case _:
                 self._pipe.refuse(f"the command {command.__struct_config__.tag!r} out of place")

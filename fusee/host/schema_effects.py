@@ -10,11 +10,11 @@ its value among those. A value that reached the code unchanged has no marker.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from fusee.base.errors import NonDeterminism
 from fusee.base.format_levels import FormatLevel
-from fusee.host import messages
+from fusee.host.messages import commands, events, incoming, terms
 from fusee.sdk.ops.patches import is_past_journal
 
 if TYPE_CHECKING:
@@ -57,33 +57,33 @@ class SchemaEffects:
         self._activation = activation
         history = activation.machine.history
         self._markers = {} if history is None else history.patches
-        self._readers: dict[tuple[str, object], _Reader] = {
-            ("begin", None): _Reader("the workflow's input", has_schema)
+        self._readers: dict[tuple[type, object], _Reader] = {
+            (events.Begin, None): _Reader("the workflow's input", has_schema)
         }
         """By the type of their event, and its name or operation."""
         self._position = self._index = 0
 
-    def note(self, command: messages.AnyCommand) -> None:
+    def note(self, command: commands.AnyCommand) -> None:
         """Note the reader that a command adds or removes."""
-        if type(command) is messages.Wait or type(command) is messages.OnSignal:
+        if type(command) is commands.Wait or type(command) is commands.OnSignal:
             is_checked = command.schema is not None
             reader = _Reader(f"a value of signal {command.name!r}", is_checked)
-            if isinstance(command, messages.Wait):
-                self._readers["result", command.id] = reader
+            if isinstance(command, commands.Wait):
+                self._readers[events.Result, command.id] = reader
             else:
-                self._readers["signal", command.name] = reader
-        elif type(command) is messages.OnUpdate:
+                self._readers[events.Signal, command.name] = reader
+        elif type(command) is commands.OnUpdate:
             label = f"an input of update {command.name!r}"
-            self._readers["update", command.name] = _Reader(label, command.validates)
-        elif type(command) is messages.Cancel:
-            self._readers.pop(("result", command.id), None)
+            self._readers[events.Update, command.name] = _Reader(label, command.validates)
+        elif type(command) is commands.Cancel:
+            self._readers.pop((events.Result, command.id), None)
 
-    def prepare(self, event: dict[str, Any]) -> Receipt | None:
+    def prepare(self, event: events.Delivery) -> Receipt | None:
         """Add the recorded effect to an event. Return None if its effect is not recorded."""
-        if event["type"] == "result":
-            reader = self._readers.pop(("result", event["id"]), None)
+        if type(event) is events.Result:
+            reader = self._readers.pop((events.Result, event.id), None)
         else:
-            reader = self._readers.get((event["type"], event.get("name")))
+            reader = self._readers.get((type(event), getattr(event, "name", None)))
         machine = self._activation.machine
         if reader is None or machine.facts.format_level < FormatLevel.SCHEMA_EFFECTS:
             return None
@@ -99,17 +99,17 @@ class SchemaEffects:
         if recorded == _UNKNOWN:
             return None
         if recorded is not None:
-            event["effect"] = recorded
+            event.effect = cast("terms.Effect", recorded)
         return Receipt(reader, index, recorded)
 
-    def review(self, receipt: Receipt, event: dict[str, Any], answer: messages.Commands) -> None:
+    def review(self, receipt: Receipt, event: events.Delivery, answer: incoming.Commands) -> None:
         """Add the marker of a new effect to an answer, or hold the run for a changed one."""
         effect: str | None = answer.effect
         if receipt.recorded is None:
             if effect is None and receipt.reader.may_have_schema and _may_differ(event, answer):
                 effect = _UNKNOWN
             if effect is not None and effect != "none":
-                answer.commands.insert(0, messages.Patched(_marker(effect, receipt.number), True))
+                answer.commands.insert(0, commands.Patched(_marker(effect, receipt.number), True))
         elif effect is not None and effect != receipt.recorded:
             machine = self._activation.machine
             machine.mismatch = NonDeterminism(
@@ -126,9 +126,9 @@ def _marker(effect: str, index: int) -> str:
     return f"{_PATCH}-{effect}-{index}"
 
 
-def _may_differ(event: dict[str, Any], answer: messages.Commands) -> bool:
+def _may_differ(event: events.Delivery, answer: incoming.Commands) -> bool:
     """Return whether the code may have got another value than the event's, or another key order."""
-    if any(type(one) is messages.Patched and one.name == _PATCH for one in answer.commands):
+    if any(type(one) is commands.Patched and one.name == _PATCH for one in answer.commands):
         return True
-    text = bytes(event.get("value", event.get("input", b"")))
+    text = bytes(event.input if type(event) is events.Begin else getattr(event, "value", b""))
     return b"{" in text and b"," in text

@@ -18,8 +18,8 @@ from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.embed.arguments import cluster_of, is_server_url, resolve_cipher, resolve_config
 from fusee.embed.engine import Engine, backend_opener
-from fusee.host import messages
 from fusee.host.attempts import Attempts
+from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe
 from fusee.host.time_skipping import SkippingClock
 from fusee.host.values import limit_of, queue_of
@@ -69,7 +69,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
         attempts = Attempts(pipe, opening.clock)
         if opening.replay is None:
             await Session(pipe, attempts, opening).run()
-            last: dict[str, Any] = {"type": "closed"}
+            last: outgoing.AnyMessage = outgoing.Closed()
         else:
             _, workflows = define(pipe, attempts, opening)
             last = _replay(Path(opening.replay), workflows, _config_of(opening))
@@ -79,22 +79,25 @@ async def _serve(input_fd: int, output_fd: int) -> None:
     os._exit(0)  # The proxy of a step that was cut off would wait for the program for ever.
 
 
-def _read_open(pipe: Pipe) -> messages.Open:
-    line = pipe.greet({"type": "hello", "protocol": messages.PROTOCOL, "version": __version__})
+def _read_open(pipe: Pipe) -> incoming.Open:
+    line = pipe.greet(outgoing.Hello(terms.PROTOCOL, __version__, list(terms.FEATURES)))
     try:
         protocol = msgspec.json.decode(line, type=_Version).protocol
-        if protocol != messages.PROTOCOL:
+        if protocol != terms.PROTOCOL:
             pipe.fail(
                 "ProtocolError",
                 f"the SDK speaks version {protocol} of the host protocol, and Fusee {__version__}"
-                f" speaks version {messages.PROTOCOL}; upgrade the older of the two",
+                f" speaks version {terms.PROTOCOL}; upgrade the older of the two",
             )
-        return msgspec.json.decode(line, type=messages.Open)
+        opening = msgspec.json.decode(line, type=incoming.Open)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         pipe.refuse(f"a first message that is no valid `open` ({error})")
+    if unknown := [name for name in opening.features if name not in terms.FEATURES]:
+        pipe.refuse(f"an `open` with the feature {unknown[0]!r}, which `hello` does not offer")
+    return opening
 
 
-def _config_of(opening: messages.Open) -> EngineConfig:
+def _config_of(opening: incoming.Open) -> EngineConfig:
     """Return the settings. As in `Engine.open`, a directory alone turns off file and variables."""
     settings = {**opening.settings, **({} if opening.dir is None else {"dir": opening.dir})}
     if opening.dir is not None and opening.config is None:
@@ -110,7 +113,7 @@ def _config_of(opening: messages.Open) -> EngineConfig:
 
 def _replay(
     directory: Path, workflows: list[Workflow[Any, Any]], config: EngineConfig
-) -> dict[str, Any]:
+) -> outgoing.Replayed:
     from fusee.offline.directory import check_directory  # Only tests replay.
     from fusee.testing.replay.worker import replay_directory
 
@@ -120,19 +123,13 @@ def _replay(
     if key_id := found.missing_key:
         advice = "set encryption_key_file, or export the runs with --decrypt"
         raise KeyMissing(f"{directory} has runs encrypted with key {key_id}; {advice}", key_id)
-    return {
-        "type": "replayed",
-        "same": found.same,
-        "different": found.different,
-        "without_code": found.without_code,
-        "changed_inputs": found.changed_inputs,
-    }
+    return outgoing.Replayed(found.same, found.without_code, found.different, found.changed_inputs)
 
 
 class Session:
     """One engine, and the program that has opened it."""
 
-    def __init__(self, pipe: Pipe, attempts: Attempts, opening: messages.Open) -> None:
+    def __init__(self, pipe: Pipe, attempts: Attempts, opening: incoming.Open) -> None:
         if not is_installed():  # The modules below need it.
             raise ConfigError(
                 "`fusee host` needs Fusee's extra `web`; in a clone of Fusee, run:"
@@ -150,11 +147,11 @@ class Session:
         # The program has the key, so `web.decrypt` does not concern it.
         target = EngineTarget(self._runtime, self._progress, decrypts=True)
         self._calls = Calls(pipe, target, self._until_open)
-        self._close: asyncio.Future[messages.Close] = pipe.loop.create_future()
+        self._close: asyncio.Future[incoming.Close] = pipe.loop.create_future()
         self._tasks: set[asyncio.Task[None]] = set()
         attempts.runtime_of = self._opened_runtime
 
-    def _create_engine(self, opening: messages.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
+    def _create_engine(self, opening: incoming.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
         config, cluster = resolve_config(_config_of(opening), None)
         limits, queues = map(limit_of, opening.limits), map(queue_of, opening.queues)
         registry = Registry(workflows, list(limits), list(queues))
@@ -216,7 +213,7 @@ class Session:
             await asyncio.wait((entering,))
         if not entering.cancelled():
             entering.result()
-            self._pipe.send({"type": "opened"})
+            self._pipe.send(outgoing.Opened())
             if self._clock is not None:
                 self._start(self._clock.skip_while_awaited(engine.runtime))
         while not self._close.done():
@@ -241,31 +238,31 @@ class Session:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _on_message(self, message: messages.AnyMessage) -> None:
+    def _on_message(self, message: incoming.AnyMessage) -> None:
         match message:
-            case messages.Finish():
+            case incoming.Finish():
                 self._finish(message)
-            case messages.Call():
+            case incoming.Call():
                 self._calls.start(message)
-            case messages.Write():
+            case incoming.Write():
                 self._attempts.write(message)
-            case messages.Heartbeat():
+            case incoming.Heartbeat():
                 self._attempts.heartbeat(message)
-            case messages.Abort():
+            case incoming.Abort():
                 self._calls.abort(message.id)
-            case messages.Stray():
+            case incoming.Stray():
                 runtime = self._opened_runtime()
                 runtime.pump.guarded(partial(self._runs.hold_stray, runtime.core, message))
                 runtime.pump.wake()
-            case messages.Skip():
+            case incoming.Skip():
                 self._start(self._skip(message))
-            case messages.Close():
+            case incoming.Close():
                 if not self._close.done():
                     self._close.set_result(message)
             case _:
                 self._pipe.refuse("a second `open`")
 
-    def _finish(self, message: messages.Finish) -> None:
+    def _finish(self, message: incoming.Finish) -> None:
         runtime = self._runtime()
         if runtime is not None and self._attempts.running_count == 1:
             # No other end can share the flush, so a chain saves an iteration of the loop.
@@ -273,7 +270,7 @@ class Session:
         else:
             self._attempts.finish(message)
 
-    async def _skip(self, message: messages.Skip) -> None:
+    async def _skip(self, message: incoming.Skip) -> None:
         try:
             if self._clock is None:
                 raise ValueError("this engine was not opened with skip_time")
@@ -282,4 +279,4 @@ class Session:
             self._calls.refuse(message.id, 400, type(error).__name__, text_of(error))
             return
         now_us = self._clock.wall_us()
-        self._pipe.send({"type": "reply", "id": message.id, "status": 200, "body": now_us})
+        self._pipe.send(outgoing.Reply(message.id, 200, msgspec.Raw(b"%d" % now_us)))

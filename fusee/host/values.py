@@ -10,7 +10,7 @@ from msgspec import Raw
 
 from fusee.base.errors import RetriesExhausted, StepFailed
 from fusee.base.limits import ERROR_CHAIN_MAX
-from fusee.host.messages import Error, RetryFields
+from fusee.host.messages.terms import Error, RetryFields
 from fusee.record.codec.payload import codec_for
 from fusee.record.failure.recorded import STACK_MARK, TRACEBACK_MARK, text_of
 from fusee.sdk.limits import Limit, RateLimit
@@ -20,7 +20,7 @@ from fusee.sdk.retry import Retry
 from fusee.web.api.search_values import Search, changes_of
 
 if TYPE_CHECKING:
-    from fusee.host.messages import LimitFields, QueueFields
+    from fusee.host.messages.terms import LimitFields, QueueFields
     from fusee.sdk.ops.search import SearchChange
 
 _DATA = "Data: "

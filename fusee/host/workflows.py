@@ -10,7 +10,8 @@ from msgspec import UNSET
 from fusee.base.errors import DecodeError, PayloadMismatch
 from fusee.engine.program import HoldReason, detailed
 from fusee.host.checks import checked
-from fusee.host.messages import WorkflowFields
+from fusee.host.messages.outgoing import Turn
+from fusee.host.messages.terms import NO_VALUE, WorkflowFields
 from fusee.host.runs import HostedRun, Runs
 from fusee.host.values import ABSENT, arguments_of, queue_of, raw_of
 from fusee.record.codec.signature import CallSignature
@@ -23,14 +24,16 @@ if TYPE_CHECKING:
     from msgspec import Raw
 
     from fusee.host.attempts import Attempts
-    from fusee.host.messages import AnyCommand, Open
+    from fusee.host.messages.commands import AnyCommand
+    from fusee.host.messages.events import Check
+    from fusee.host.messages.incoming import Open
     from fusee.host.pipe import Pipe
 
 
 class _OptionalInput(CallSignature):
     """The signature of a workflow that may be started with or without its one input."""
 
-    check_input: Callable[[Raw | None], Raw] | None = None
+    check_input: Callable[[Raw], Raw] | None = None
     """Set if the workflow has a schema."""
 
     def check_json(self, data: bytes) -> bytes:
@@ -41,7 +44,7 @@ class _OptionalInput(CallSignature):
         args, kwargs = self.decode_call(payload)
         given = [raw_of(one) for one in (*args, *kwargs.values()) if one is not ABSENT]
         try:
-            return self.check(arguments_of(self.check_input(given[0] if given else None)), {})
+            return self.check(arguments_of(self.check_input(given[0] if given else NO_VALUE)), {})
         except DecodeError as error:
             raise PayloadMismatch(f"{self.where}: {error}") from None
 
@@ -78,8 +81,8 @@ class HostedWorkflow(Workflow[Any, Any]):
         return detailed("hold_on", vars(error)["type"]) if vars(error).get("holds") else ""
 
 
-def _outside_runs(pipe: Pipe, event: dict[str, Any]) -> list[AnyCommand]:
-    return pipe.answer(pipe.ask(0, {"type": "turn", "run": 0, "event": event})).commands
+def _outside_runs(pipe: Pipe, event: Check) -> list[AnyCommand]:
+    return pipe.answer(pipe.ask(Turn(0, event))).commands
 
 
 def define(pipe: Pipe, attempts: Attempts, opening: Open) -> tuple[Runs, list[Workflow[Any, Any]]]:

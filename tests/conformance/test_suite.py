@@ -11,7 +11,7 @@ from conformance.checker import check
 from conformance.generated import generate
 from conformance.process import PYTHON, Difference
 from conformance.python.interpreter import Interpreter
-from fusee.host import messages
+from fusee.host.messages import commands
 
 SCENARIOS = scenario.read_all()
 README = (Path(scenario.__file__).parent / "README.md").read_text()
@@ -39,7 +39,7 @@ def test_a_journal_that_differs_in_one_value_is_reported():
 
 def test_the_scenarios_use_every_instruction_and_every_operation_of_the_host():
     text = msgspec.json.encode(SCENARIOS).decode()
-    tags = {kind.__struct_config__.tag for kind in messages.Operation.__subclasses__()}
+    tags = {kind.__struct_config__.tag for kind in commands.Operation.__subclasses__()}
 
     used = set(re.findall(r'"do":"(\w+)"', text))
 

@@ -1,0 +1,236 @@
+"""The commands with which the program answers a turn."""
+
+from typing import Annotated, Any, Literal
+
+import msgspec
+from msgspec import Meta, Raw
+
+from fusee.engine.step_task import OnCancel
+from fusee.host.messages.terms import (
+    NO_VALUE,
+    ChildFields,
+    Duration,
+    Error,
+    LimitFields,
+    RetryFields,
+    Time,
+    checked_later,
+)
+
+_Retry = Annotated[Any, checked_later(RetryFields | None)]
+
+
+class Command(msgspec.Struct, tag_field="type", kw_only=True):
+    """Something that the code has done in a turn."""
+
+    site: str = ""
+
+
+class Operation(Command, kw_only=True):
+    """A command that gets a result. Its options are checked when it is applied."""
+
+    id: int
+
+
+class Step(Operation, tag="step"):
+    """Calls a step."""
+
+    name: str
+    input: Raw = NO_VALUE
+    retry: _Retry = None
+    timeout: Duration | None = None
+    heartbeat: Duration | None = None
+    limits: Annotated[Any, checked_later(list[LimitFields] | None)] = None
+    read_only: bool | None = None
+    on_cancel: Annotated[Any, checked_later(OnCancel | None)] = None
+    pool: str | None = None
+
+
+class Sleep(Operation, tag="sleep"):
+    """Sleeps for a duration, or until a time."""
+
+    name: str = ""
+    duration: Duration = 0
+    until: int | None = None
+
+
+class Wait(Operation, tag="wait"):
+    """Waits for a signal."""
+
+    name: str
+    timeout: Duration | None = None
+    schema: int | None = None
+
+
+class AwaitCompletion(Operation, tag="completion"):
+    """Hands out a token, and waits for its value."""
+
+    name: str
+    timeout: Duration | None = None
+    heartbeat: Duration | None = None
+    retry: _Retry = None
+
+
+class StartChild(Operation, tag="child"):
+    """Starts a child, or finds one."""
+
+    workflow: str
+    workflow_id: str
+    input: Raw = NO_VALUE
+    options: Annotated[Any, checked_later(ChildFields | None)] = None
+    existing: bool = False
+    version: str | None = None
+    """That of the definition which the code has passed, unlike the option."""
+
+
+class ChildStarted(Operation, tag="child_started"):
+    """Waits for the start of a child."""
+
+    child: int
+
+
+class Send(Operation, tag="send"):
+    """Sends a signal to a child or to another run."""
+
+    name: str
+    value: Raw = NO_VALUE
+    workflow_id: str = ""
+    child: int | None = None
+
+
+class CancelRun(Operation, tag="cancel_run"):
+    """Asks another run to cancel."""
+
+    workflow_id: str
+    reason: str = ""
+
+
+class Cancel(Command, tag="cancel"):
+    """Cancels an operation."""
+
+    id: int
+    reason: str | None = None
+
+
+class Now(Command, tag="now"):
+    """Records a time."""
+
+    value: Time
+
+
+class Random(Command, tag="random"):
+    """Records a random number."""
+
+    value: Annotated[float, Meta(ge=0, lt=1)]
+
+
+class Uuid(Command, tag="uuid"):
+    """Records a UUID."""
+
+    value: str
+
+
+class Patched(Command, tag="patched"):
+    """Records the answer about a patch."""
+
+    name: str
+    value: bool
+    retired: bool = False
+
+
+class SetSearch(Command, tag="search"):
+    """Changes search attributes."""
+
+    attributes: dict[str, Any]
+
+
+class WriteItem(Command, tag="write"):
+    """Writes to a stream."""
+
+    stream: str
+    value: Raw = NO_VALUE
+
+
+class SetStatus(Command, tag="status"):
+    """Sets the status text."""
+
+    text: str
+
+
+class Log(Command, tag="log"):
+    """Logs a line."""
+
+    text: str
+    level: Literal["debug", "info", "warning", "error"] = "info"
+
+
+class OnSignal(Command, tag="on_signal"):
+    """Registers the handler of a signal."""
+
+    name: str
+    schema: int | None = None
+
+
+class OnQuery(Command, tag="on_query"):
+    """Registers the handler of a query."""
+
+    name: str
+
+
+class OnUpdate(Command, tag="on_update"):
+    """Registers the handler of an update."""
+
+    name: str
+    validates: bool = False
+
+
+class DeferUpdates(Command, tag="defer_updates"):
+    """Leaves further updates to the next run."""
+
+
+class Handled(Command, tag="handled"):
+    """The end of a handler."""
+
+    handler: int
+    value: Raw = NO_VALUE
+    error: Error | None = None
+    cancelled: bool = False
+
+
+class Answer(Command, tag="answer"):
+    """The result of a query, a validator or a check."""
+
+    value: Raw = NO_VALUE
+    error: Error | None = None
+
+
+class Return(Command, tag="return"):
+    """The workflow has returned."""
+
+    value: Raw = NO_VALUE
+
+
+class Fail(Command, tag="fail"):
+    """The workflow has raised."""
+
+    error: Error
+    hold: bool = False
+
+
+class Cancelled(Command, tag="cancelled"):
+    """The workflow has ended with the error of its cancellation."""
+
+
+class Continue(Command, tag="continue"):
+    """The workflow continues as a new run."""
+
+    input: Raw = NO_VALUE
+    version: str | None = None
+
+
+End = Return | Fail | Cancelled | Continue
+AnyCommand = (
+    (Step | Sleep | Wait | AwaitCompletion | StartChild | ChildStarted | Send | CancelRun)
+    | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log)
+    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Handled | Answer | End)
+)

@@ -1,0 +1,103 @@
+"""The events of turns. The host leaves out each field that has its default."""
+
+import msgspec
+from msgspec import Raw
+
+from fusee.host.messages.terms import NO_VALUE, Effect, Error, Time
+
+
+class Recorded(msgspec.Struct, omit_defaults=True):
+    """The values that a run has drawn, each kind in the order of its calls."""
+
+    now: list[Time] = []
+    random: list[float] = []
+    uuid: list[str] = []
+
+
+class Event(msgspec.Struct, tag_field="type", omit_defaults=True):
+    """What the host gives a run's code in a turn."""
+
+
+class Delivery(Event, kw_only=True):
+    """An event whose value a schema of the program may read."""
+
+    effect: Effect | None = None
+    """On replay, what the schema did with the value when the run first got it."""
+
+
+class Begin(Delivery, tag="begin"):
+    """Calls the workflow."""
+
+    id: str
+    ordinal: int
+    workflow: str
+    version: str
+    format_level: int
+    headers: dict[str, str]
+    recorded: Recorded
+    input: Raw = NO_VALUE
+
+
+class Result(Delivery, tag="result"):
+    """Settles an operation."""
+
+    id: int
+    value: Raw = NO_VALUE
+    error: Error | None = None
+    timed_out: bool = False
+    """The timeout of a `wait` has passed."""
+
+
+class HandlerCall(Delivery):
+    """Calls a handler, which ends with the command `handled`."""
+
+    name: str
+    value: Raw
+    handler: int
+
+
+class Signal(HandlerCall, tag="signal"):
+    """Calls the handler of a signal."""
+
+
+class Update(HandlerCall, tag="update"):
+    """Calls the handler of an update."""
+
+
+class CancelWorkflow(Event, tag="cancel"):
+    """Cancels the workflow."""
+
+    reason: str
+
+
+class CancelHandler(Event, tag="cancel_handler"):
+    """Cancels a running handler, because the workflow has failed or was cancelled."""
+
+    handler: int
+    reason: str
+
+
+class Query(Event, tag="query"):
+    """Calls the handler of a query."""
+
+    name: str
+    value: Raw
+
+
+class Validate(Event, tag="validate"):
+    """Calls the validator of an update."""
+
+    name: str
+    value: Raw
+
+
+class Check(Event, tag="check"):
+    """Asks whether a value fits the schema of a workflow or, in a run, of a signal."""
+
+    schema: int
+    value: Raw = NO_VALUE
+
+
+AnyEvent = (
+    Begin | Result | Signal | Update | CancelWorkflow | CancelHandler | Query | Validate | Check
+)
