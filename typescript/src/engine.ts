@@ -13,6 +13,7 @@ import {
   wireOptions,
 } from "./options.js";
 import { drainOnSignal } from "./shutdown.js";
+import { refuseInStepThread } from "./steps/threads/messages.js";
 
 export interface EngineOptions extends HostOptions {
   /** A directory, `":memory:"` or the URL of a server. The default comes from the configuration. */
@@ -25,11 +26,15 @@ export interface EngineOptions extends HostOptions {
   config?: string;
   /** Settings under their names in that file, such as `{ api: true }`. They override it. */
   settings?: Record<string, unknown>;
+  /** How many threads run the steps that have the option `thread`. The default is one for each CPU. */
+  threads?: number;
   /** With `false`, Ctrl-C and SIGTERM do not close the engine. */
   handleSignals?: boolean;
 }
 
-const OPTIONS = "dir workflows queues limits config settings command handleSignals".split(" ");
+const OPTIONS = "dir workflows queues limits config settings command threads handleSignals".split(
+  " ",
+);
 
 function checkOpen(options: EngineOptions): void {
   // Python takes `key`. A warning is too little for data that would be stored in the clear.
@@ -40,6 +45,7 @@ function checkOpen(options: EngineOptions): void {
     );
   }
   checkOptions("Engine.open", options, OPTIONS);
+  if (options.workflows) refuseInStepThread("Engine.open");
   if (!Array.isArray(options.workflows ?? [])) {
     throw new TypeError("workflows must be an array, such as [checkout, refund]");
   }

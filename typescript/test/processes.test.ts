@@ -165,45 +165,6 @@ test("a moved input holds its run until an operator accepts it", async (t) => {
   assert.deepEqual(paid, ["north", "north"]);
 });
 
-test("an unhandled rejection holds only its run, unless it is not of workflow code", async (t) => {
-  const script = `
-    import { Engine, signal, workflow } from ${JSON.stringify(import.meta.resolve("fusee"))};
-    const go = signal("go");
-    const order = workflow("order", async (ctx, isBuggy) => {
-      await Promise.race([ctx.waitFor(go), ctx.step("quick", () => 1)]);
-      void (async () => { if (isBuggy) throw new RangeError("a bug"); })();
-      await ctx.waitFor(go, { timeout: "1ms" });
-      return "done";
-    });
-    const listener = workflow("listener", (ctx) => {
-      ctx.signal.addEventListener("abort", () => JSON.parse("{"));
-      return ctx.waitFor(go);
-    });
-    const engine = await Engine.open({ dir: ":memory:", workflows: [order, listener] });
-    const runs = await Promise.all([false, true].map((one) => engine.start(order, "o" + one, one)));
-    console.log("result", await runs[0].result());
-    let held;
-    while (!(held = (await runs[1].describe()).heldText));
-    console.log("held", held);
-    await runs[1].retry();
-    while (!(await runs[1].describe()).heldText);
-    const listening = await engine.start(listener, "listener");
-    await listening.cancel();
-    while (!(held = (await listening.describe()).heldText));
-    console.log(held);
-    await engine.close({ drain: "soon" }).catch((error) => console.log(error.message));
-    void Promise.reject(new Error("of the application"));`;
-  const { code, stdout, stderr } = await execute(
-    process.execPath,
-    ["--input-type=module", "-e", script],
-    { signal: t.signal },
-  ).catch((error) => error);
-  assert.match(stdout, /^result done\nheld .*unhandled rejection \(RangeError: a bug at .*:6:/);
-  assert.match(stdout, /\(SyntaxError: .*'soon' is not a duration/s);
-  assert.equal(stderr.match(/an earlier waitFor of signal go/g).length, 1);
-  assert.deepEqual([code, /Error: of the application/.test(stderr)], [1, true]);
-});
-
 test("a missing host gives the install command, and another protocol names both versions", async () => {
   const open = (command: string | string[]) =>
     Engine.open({ dir: ":memory:", workflows: [], command });

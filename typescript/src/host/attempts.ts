@@ -3,7 +3,10 @@
 import { type Deferred, deferred } from "../deferred.js";
 import { errorOf, failureOf } from "../failures.js";
 import { durationOf } from "../options.js";
-import { Attempt, type Outcome } from "../steps/attempt.js";
+import { Attempt, Expired, type Outcome } from "../steps/attempt.js";
+import { ThreadPool } from "../steps/threads/pool.js";
+import { verdictOf } from "../steps/verdict.js";
+import { now } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
 import type { AttemptMessage, AttemptNews, Outgoing } from "./protocol.js";
@@ -23,15 +26,17 @@ const EARLY_MS_MAX = 100;
 export class Attempts {
   readonly #send: (message: Outgoing) => void;
   readonly #running = new Map<number, Running>();
+  readonly #threads: ThreadPool;
   #error: Error | undefined;
 
-  constructor(send: (message: Outgoing) => void) {
+  constructor(send: (message: Outgoing) => void, threads?: number) {
     this.#send = send;
+    this.#threads = new ThreadPool(threads);
   }
 
   async run(message: AttemptMessage, code: StepCode | undefined, take: TakeEarly): Promise<void> {
     const { token, until, early } = message;
-    const clock = performance.now();
+    const clock = now();
     // After `until`, another engine may own the run, so the function must not begin here.
     if (!code || (typeof until === "number" && clock >= until)) {
       this.#send(
@@ -42,25 +47,29 @@ export class Attempts {
       return;
     }
     const writes: Deferred<void>[] = [];
-    const attempt = new Attempt(message, {
-      heartbeat: (details) => this.#heartbeat(token, details),
-      write: async (items) => {
-        if (this.#error) throw this.#error;
-        const answers = items.map((item) => {
-          this.#send({ type: "write", token, ...item });
-          const answer = deferred<void>();
-          writes.push(answer);
-          return answer.promise;
-        });
-        await Promise.all(answers);
+    const attempt = new Attempt(
+      message,
+      {
+        heartbeat: (details) => this.#heartbeat(token, details),
+        write: async (items) => {
+          if (this.#error) throw this.#error;
+          const answers = items.map((item) => {
+            this.#send({ type: "write", token, ...item });
+            const answer = deferred<void>();
+            writes.push(answer);
+            return answer.promise;
+          });
+          await Promise.all(answers);
+        },
       },
-    });
+      this.#threads,
+    );
     this.#running.set(token, { attempt, writes });
     const outcome = await attempt.run((s) => code(decode(message.input), s));
     this.#running.delete(token);
     if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
     const partial = attempt.hasSeenClosing || undefined;
-    const fields = fieldsOf(outcome);
+    const fields = fieldsOf(outcome, attempt);
     const finish = () => {
       try {
         this.#send({ type: "finish", token, partial, ...fields });
@@ -68,7 +77,7 @@ export class Attempts {
         this.#send({ type: "finish", token, partial, ...refusalOf(error) });
       }
     };
-    const tookMs = performance.now() - clock;
+    const tookMs = now() - clock;
     const isUndisturbed = !attempt.isStopped && !attempt.isClosing && tookMs < EARLY_MS_MAX;
     if (early === undefined || fields.value === undefined || !isUndisturbed) finish();
     else take(fields.value, early + Math.floor(tookMs * 1000), finish);
@@ -88,7 +97,7 @@ export class Attempts {
     } else if (news.type === "stop") {
       running.attempt.stop();
     } else {
-      running.attempt.isClosing = true;
+      running.attempt.close();
     }
   }
 
@@ -99,16 +108,19 @@ export class Attempts {
       attempt.stop();
       for (const write of writes) write.reject(error);
     }
+    this.#threads.close();
   }
 }
 
-function fieldsOf(outcome: Outcome): { value?: Json; [field: string]: unknown } {
+function fieldsOf(outcome: Outcome, attempt: Attempt): { value?: Json; [field: string]: unknown } {
   try {
     if ("value" in outcome) return { value: encode(outcome.value, "result") };
-    if (outcome.hasGivenUp) return { stopped: true, partial: undefined };
-    const { thrown, nonRetryable, retryAfter } = outcome;
+    if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };
+    const verdict = verdictOf(outcome.thrown);
+    if (attempt.hasGivenUp(verdict)) return { stopped: true, partial: undefined };
+    const { failure, nonRetryable, retryAfter } = verdict;
     const delay = retryAfter === undefined ? undefined : durationOf(retryAfter, "RetryAfter");
-    return { error: failureOf(thrown), non_retryable: nonRetryable, retry_after: delay };
+    return { error: failure, non_retryable: nonRetryable, retry_after: delay };
   } catch (error) {
     return refusalOf(error);
   }

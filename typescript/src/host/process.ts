@@ -2,9 +2,10 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { deferred } from "../deferred.js";
-import { ConfigError, EngineStopped, PayloadTooLarge } from "../errors.js";
+import { EngineStopped, PayloadTooLarge } from "../errors.js";
 import { setTimeout, whenSettled } from "../timers.js";
 import { parseJson } from "../values.js";
+import { cannotStart, hostCommand } from "./command.js";
 import { type Incoming, MESSAGE_BYTES_MAX, type Outgoing } from "./protocol.js";
 
 const LAST_WORDS_MAX = 2000;
@@ -25,8 +26,7 @@ export class HostProcess {
     command: string | readonly string[] | undefined,
     receive: (messages: Incoming[]) => void,
   ) {
-    const given = command ?? (process.env.FUSEE_COMMAND || "fusee");
-    const [program = "", ...rest] = typeof given === "string" ? [given] : given;
+    const [program = "", ...rest] = hostCommand(command);
     const child = spawn(program, [...rest, "host"]);
     this.#child = child;
     child.stdin.on("error", () => {}); // The end of the process reports a broken pipe.
@@ -35,13 +35,7 @@ export class HostProcess {
       this.#lastWords = (this.#lastWords + text).slice(-LAST_WORDS_MAX);
       process.stderr.write(text);
     });
-    child.on("error", (cause: NodeJS.ErrnoException) => {
-      const text =
-        `cannot start the host ${JSON.stringify(program)} (${cause.code}). Install it with ` +
-        "`pip install '.[web]'` in a clone of Fusee. Then put the command `fusee` on the PATH, " +
-        "or give its path in the option `command` or the variable FUSEE_COMMAND";
-      this.#ended.resolve(new ConfigError(text, { cause }));
-    });
+    child.on("error", (cause) => this.#ended.resolve(cannotStart(program, cause)));
     const end = (code: number | null, signal: string | null) => {
       const how = signal ? `was killed by ${signal}` : `has exited with code ${code}`;
       const words = this.#lastWords.trim() && `. Its last words:\n${this.#lastWords.trim()}`;

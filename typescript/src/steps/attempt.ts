@@ -1,16 +1,11 @@
 /** One call of a step's function, whether a host or a poll of a step worker has brought it. */
 
 import { nameOf, type Stream } from "../definitions.js";
-import {
-  Backlogged,
-  NonRetryable,
-  PayloadMismatch,
-  PayloadTooLarge,
-  RetryAfter,
-  StepCancelled,
-} from "../errors.js";
+import { Backlogged, PayloadTooLarge, StepCancelled } from "../errors.js";
 import { setTimeout } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
+import type { ThreadPool } from "./threads/pool.js";
+import type { Verdict } from "./verdict.js";
 
 /** What a step's function knows about its attempt. */
 export interface StepContext {
@@ -34,13 +29,15 @@ export interface StepContext {
   write<Item>(stream: Stream<Item>, item: NoInfer<Item>): Promise<void>;
 }
 
-/** The fields of an attempt that both protocols have. */
+/** An attempt, as the host or a poll has brought it. */
 export interface AttemptCall {
   key: string;
   attempt: number;
   details?: Json;
   headers?: Record<string, string>;
   trace?: Record<string, string>;
+  /** The time, as `now` has it, from which the function must not begin. */
+  until?: number | null | undefined;
 }
 
 export interface Item {
@@ -54,16 +51,30 @@ export interface Reporter {
   write(items: Item[]): Promise<void>;
 }
 
-export type Outcome =
-  | { value: unknown }
-  | { thrown: unknown; nonRetryable: boolean; retryAfter: string | undefined; hasGivenUp: boolean };
+export type Outcome = { value: unknown } | { thrown: unknown };
 
-const HEARTBEAT_GAP_MS = 20;
+/** The outcome of an attempt that has waited for a thread until it was too late to begin. */
+export class Expired extends Error {}
+
+export const HEARTBEAT_GAP_MS = 20;
 const DETAILS_BYTES_MAX = 16 * 1024;
 /** The host protocol allows this many writes without an answer. */
 const BATCH_ITEMS_MAX = 100;
 const BATCH_CHARACTERS_MAX = 500_000;
 const WAITING_ITEMS_MAX = 100_000;
+
+/** Returns the stored form of a heartbeat's details. */
+export function detailsOf(details: unknown): Json {
+  const json = encode(details, "details");
+  if (Buffer.byteLength(JSON.stringify(json)) <= DETAILS_BYTES_MAX) return json;
+  throw new PayloadTooLarge("the details of a heartbeat may have at most 16 KiB");
+}
+
+/** Throws if so many items wait that no further one may. */
+export function checkBacklog(count: number): void {
+  if (count >= WAITING_ITEMS_MAX)
+    throw new Backlogged("too many items are waiting; await each write");
+}
 
 export class Attempt implements StepContext {
   readonly key: string;
@@ -71,6 +82,11 @@ export class Attempt implements StepContext {
   readonly details: unknown;
   readonly headers: Record<string, string>;
   readonly trace: Record<string, string>;
+  readonly until: number | undefined;
+  /** Runs the function if its step asks for a thread. */
+  readonly threads: ThreadPool | undefined;
+  /** Is called after `stop` and `close`. */
+  onInterrupt: (() => void) | undefined;
   /** Whether the function has read `closing` as true, so that it may have stopped early. */
   hasSeenClosing = false;
   /** The newest details whose earlier items the engine has all taken. */
@@ -93,12 +109,14 @@ export class Attempt implements StepContext {
   #writing: Promise<void> | undefined;
   #writeError: unknown;
 
-  constructor(call: AttemptCall, reporter: Reporter) {
+  constructor(call: AttemptCall, reporter: Reporter, threads?: ThreadPool) {
     this.key = call.key;
     this.attempt = call.attempt;
     this.details = decode(call.details);
     this.headers = call.headers ?? {};
     this.trace = call.trace ?? {};
+    this.until = call.until ?? undefined;
+    this.threads = threads;
     this.#reporter = reporter;
   }
 
@@ -120,33 +138,47 @@ export class Attempt implements StepContext {
   stop(): void {
     this.#controller ??= new AbortController();
     this.#controller.abort(new StepCancelled(`the engine has asked step ${this.key} to stop`));
+    this.onInterrupt?.();
+  }
+
+  /** Tells the function that the engine or the step worker is closing. */
+  close(): void {
+    this.isClosing = true;
+    this.onInterrupt?.();
+  }
+
+  /** Returns whether an error means that the function has obeyed `stop` or `close`. */
+  hasGivenUp({ isAbort }: Verdict): boolean {
+    return isAbort && (this.isStopped || this.isClosing);
   }
 
   // These two are bound, so that a function can destructure its context.
-  readonly heartbeat = (details?: unknown): void => {
+  readonly heartbeat = (details?: unknown): void =>
+    this.takeHeartbeat(details === undefined ? undefined : detailsOf(details));
+
+  readonly write = <T>(stream: Stream<T>, item: T): Promise<void> =>
+    this.takeItem({ stream: nameOf(stream, "stream"), value: encode(item, "item") });
+
+  /** Like `heartbeat`, for details in their stored form. */
+  takeHeartbeat(details: Json | undefined): void {
     if (details !== undefined) {
-      const json = encode(details, "details");
-      if (Buffer.byteLength(JSON.stringify(json)) > DETAILS_BYTES_MAX) {
-        throw new PayloadTooLarge("the details of a heartbeat may have at most 16 KiB");
-      }
-      this.#held.splice(1, 1, { count: this.#addedCount, details: json });
+      this.#held.splice(1, 1, { count: this.#addedCount, details });
       this.#releaseDetails();
     }
     this.#isHeartbeatDue = true;
     if (!this.#isBeating) void this.#beat();
-  };
+  }
 
-  readonly write = <T>(stream: Stream<T>, item: T): Promise<void> => {
+  /** Like `write`, for an item in its stored form. */
+  takeItem(item: Item): Promise<void> {
     if (this.#hasEnded) throw new StepCancelled(`the attempt of step ${this.key} has ended`);
     if (this.#writeError) throw this.#writeError;
-    if (this.#items.length >= WAITING_ITEMS_MAX) {
-      throw new Backlogged("too many items are waiting; await each write");
-    }
-    this.#items.push({ stream: nameOf(stream, "stream"), value: encode(item, "item") });
+    checkBacklog(this.#items.length);
+    this.#items.push(item);
     this.#addedCount += 1;
     this.#writing ??= this.#writeItems();
     return this.#items.length >= BATCH_ITEMS_MAX ? this.#writing : Promise.resolve();
-  };
+  }
 
   /** Releases the details whose earlier items are written, and returns whether there are any. */
   #releaseDetails(): boolean {
@@ -197,22 +229,11 @@ export class Attempt implements StepContext {
     try {
       outcome = { value: await code(this) };
     } catch (thrown) {
-      outcome = this.#failed(thrown);
+      outcome = { thrown };
     }
     this.#hasEnded = true;
     if (this.#writing) await this.#writing;
     // A step whose items are lost must not count as a success.
-    return this.#writeError && "value" in outcome ? this.#failed(this.#writeError) : outcome;
-  }
-
-  #failed(thrown: unknown): Outcome {
-    const isAbort =
-      thrown instanceof StepCancelled || (thrown instanceof Error && thrown.name === "AbortError");
-    return {
-      thrown,
-      nonRetryable: thrown instanceof NonRetryable || thrown instanceof PayloadMismatch,
-      retryAfter: thrown instanceof RetryAfter ? thrown.delay : undefined,
-      hasGivenUp: isAbort && (this.isStopped || this.isClosing),
-    };
+    return this.#writeError && "value" in outcome ? { thrown: this.#writeError } : outcome;
   }
 }

@@ -13,17 +13,21 @@ import { type AnyStep, nameOf } from "../definitions.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, failureOf, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
 import { checkOptions, durationOf } from "../options.js";
-import { check } from "../schema.js";
 import { drainOnSignal } from "../shutdown.js";
 import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
+import { refuseInStepThread } from "./threads/messages.js";
+import { callStep, ThreadPool } from "./threads/pool.js";
+import { type Verdict, verdictOf } from "./verdict.js";
 
 export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds"> {
   pool: string;
   steps: readonly AnyStep[];
   /** How many steps run at a time. The default is 10. */
   slots?: number;
+  /** How many threads run the steps that have the option `thread`. The default is one for each CPU. */
+  threads?: number;
   /** For how many seconds `close` waits for running steps. The default is 10. */
   drainSeconds?: number;
   /**
@@ -64,6 +68,7 @@ const OPTIONS = [
   "url",
   "token",
   "slots",
+  "threads",
   "drainSeconds",
   "abandonSeconds",
   "handleSignals",
@@ -89,6 +94,7 @@ export class StepWorker {
   readonly #abandonMs: number;
   readonly #drainMs: number;
   readonly #transport: HttpTransport;
+  readonly #threads: ThreadPool;
   readonly #steps = new Map<string, AnyStep>();
   readonly #running = new Map<string, Job>();
   /** The tokens of the attempts that have not begun, and have not been asked to stop. */
@@ -109,6 +115,7 @@ export class StepWorker {
   }
 
   private constructor(options: StepWorkerOptions) {
+    refuseInStepThread("StepWorker.start");
     checkOptions("StepWorker.start", options, OPTIONS);
     const { slots = 10, steps } = options;
     if (!Number.isInteger(slots) || slots < 1) throw new ConfigError("slots must be at least 1");
@@ -126,6 +133,7 @@ export class StepWorker {
       this.#steps.set(name, one);
     }
     this.#options = options;
+    this.#threads = new ThreadPool(options.threads, TRACEBACK_BYTES_MAX);
     this.#transport = new HttpTransport({ ...options, retrySeconds: 1 });
     const release = options.handleSignals === false ? undefined : drainOnSignal(() => this.close());
     this.stopped = this.#serve(slots).finally(release);
@@ -147,7 +155,7 @@ export class StepWorker {
     this.#renewLeases().catch(this.#ending.reject);
     try {
       await this.#ending.promise;
-      for (const { attempt } of this.#running.values()) attempt.isClosing = true;
+      for (const { attempt } of this.#running.values()) attempt.close();
       this.#slotFreed.resolve();
       await within(GIVE_BACK_MS, [this.#post("poll", { closing: true }), polls]);
       const running = [...this.#running]
@@ -166,6 +174,7 @@ export class StepWorker {
         clearTimeout(timer);
         attempt.stop();
       }
+      this.#threads.close();
       for (const request of this.#requests) request.abort();
     }
   }
@@ -211,20 +220,24 @@ export class StepWorker {
   #begin(token: string, call: Call): void {
     if (this.#running.has(token)) return;
     let written = 0;
-    const attempt: Attempt = new Attempt(call, {
-      // The finish reports a lasting error, and carries the newest details again.
-      heartbeat: (details) => this.#post("heartbeat", { token, details }).then(ignore, ignore),
-      write: async (items) => {
-        if ((await this.#decided("write", { token, first: written, items })) === "refused") {
-          attempt.stop();
-          throw new StepCancelled(`the engine takes no more items from step ${call.key}`);
-        }
-        written += items.length;
+    const attempt: Attempt = new Attempt(
+      call,
+      {
+        // The finish reports a lasting error, and carries the newest details again.
+        heartbeat: (details) => this.#post("heartbeat", { token, details }).then(ignore, ignore),
+        write: async (items) => {
+          if ((await this.#decided("write", { token, first: written, items })) === "refused") {
+            attempt.stop();
+            throw new StepCancelled(`the engine takes no more items from step ${call.key}`);
+          }
+          written += items.length;
+        },
       },
-    });
-    const { code, schema } = this.#steps.get(call.step) as Required<AnyStep>;
+      this.#threads,
+    );
+    const step = this.#steps.get(call.step) as AnyStep;
     const done = attempt
-      .run((s) => code(check(schema, decode(call.arguments ?? call.input), "input") as never, s))
+      .run((s) => callStep(step, decode(call.arguments ?? call.input), s))
       .then((outcome) => this.#finish(token, attempt, forCaller(outcome, call), written))
       .catch(this.#ending.reject)
       .finally(() => {
@@ -254,12 +267,13 @@ export class StepWorker {
   }
 
   async #finish(token: string, attempt: Attempt, outcome: Outcome, written: number): Promise<void> {
-    const hasGivenUp = "thrown" in outcome && outcome.hasGivenUp;
+    const ending = "value" in outcome ? outcome : verdictOf(outcome.thrown, TRACEBACK_BYTES_MAX);
+    const hasGivenUp = "failure" in ending && attempt.hasGivenUp(ending);
     const partial = attempt.isStopped || attempt.hasSeenClosing || hasGivenUp;
     const send = (fields: object) =>
       this.#decided("finish", { token, outcome: { ...fields, written, partial } });
     try {
-      await send({ ...fieldsOf(outcome), details: attempt.newestDetails });
+      await send({ ...fieldsOf(ending), details: attempt.newestDetails });
     } catch (error) {
       // Another attempt would have the same result, which cannot be stored.
       await send({ failure: { ...remoteFailure(failureOf(error)), non_retryable: true } });
@@ -336,10 +350,10 @@ function forCaller(outcome: Outcome, { hosted }: Call): Outcome {
   return "value" in outcome && !hosted ? { value: outcome.value ?? null } : outcome;
 }
 
-function fieldsOf(outcome: Outcome): object {
-  if ("value" in outcome) return { value: encode(outcome.value, "result") };
-  const { thrown, nonRetryable, retryAfter } = outcome;
-  const failure = remoteFailure(failureOf(thrown, TRACEBACK_BYTES_MAX));
+function fieldsOf(ending: { value: unknown } | Verdict): object {
+  if ("value" in ending) return { value: encode(ending.value, "result") };
+  const { nonRetryable, retryAfter } = ending;
+  const failure = remoteFailure(ending.failure);
   return {
     failure: { ...failure, non_retryable: nonRetryable, retry_after: delayOf(retryAfter) },
   };

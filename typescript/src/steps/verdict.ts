@@ -1,0 +1,37 @@
+/** What the error of a step's function means for its attempt, as data that can leave a thread. */
+
+import { types } from "node:util";
+import { NonRetryable, PayloadMismatch, RetryAfter, StepCancelled } from "../errors.js";
+import { errorOf, type Failure, failureOf } from "../failures.js";
+
+export interface Verdict {
+  failure: Failure;
+  nonRetryable: boolean;
+  retryAfter: string | undefined;
+  /** Whether a function throws such an error when it obeys its signal. */
+  isAbort: boolean;
+}
+
+/** A copy of an error lacks the base classes of an unregistered one, so its verdict stays with it. */
+const ofCopies = new WeakMap<object, Verdict>();
+
+/** `bytes` is the room for the error's stack and fields. */
+export function verdictOf(thrown: unknown, bytes?: number): Verdict {
+  const isError =
+    thrown instanceof Error || thrown instanceof DOMException || types.isNativeError(thrown);
+  return (
+    ofCopies.get(thrown as object) ?? {
+      failure: failureOf(thrown, bytes),
+      nonRetryable: thrown instanceof NonRetryable || thrown instanceof PayloadMismatch,
+      retryAfter: thrown instanceof RetryAfter ? thrown.delay : undefined,
+      isAbort: thrown instanceof StepCancelled || (isError && thrown.name === "AbortError"),
+    }
+  );
+}
+
+/** Returns a copy of the error of another thread, for which `verdictOf` gives this verdict again. */
+export function errorOfVerdict(verdict: Verdict): Error {
+  const error = errorOf(verdict.failure);
+  ofCopies.set(error, verdict);
+  return error;
+}
