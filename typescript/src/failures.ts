@@ -1,8 +1,9 @@
 /** The recorded form of an error, and the copy that code gets from it. */
 
-import { types } from "node:util";
+import { registeredClass, registeredNameOf, standardClass } from "./error-classes.js";
 import * as errors from "./errors.js";
 import { explainPrivateFields, inherited, privateGetters } from "./private-fields.js";
+import { isAggregateError, isError } from "./realms.js";
 import { decode, encode, type Json, parseJson } from "./values.js";
 
 /** An error as the host protocol carries it. */
@@ -11,6 +12,8 @@ export interface Failure {
   message: string;
   stack?: string | undefined;
   data?: Json | undefined;
+  /** The class is registered, so the engine gives code its fields without masking credentials. */
+  exact?: boolean | undefined;
   cause?: Failure | undefined;
 }
 
@@ -22,7 +25,7 @@ export interface FailureInfo {
   cause?: FailureInfo | null;
 }
 
-export type ErrorClass = abstract new (...parameters: never[]) => Error;
+export { type ErrorClass, registerError } from "./error-classes.js";
 
 const CAUSES_MAX = 8;
 /** For all the `AggregateError`s of one failure together, which may contain each other. */
@@ -35,23 +38,10 @@ const TEXT_MAX = 16_384;
 const FIELDS_MAX = 65_536;
 /** Precedes the fields of an error in the traceback of the step protocol, which has no other place. */
 const DATA_MARK = "\nData: ";
+/** In such a traceback, this line before the fields stands for `exact`. */
+const EXACT_MARK = "\nExact data";
 const CREDENTIAL = /auth|cookie|credential|key$|passw|secret|token/i;
 
-// A bundler may have renamed the classes, but the engine and the journal know them by these names.
-for (const [value, one] of Object.entries(errors)) Object.defineProperty(one, "name", { value });
-
-const builtIn = [
-  Error,
-  AggregateError,
-  RangeError,
-  ReferenceError,
-  SyntaxError,
-  TypeError,
-  URIError,
-];
-const standard = new Map<string, ErrorClass>(
-  [...builtIn, ...Object.values(errors)].map((one) => [one.name, one]),
-);
 /** The kinds of `EngineError` that have no class here, so programs may register these names. */
 const ENGINE_ERRORS = new Set([
   "AcknowledgedDataLost",
@@ -66,19 +56,6 @@ const ENGINE_ERRORS = new Set([
   "UnknownQueue",
   "UpgradeRequired",
 ]);
-const registered = new Map<string, ErrorClass>();
-
-/**
- * Makes errors of a class come back as instances of it, with their fields.
- *
- * The journal has the class under `name`. Give that if a bundler renames your classes.
- */
-export function registerError(errorClass: ErrorClass, name: string = errorClass.name): void {
-  if ((registered.get(name) ?? standard.get(name) ?? errorClass) !== errorClass) {
-    throw new TypeError(`another error class has the name ${name}; pass a name of your own`);
-  }
-  registered.set(name, errorClass);
-}
 
 const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
 
@@ -95,9 +72,7 @@ export function failureOf(thrown: unknown, bytes = DATA_BYTES_MAX): Failure {
 
 function partOf(thrown: unknown, depth: number, room: Room): Failure {
   try {
-    // Under a test runner such as Jest, Node's own errors have the `Error` of another realm.
-    if (thrown instanceof Error || types.isNativeError(thrown))
-      return recorded(thrown, depth, room);
+    if (isError(thrown)) return recorded(thrown, depth, room);
     const isRecord = typeof thrown === "object" && thrown !== null && !(Symbol.iterator in thrown);
     const data = isRecord ? fieldsOf(thrown, false) : undefined;
     return { type: "Error", message: shortened(describe(thrown)), data };
@@ -107,12 +82,12 @@ function partOf(thrown: unknown, depth: number, room: Room): Failure {
 }
 
 function recorded(thrown: Error, depth: number, room: Room): Failure {
-  const known = [...registered].find(([, one]) => one === thrown.constructor)?.[0];
+  const known = registeredNameOf(thrown);
   const type = known ?? (shortened(thrown.name) || "Error");
   const data = fieldsOf(thrown, known !== undefined);
   if (thrown.name !== type) data.name = shortened(thrown.name);
   const stack = thrown.stack === undefined ? undefined : shortened(thrown.stack);
-  if (thrown instanceof AggregateError && Array.isArray(thrown.errors)) {
+  if (isAggregateError(thrown) && Array.isArray(thrown.errors)) {
     const kept = thrown.errors.slice(0, depth < CAUSES_MAX ? room.members : 0);
     room.members -= kept.length;
     const members = Array.from(kept, (one) => partOf(one, depth + 1, room));
@@ -120,11 +95,13 @@ function recorded(thrown: Error, depth: number, room: Room): Failure {
     data.errors = fitted(members, thrown.errors.length, bytes) as unknown as Json;
   }
   const hasCause = thrown.cause !== undefined && depth < CAUSES_MAX;
+  const hasData = Object.keys(data).length > 0;
   return {
     type,
     message: shortened(thrown.message),
     stack,
-    data: Object.keys(data).length > 0 ? data : undefined,
+    data: hasData ? data : undefined,
+    exact: (hasData && known !== undefined) || undefined,
     cause: hasCause ? partOf(thrown.cause, depth + 1, room) : undefined,
   };
 }
@@ -186,14 +163,18 @@ function fieldsOf(error: object, isRegistered: boolean): Record<string, Json> {
 }
 
 /** Returns an error's stack and fields as one text, from which `errorOf` takes them again. */
-export function tracebackOf({ stack, data }: Failure): string | undefined {
-  return data === undefined ? stack : (stack ?? "") + DATA_MARK + JSON.stringify(data);
+export function tracebackOf({ stack, data, exact }: Failure): string | undefined {
+  if (data === undefined) return stack;
+  return (stack ?? "") + (exact ? EXACT_MARK : "") + DATA_MARK + JSON.stringify(data);
 }
 
 function withoutTraceback(failure: Failure): Failure {
   const at = failure.data === undefined ? (failure.stack?.lastIndexOf(`${DATA_MARK}{`) ?? -1) : -1;
   const data = at < 0 ? undefined : dataOf(failure.stack?.slice(at + DATA_MARK.length));
-  return data ? { ...failure, stack: failure.stack?.slice(0, at), data } : failure;
+  if (!data) return failure;
+  const stack = failure.stack?.slice(0, at) ?? "";
+  const end = stack.endsWith(EXACT_MARK) ? -EXACT_MARK.length : undefined;
+  return { ...failure, stack: stack.slice(0, end), data };
 }
 
 function dataOf(text: string | undefined): Json | undefined {
@@ -214,7 +195,7 @@ export function withoutFrames<T extends Error>(error: T): T {
 export function errorOf(failure: Failure): Error {
   const { type, message, stack, data, cause } = withoutTraceback(failure);
   const error = new Error(message, cause ? { cause: errorOf(cause) } : undefined);
-  const errorClass = registered.get(type) ?? standard.get(type);
+  const errorClass = registeredClass(type) ?? standardClass(type);
   if (errorClass) Object.setPrototypeOf(error, errorClass.prototype);
   const define = (name: string, value: unknown, enumerable: boolean) =>
     Object.defineProperty(error, name, { value, enumerable, writable: true, configurable: true });
@@ -224,13 +205,13 @@ export function errorOf(failure: Failure): Error {
   define("stack", whole ?? `${type}: ${message}`, false);
   const members = inherited(error);
   for (const [name, value] of Object.entries(data ?? {})) {
-    if (name === "errors" && error instanceof AggregateError) {
+    if (name === "errors" && isAggregateError(error)) {
       define(name, (value as unknown as Failure[]).map(errorOf), false);
     } else {
       define(name, decode(value), name !== "name" && !members.get(name)?.get);
     }
   }
-  if (registered.has(type)) explainPrivateFields(error);
+  if (registeredClass(type)) explainPrivateFields(error);
   return error;
 }
 
@@ -238,7 +219,7 @@ export function errorOf(failure: Failure): Error {
 export function errorOfApi({ type, message }: Failure, cause?: FailureInfo | null): Error {
   const error = errorOf({ type, message, cause: cause ? failureOfInfo(cause) : undefined });
   Error.captureStackTrace(error);
-  if (standard.has(type)) return error;
+  if (standardClass(type)) return error;
   const base = ENGINE_ERRORS.has(type) ? errors.EngineError : errors.FuseeError;
   return Object.setPrototypeOf(error, base.prototype);
 }

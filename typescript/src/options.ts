@@ -1,6 +1,7 @@
 /** The options of steps, starts and queues, and their form for the engine. */
 
-import { encode } from "./values.js";
+import { types } from "node:util";
+import { encode, forOtherLanguage } from "./values.js";
 
 /** A text with a unit, such as `"500ms"`, `"30s"`, `"1h30m"` or `"2 days"`. */
 export type Duration = string;
@@ -86,15 +87,19 @@ export function durationOf(value: unknown, name: string): Duration {
   throw new TypeError(`${name} must be a text with a unit, such as "500ms" or "30s", not ${value}`);
 }
 
+/** Returns the options that are set. One that is `undefined` must not override a default. */
+export function withoutUndefined<T extends object>(options: T | undefined): T {
+  const given = Object.entries(options ?? {}).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(given) as T;
+}
+
 /** Returns search attributes as the engine reads them. */
 export function searchOf(search: Record<string, unknown>): object {
   return Object.fromEntries(
-    Object.entries(search)
-      .filter(([, value]) => value !== undefined)
-      .map(([name, value]) => [
-        name,
-        value instanceof Date ? { time: value.toISOString() } : encode(value, `search.${name}`),
-      ]),
+    Object.entries(withoutUndefined(search)).map(([name, value]) => [
+      name,
+      types.isDate(value) ? { time: value.toISOString() } : encode(value, `search.${name}`),
+    ]),
   );
 }
 
@@ -170,8 +175,9 @@ function wireOption(name: string, value: unknown): unknown {
   if (value === null) return null;
   if (DURATIONS.has(name)) return durationOf(value, name);
   if (name === "search") return searchOf(value as Search);
-  if (name === "memo" || name === "headers") return encode(value, name);
+  if (name === "memo") return encode(value, name);
+  if (name === "headers") return forOtherLanguage(encode(value, name));
   if (Array.isArray(value)) return value.map((item) => wireOption("", item));
-  if (value instanceof Date) return value.toISOString();
+  if (types.isDate(value)) return value.toISOString();
   return typeof value === "object" ? wireOptions(value) : encode(value, name);
 }

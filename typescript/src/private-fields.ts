@@ -3,7 +3,8 @@
  * of an error has none. It gets the recorded values of their getters instead.
  */
 
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, types } from "node:util";
+import { builtinOf, isError, prototypesOf } from "./realms.js";
 
 /** How V8 and the helpers of compilers report an object without the private field. */
 const MISSING = /private (member|field|method)|Receiver must be an instance/;
@@ -11,7 +12,8 @@ const MISSING = /private (member|field|method)|Receiver must be an instance/;
 /** Returns the members that an error inherits from classes below `Error`. */
 export function inherited(error: object): Map<string, PropertyDescriptor> {
   const members = new Map<string, PropertyDescriptor>();
-  for (let at = Object.getPrototypeOf(error); at instanceof Error; at = Object.getPrototypeOf(at)) {
+  for (const at of prototypesOf(error)) {
+    if (["Error", "Object"].includes(builtinOf(at))) break;
     for (const [name, member] of Object.entries(Object.getOwnPropertyDescriptors(at))) {
       const isHidden = members.has(name) || Object.hasOwn(error, name);
       if (name !== "constructor" && !isHidden) members.set(name, member);
@@ -32,7 +34,7 @@ export function privateGetters(error: object): string[] {
 function read(error: object, name: string): unknown[] {
   try {
     const value = Reflect.get(error, name);
-    if (!(value instanceof Promise)) return [value];
+    if (!types.isPromise(value)) return [value];
     value.catch(() => {});
     return [];
   } catch {
@@ -49,7 +51,7 @@ export function explainPrivateFields(copy: Error): void {
       try {
         return code.apply(copy, parameters);
       } catch (cause) {
-        if (!(cause instanceof TypeError && MISSING.test(cause.message))) throw cause;
+        if (!(isError(cause) && MISSING.test(cause.message))) throw cause;
         throw new TypeError(
           `${copy.constructor.name}.${name} uses a private field, which the recorded copy of an error lacks;` +
             " make the field public",

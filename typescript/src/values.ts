@@ -7,7 +7,9 @@
  * no user data can be mistaken for one.
  */
 
+import { types } from "node:util";
 import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
+import { builtinOf, isPlainDate } from "./realms.js";
 
 /** What `JSON.parse` can return. */
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
@@ -94,7 +96,8 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     }
   };
   const prototype = Object.getPrototypeOf(value);
-  if (prototype === Object.prototype || prototype === null) {
+  const builtin = prototype === Object.prototype || !prototype ? "Object" : builtinOf(prototype);
+  if (builtin === "Object") {
     if (Object.getOwnPropertySymbols(value).some((key) => isEnumerable(value, key))) {
       throw new Refusal("it has a symbol as a key; use a string");
     }
@@ -105,40 +108,57 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     ]);
     return isReserved ? tag("object", entries) : Object.fromEntries(entries);
   }
-  if (prototype === Array.prototype) {
+  if (builtin === "Array") {
     const items = value as unknown[];
     if (Object.keys(items).length > items.length) {
       throw new Refusal("the array has named properties; copy its items with [...array]");
     }
     return Array.from(items, (item, index) => child(item, index, 1));
   }
-  if (prototype === Date.prototype) {
-    if (Number.isNaN((value as Date).getTime())) throw new Refusal("it is an invalid Date");
-    return tag("date", (value as Date).toISOString());
+  if (isPlainDate(value)) {
+    if (Number.isNaN(value.getTime())) throw new Refusal("it is an invalid Date");
+    return tag("date", value.toISOString());
   }
-  if (prototype === Uint8Array.prototype || prototype === Buffer.prototype) {
-    const name = prototype === Buffer.prototype ? "buffer" : "bytes";
+  if (builtin === "Uint8Array" || builtin === "Buffer") {
+    const name = builtin === "Buffer" ? "buffer" : "bytes";
     count((value as Uint8Array).length);
     return tag(name, Buffer.from(value as Uint8Array).toString("base64"));
   }
-  if (prototype === Set.prototype) {
+  if (builtin === "Set") {
     const items = Array.from(value as Set<unknown>, (item, at) => child(item, at, 3, ".values()"));
     return tag("set", items);
   }
-  if (prototype === Map.prototype) {
+  if (builtin === "Map") {
     const entries = Array.from(value as Map<unknown, unknown>, ([key, item], at) => [
       child(key, at, 4, ".keys()"),
       child(item, at, 4, ".values()"),
     ]);
     return tag("map", entries);
   }
-  if (value instanceof Promise) throw new Refusal("it is a Promise; await it first");
+  if (types.isPromise(value)) throw new Refusal("it is a Promise; await it first");
   const name = prototype.constructor?.name || "a class";
   throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
 }
 
 function isEnumerable(value: object, key: symbol): boolean {
   return Object.prototype.propertyIsEnumerable.call(value, key);
+}
+
+/**
+ * Returns an encoded value for a language that has no `undefined`, and would see its tag as data.
+ *
+ * As with `JSON.stringify`, such a field is left out, and anywhere else it becomes `null`.
+ */
+export function forOtherLanguage(json: Json): Json {
+  if (typeof json !== "object" || json === null) return json;
+  if (Array.isArray(json)) return json.map(forOtherLanguage);
+  if (isUndefined(json)) return null;
+  const fields = Object.entries(json).filter(([, item]) => !isUndefined(item));
+  return Object.fromEntries(fields.map(([key, item]) => [key, forOtherLanguage(item)]));
+}
+
+function isUndefined(json: Json): boolean {
+  return Object(json)[TAG]?.[0] === "undefined";
 }
 
 /** Returns how code names a field: `.total`, `[0]` or `["first name"]`. */

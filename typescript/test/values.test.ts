@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { runInNewContext } from "node:vm";
 
 // The package exports no codec, and this file runs from build/test.
 const { decode, encode, parseJson }: typeof import("../dist/values.js") = await import(
@@ -59,6 +60,25 @@ test("a value that would change is refused with its path", () => {
   for (const [value, message] of refused) {
     assert.throws(() => encode(value), { name: "EncodeError", message });
   }
+});
+
+test("values of another realm are stored like those of this one", () => {
+  const source = `({ list: [new Date(1), new Uint8Array([1])], map: new Map([[1, new Set([{}])]]) })`;
+  const here = new Function(`return ${source}`)();
+  assert.deepEqual(stored(runInNewContext(source)), here);
+  for (const refused of ["new (class Map {})()", "new (class extends Date {})()", "/a/"]) {
+    assert.throws(() => encode(runInNewContext(refused)), /it is an instance of/);
+  }
+  assert.throws(() => encode(runInNewContext("Promise.resolve()")), /await it/);
+});
+
+test("dates are stored while fake timers have replaced Date", (t) => {
+  const [real, RealDate] = [new Date(1), Date];
+  globalThis.Date = class extends RealDate {} as DateConstructor;
+  t.after(() => {
+    globalThis.Date = RealDate;
+  });
+  assert.deepEqual(encode(new Date(1)), encode(real));
 });
 
 test("values from Python lose no digits, and its tags read as their plain form", () => {

@@ -3,11 +3,14 @@
 import { randomUUID } from "node:crypto";
 import { EngineError, PayloadTooLarge } from "../errors.js";
 import { errorOfApi, type FailureInfo } from "../failures.js";
+import { traceHeaders } from "../tracing.js";
 import { parseJson } from "../values.js";
 import { bodyOf, type Request, type Response, type Transport } from "./transport.js";
 
 export interface Call {
   query?: Record<string, string | number | boolean | undefined>;
+  /** Whether the route waits for something. A longer wait than the engine's is a series of calls. */
+  waits?: boolean;
   body?: unknown;
   /** Makes the call safe to repeat. A POST without one gets a new key. */
   key?: string | undefined;
@@ -18,6 +21,9 @@ interface ErrorAnswer {
   error?: { type?: string; message: string };
   cause?: FailureInfo;
 }
+
+/** How long one request waits. Over HTTP, the transport chooses shorter times. */
+export const WAIT = "1m";
 
 /** A template for a path, which percent-encodes the names in it. */
 export function path(parts: TemplateStringsArray, ...names: string[]): string {
@@ -66,9 +72,9 @@ export class Api {
 function requestOf(
   method: string,
   route: string,
-  { query = {}, body, key, signal }: Call,
+  { query = {}, waits, body, key, signal }: Call,
 ): Request {
-  const parameters = Object.entries(query)
+  const parameters = Object.entries(waits ? { ...query, wait: WAIT } : query)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
   if (key !== undefined && !/^[!-~]([ -~]*[!-~])?$/.test(key)) {
@@ -77,7 +83,11 @@ function requestOf(
   return {
     method,
     path: parameters.length > 0 ? `${route}?${parameters.join("&")}` : route,
-    headers: method === "POST" ? { "idempotency-key": key ?? `generated-${randomUUID()}` } : {},
+    headers:
+      method === "POST"
+        ? { ...traceHeaders(), "idempotency-key": key ?? `generated-${randomUUID()}` }
+        : {},
+    waits,
     body,
     signal,
   };

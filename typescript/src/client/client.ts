@@ -8,11 +8,11 @@ import {
   type WorkflowRef,
 } from "../definitions.js";
 import { checkOptions, type Duration, type RunOptions, wireOptions } from "../options.js";
-import { decode, encode, type Json } from "../values.js";
+import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import { Api, path } from "./api.js";
 import type { RunSummary } from "./reports.js";
 import { Limits, Queues, Schedules, startOf } from "./resources.js";
-import { messageOf, Run, WAIT } from "./run.js";
+import { messageOf, Run } from "./run.js";
 import { type HttpOptions, HttpTransport, type Transport } from "./transport.js";
 
 export interface StartOptions extends RunOptions {
@@ -40,6 +40,12 @@ interface StartAnswer {
   result?: Json;
 }
 
+/** Returns the options of a start with a message, which goes to the open run by default. */
+function joining(options: StartOptions | undefined): StartOptions {
+  checkOptions("start", options);
+  return { ...options, onConflict: options?.onConflict ?? "use_existing" };
+}
+
 export class Client {
   readonly schedules: Schedules;
   readonly queues: Queues;
@@ -53,7 +59,7 @@ export class Client {
     this.limits = new Limits(this.#api, "/limits");
   }
 
-  /** Returns a client of an engine's HTTP API. It needs no Python, and nothing to close. */
+  /** Returns a client of an engine's HTTP API. It starts no host, and has nothing to close. */
   static connect(options: HttpOptions = {}): Client {
     checkOptions("Client.connect", options, ["url", "token", "retrySeconds"]);
     return new Client(new HttpTransport(options));
@@ -87,11 +93,10 @@ export class Client {
     ...rest: Arguments<NoInfer<Value>, StartOptions>
   ): Promise<StartedRun<Output>> {
     const message = { signal: { name: nameOf(signal, "signal"), value: messageOf(signal, rest) } };
-    const options = { onConflict: "use_existing" as const, ...rest[1] };
-    return (await this.#start(workflow, id, input, options, message)).run;
+    return (await this.#start(workflow, id, input, joining(rest[1]), message)).run;
   }
 
-  /** Like `signalWithStart` for an update, whose result it waits for up to a minute. */
+  /** Like `signalWithStart` for an update, whose result it waits for at least a minute. */
   async updateWithStart<Input, Output, Value, Result>(
     workflow: WorkflowRef<Input, Output>,
     id: string,
@@ -100,8 +105,7 @@ export class Client {
     ...rest: Arguments<NoInfer<Value>, StartOptions>
   ): Promise<{ run: StartedRun<Output>; result: Result }> {
     const message = { update: { name: nameOf(update, "update"), value: messageOf(update, rest) } };
-    const options = { onConflict: "use_existing" as const, ...rest[1] };
-    const { run, result } = await this.#start(workflow, id, input, options, message);
+    const { run, result } = await this.#start(workflow, id, input, joining(rest[1]), message);
     return { run, result: decode(result) as Result };
   }
 
@@ -118,9 +122,12 @@ export class Client {
         "a start takes the run's ID, a string, after the workflow and before the input",
       );
     }
+    const fields = { ...wireOptions(options), ...message } as Record<string, Json>;
+    const given = workflow.hasNamedArguments ? (forOtherLanguage(fields) as object) : fields;
     const answer = await this.#api.call<StartAnswer>("POST", "/runs", {
-      query: { wait: WAIT, wait_for_worker: waitForWorker },
-      body: { id, version: workflow.version, ...wireOptions(options), ...start, ...message },
+      query: { wait_for_worker: waitForWorker },
+      waits: "update" in message,
+      body: { id, version: workflow.version, ...given, ...start },
       key: requestId,
     });
     // A start that a server has only stored has the ordinal 0.

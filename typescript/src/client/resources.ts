@@ -10,7 +10,7 @@ import {
   wireOptions,
 } from "../options.js";
 import { check, storable } from "../schema.js";
-import { encode } from "../values.js";
+import { encode, forOtherLanguage } from "../values.js";
 import { type Api, path } from "./api.js";
 import type { LimitInfo, QueueInfo, ScheduleInfo, ScheduleSummary } from "./reports.js";
 
@@ -21,7 +21,10 @@ export function startOf(workflow: WorkflowRef<never, unknown>, given: unknown): 
   const value = (workflow.hasNamedArguments ? check : storable)(workflow.schema, given, "input");
   if (value === undefined) return { workflow: name };
   const input = encode(value, "input");
-  return { workflow: name, input: workflow.hasNamedArguments ? input : { input } };
+  return {
+    workflow: name,
+    input: workflow.hasNamedArguments ? forOtherLanguage(input) : { input },
+  };
 }
 
 /** The times of a schedule. */

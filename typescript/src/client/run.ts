@@ -1,6 +1,5 @@
 /** The handle of a run, for callers outside workflow code. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import {
   type Arguments,
   nameOf,
@@ -13,8 +12,9 @@ import { RunNotFound } from "../errors.js";
 import { errorOfApi, type Failure, type FailureInfo } from "../failures.js";
 import { checkOptions, wireOptions } from "../options.js";
 import { type Schema, storable } from "../schema.js";
+import { sleep } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
-import { type Api, path } from "./api.js";
+import { type Api, path, WAIT } from "./api.js";
 import type { JournalEntry, ResetResult, RunInfo, RunStatus, RunTree } from "./reports.js";
 
 /** Ends the caller's wait, as with `AbortSignal.timeout(5000)`. The run is not affected. */
@@ -93,8 +93,6 @@ interface ResultAnswer {
   failure?: FailureInfo | null;
 }
 
-/** How long one request waits. A longer wait is a series of requests. */
-export const WAIT = "1m";
 const RECONNECT_MS = 100;
 /** How many offsets of a stream each run has. */
 const RUN_OFFSETS = 100_000_000;
@@ -130,7 +128,7 @@ export class Run<Output = unknown> {
 
   /** Waits for the end of the run, and returns its result or throws a `WorkflowError`. */
   async result(options?: Abortable): Promise<Output> {
-    const call = { query: { run: this.ordinal, wait: WAIT }, signal: signalOf("result", options) };
+    const call = { query: { run: this.ordinal }, waits: true, signal: signalOf("result", options) };
     for (;;) {
       const answer = await this.#api.call<ResultAnswer>("GET", `${this.#path}/result`, call);
       if (answer.status === "completed") return decode(answer.result) as Output;
@@ -188,7 +186,8 @@ export class Run<Output = unknown> {
       "POST",
       `${route}/start`,
       {
-        query: { run: this.ordinal, wait: WAIT },
+        query: { run: this.ordinal },
+        waits: true,
         body: messageOf(update, rest),
         key: rest[1]?.updateId,
         signal: rest[1]?.signal,
@@ -200,12 +199,12 @@ export class Run<Output = unknown> {
   /** Returns the handle of an update that was sent earlier. This sends nothing. */
   getUpdate<Result>(update: Update<never, Result>, updateId: string): AcceptedUpdate<Result> {
     const results = this.#path + path`/updates/${nameOf(update, "update")}/results/${updateId}`;
-    const query = { run: this.ordinal, wait: WAIT };
     const result = async (options?: Abortable): Promise<Result> => {
       const signal = signalOf("result", options);
+      const call = { query: { run: this.ordinal }, waits: true, signal };
       for (;;) {
         try {
-          const answer = await this.#api.call<{ result: Json }>("GET", results, { query, signal });
+          const answer = await this.#api.call<{ result: Json }>("GET", results, call);
           return decode(answer.result) as Result;
         } catch (error) {
           if (signal?.aborted || (error as Error).name !== "OutcomeUnknown") throw error;
@@ -224,7 +223,7 @@ export class Run<Output = unknown> {
     let { after, restarts, signal } = options;
     const route = this.#path + path`/streams/${nameOf(stream, "stream")}`;
     const markers = restarts === "all" ? { all_restarts: true } : { restarts };
-    for (; ; await sleep(RECONNECT_MS)) {
+    for (; ; await sleep(RECONNECT_MS, signal)) {
       const query = { run: this.ordinal, after, ...markers, wait: WAIT };
       for await (const { event, data } of this.#api.events(route, { query, signal })) {
         if (event === "end") return;
@@ -263,7 +262,7 @@ export class Run<Output = unknown> {
   async latest<Item>(stream: Stream<Item>, options?: Abortable): Promise<Item> {
     const signal = signalOf("latest", options);
     const route = this.#path + path`/streams/${nameOf(stream, "stream")}/latest`;
-    const call = { query: { run: this.ordinal, wait: WAIT }, signal };
+    const call = { query: { run: this.ordinal }, waits: true, signal };
     for (;;) {
       const { item } = await this.#api.call<{ item: { value: Json } | null }>("GET", route, call);
       if (item) return decode(item.value) as Item;

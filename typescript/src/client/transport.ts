@@ -2,8 +2,8 @@
 
 import http from "node:http";
 import https from "node:https";
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { ConfigError, EngineError, OutcomeUnknown } from "../errors.js";
+import { nextTurn, now, sleep } from "../timers.js";
 import { parseJson } from "../values.js";
 
 export interface Request {
@@ -14,6 +14,8 @@ export interface Request {
   /** JSON, if the request has a body. */
   body?: unknown;
   signal?: AbortSignal | undefined;
+  /** Whether the query has the parameter `wait`, and the engine may be silent for that time. */
+  waits?: boolean | undefined;
   /** After how long a silence the next replica gets the request. */
   silenceMs?: number;
 }
@@ -37,7 +39,7 @@ export interface HttpOptions {
   url?: string | readonly string[];
   /** The token, if the API needs one. */
   token?: string;
-  /** For how many seconds a call is repeated while no engine can serve it. The default is 30. */
+  /** For how many seconds of each outage a call is repeated. The default is 30. */
   retrySeconds?: number;
 }
 
@@ -45,6 +47,11 @@ const UNAVAILABLE = new Set([502, 503, 504]);
 /** No route waits longer than a minute for this client, so a longer silence is a lost peer. */
 export const SILENCE_MAX_MS = 90_000;
 const BACKOFF_MAX_MS = 1000;
+/** By default, nginx and most load balancers give up after a silence of 60 s. */
+const LONG_WAIT = "45s";
+const SHORT_WAIT = "1s";
+/** After this time, the caller gets the engine's answer that an update has not ended yet. */
+const WAITS_MAX_MS = 180_000;
 
 /** Sends each request to one replica after the other, until one serves it. */
 export class HttpTransport implements Transport {
@@ -58,6 +65,7 @@ export class HttpTransport implements Transport {
     if (urls.length === 0 || !urls.every((one) => /^https?:\/\//i.test(one) && URL.canParse(one))) {
       throw new ConfigError("url must be an address such as http://127.0.0.1:7118");
     }
+    if (!(retrySeconds >= 0)) throw new ConfigError("retrySeconds must be a number, at least 0");
     this.#urls = urls.map((one) => new URL(one));
     this.#headers = token ? { authorization: `Bearer ${token.trim()}` } : {};
     this.#retryMs = retrySeconds * 1000;
@@ -66,9 +74,7 @@ export class HttpTransport implements Transport {
   /** If `check` throws, the answer counts as a broken connection. */
   send(request: Request, check?: (response: Response) => void): Promise<Response> {
     return this.#repeat(request, async (answer) => {
-      let text = "";
-      for await (const chunk of answer) text += chunk;
-      const body = bodyOf(text);
+      const body = await wholeBodyOf(answer);
       check?.({ status: answer.statusCode ?? 0, body });
       return body;
     });
@@ -78,22 +84,37 @@ export class HttpTransport implements Transport {
     return this.#repeat(request, async (answer) => untilBroken(answer));
   }
 
+  /**
+   * Repeats a request until an engine serves it, or until one outage has lasted `retrySeconds`.
+   *
+   * A request that waits gets no answer for a long time, so its silence does not show that an
+   * outage has ended. After each failure it therefore asks with a short wait, which does.
+   */
   async #repeat<T>(request: Request, read: (answer: http.IncomingMessage) => Promise<T>) {
+    const beganAt = now();
     let deadline: number | undefined;
     let mayHaveArrived = false;
     for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, BACKOFF_MAX_MS)) {
       const index = this.#current;
       const url = this.#urls[index] as URL;
-      const isLast = deadline !== undefined ? performance.now() >= deadline : this.#retryMs === 0;
+      const isLast = deadline !== undefined ? now() >= deadline : this.#retryMs === 0;
       try {
-        const answer = await this.#request(url, request);
+        const wait = deadline === undefined ? LONG_WAIT : SHORT_WAIT;
+        const answer = await this.#request(url, withWait(request, wait));
         const status = answer.statusCode ?? 0;
-        if (!UNAVAILABLE.has(status) || (isLast && !mayHaveArrived)) {
+        const mayBeEndOfWait = status === 504 && request.waits;
+        if (!mayBeEndOfWait && (!UNAVAILABLE.has(status) || (isLast && !mayHaveArrived))) {
           return { status, body: await read(answer) };
         }
-        answer.resume();
-        if (isLast) throw new Error(`status ${status}`);
         mayHaveArrived ||= status !== 503 && request.method !== "GET";
+        const body = mayBeEndOfWait ? await wholeBodyOf(answer) : void answer.resume();
+        if (Object(body).error?.type === "OutcomeUnknown") {
+          if (now() - beganAt >= WAITS_MAX_MS) return { status, body: body as T };
+          deadline = undefined;
+          await sleep(pauseMs, request.signal);
+          continue;
+        }
+        if (isLast) throw new Error(`status ${status}`);
       } catch (cause) {
         request.signal?.throwIfAborted();
         const { code, message } = cause as NodeJS.ErrnoException;
@@ -105,9 +126,9 @@ export class HttpTransport implements Transport {
             : new EngineError(`${text}; check that it runs and serves the HTTP API`, { cause });
         }
       }
-      deadline ??= performance.now() + this.#retryMs;
+      deadline ??= now() + this.#retryMs;
       this.#current = (index + 1) % this.#urls.length;
-      await sleep(pauseMs);
+      await sleep(pauseMs, request.signal);
     }
   }
 
@@ -137,6 +158,17 @@ export class HttpTransport implements Transport {
       sent.on("error", reject).end(body === undefined ? undefined : JSON.stringify(body));
     });
   }
+}
+
+function withWait(request: Request, wait: string): Request {
+  if (!request.waits) return request;
+  return { ...request, path: request.path.replace(/(?<=[?&]wait=)[^&]*/, wait) };
+}
+
+async function wholeBodyOf(answer: http.IncomingMessage): Promise<unknown> {
+  let text = "";
+  for await (const chunk of answer) text += chunk;
+  return bodyOf(text);
 }
 
 /** Returns the JSON of a body, or its text if a proxy or another server has sent no JSON. */
