@@ -1,0 +1,28 @@
+"""Whether this process runs workflows in Python, or is the host of a program in another language.
+
+A process is one or the other for its whole life, so this is no setting of an engine.
+"""
+
+from __future__ import annotations
+
+_is_host = False
+
+
+def become_host() -> None:
+    """Note that this process serves a program in another language."""
+    global _is_host
+    _is_host = True
+
+
+def is_host() -> bool:
+    """Return whether this process serves a program in another language."""
+    return _is_host
+
+
+def worded(python: str, other: str) -> str:
+    """Return the form of a text that suits the language of the workflows.
+
+    `other` must suit every SDK, so it names options and calls in words. Call this when the text is
+    needed: a module may be imported before `become_host`.
+    """
+    return other if _is_host else python
