@@ -18,21 +18,20 @@ from msgspec import Raw
 
 from fusee.base.clock import FOREVER_NS
 from fusee.base.errors import FuseeError, RetryAfter
-from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
 from fusee.engine.ops.step import is_lost
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.eager_task import CallbackTask
 from fusee.host.messages import outgoing, terms
-from fusee.host.values import ABSENT, error_of, exception_of, raw_of, value_of
-from fusee.record.codec.payload import codec_for
-from fusee.sdk.current import CURRENT, encode_details
+from fusee.host.values import ABSENT, error_of, exception_of, raw_of
+from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
+    from fusee.host.codecs import Codecs
     from fusee.host.look_ahead import Offer
     from fusee.host.messages.incoming import Finish, Heartbeat, Write
     from fusee.host.pipe import Pipe
@@ -41,7 +40,6 @@ if TYPE_CHECKING:
 
 WRITES_MAX = 100
 """How many writes of one attempt may wait for their answer."""
-_ITEM = codec_for(Any, where="an item of a stream", limit=ITEM_BYTES_MAX)
 
 
 class Closures:
@@ -89,7 +87,8 @@ class Attempts:
     offer_turn: Callable[[int, int, StepTask], Offer | None]
     """See `Runs.offer_turn`. Set before the first attempt."""
 
-    def __init__(self, pipe: Pipe, clock_ms: float) -> None:
+    def __init__(self, pipe: Pipe, clock_ms: float, codecs: Codecs) -> None:
+        self.codecs = codecs
         self._pipe = pipe
         self._tokens = count(1)
         self._running: dict[int, _Running] = {}
@@ -122,7 +121,7 @@ class Attempts:
                 raise asyncio.CancelledError
             if not finish.expired:
                 attempt.saw_stop |= finish.partial
-                value = _outcome_of(finish)
+                value = _outcome_of(finish, self.codecs)
                 if offer is not None:
                     offer.counts = not (attempt.saw_stop or is_lost(attempt.task))
                 return value
@@ -136,7 +135,7 @@ class Attempts:
         if given is not ABSENT:
             message.input = raw_of(given)
         if task.details:
-            message.details = Raw(task.details)
+            message.details = Raw(self.codecs.report(task.details))
         if task.timeout_s:
             message.timeout = task.timeout_s
         if task.started.headers:
@@ -180,7 +179,9 @@ class Attempts:
         if (running := self._running.get(message.token)) is None or running.refusal is not None:
             return
         try:
-            running.attempt.take_heartbeat(encode_details(value_of(message.details)))
+            running.attempt.take_heartbeat(
+                self.codecs.details.encode(self.codecs.checked(message.details))
+            )
         except FuseeError as error:
             running.refusal = error
             self._pipe.send(outgoing.Stop(message.token))
@@ -198,7 +199,9 @@ class Attempts:
         full = None
         try:
             name = check_name(message.stream, what="stream name")
-            full = running.attempt.write_item(name, _ITEM.encode(value_of(message.value)))
+            full = running.attempt.write_item(
+                name, self.codecs.item.encode(self.codecs.checked(message.value))
+            )
         except (FuseeError, ValueError) as error:
             answer.error = error_of(error)
         running.answers.append(answer)
@@ -218,9 +221,9 @@ class Attempts:
             self._pipe.send(running.answers.popleft())
 
 
-def _outcome_of(finish: Finish) -> Any:
+def _outcome_of(finish: Finish, codecs: Codecs) -> Any:
     if finish.error is None:
-        return value_of(finish.value)
+        return codecs.checked(finish.value)
     error = exception_of(finish.error)
     if finish.non_retryable:
         vars(error)["non_retryable"] = True

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from starlette.types import Message, Receive, Scope, Send
 
+    from fusee.host.codecs import Codecs
     from fusee.host.messages.incoming import Call
     from fusee.host.pipe import Pipe
     from fusee.web.access import AccessPolicy
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
 CALLS_MAX = 100_000
 """How many calls may be open at a time. Most of them wait for a result."""
+_EVENT_DATA = re.compile(rb"(?<=^data: ).+", re.MULTILINE)
 _PROGRAM = Identity("application")
 _DIRECT = {
     one.method: (re.compile(PREFIX + one.path.replace("{id}", "(?P<id>[^/]+)")), one)
@@ -56,9 +58,14 @@ class Calls:
     """The open calls of the program."""
 
     def __init__(
-        self, pipe: Pipe, target: WebTarget, until_open: Callable[[], Awaitable[None]]
+        self,
+        pipe: Pipe,
+        codecs: Codecs,
+        target: WebTarget,
+        until_open: Callable[[], Awaitable[None]],
     ) -> None:
         self._pipe = pipe
+        self._codecs = codecs
         self._until_open = until_open
         self._target, self._jobs = target, BulkJobs()
         self._api = create_api(target, cast("AccessPolicy", _OwnProgram()))
@@ -85,7 +92,7 @@ class Calls:
         self._pipe.send(Reply(call_id, status, Raw(body)))
 
     async def _answer(self, call: Call) -> None:
-        pipe = self._pipe
+        pipe, report = self._pipe, self._codecs.report
         unread: list[Message] = [{"type": "http.request", "body": bytes(call.body)}]
         reply = Reply(call.id, 0)
 
@@ -100,9 +107,11 @@ class Calls:
                     reply.more = True
                     pipe.send(reply)
             elif not reply.more:
-                pipe.send(Reply(call.id, reply.status, Raw(message.get("body") or b"null")))
-            elif text := message.get("body", b"").decode():
-                pipe.send(Chunk(call.id, text))
+                pipe.send(Reply(call.id, reply.status, Raw(report(message.get("body") or b"null"))))
+            elif data := message.get("body", b""):
+                if self._codecs.is_plain:
+                    data = _EVENT_DATA.sub(lambda found: report(found[0]), data)
+                pipe.send(Chunk(call.id, data.decode()))
                 await pipe.wait_for_room()
 
         try:

@@ -11,7 +11,7 @@ from msgspec import Raw
 from fusee.base.errors import DecodeError
 from fusee.host.messages.commands import Answer, AnyCommand
 from fusee.host.messages.events import Check
-from fusee.host.values import value_of
+from fusee.record.codec.payload import Codec
 from fusee.sdk.messages import Signal
 
 Exchange = Callable[[Check], list[AnyCommand]]
@@ -29,19 +29,20 @@ def checked(exchange: Exchange, schema: int, value: Raw) -> Raw:
             raise DecodeError("the program has not answered the check of this value")
 
 
-def checked_signal(exchange: Exchange, name: str, schema: int) -> Signal[Any]:
+def checked_signal(exchange: Exchange, codec: Codec, name: str, schema: int) -> Signal[Any]:
     """Return a signal whose readers leave a value unread if the schema refuses it (SG-7).
 
     A replay still gets each recorded signal, because it falls back to `Codec.decode_from`.
     """
 
-    def decode(payload: bytes | memoryview) -> Any:
-        raw = Raw(bytes(payload) or b"null")
-        value = value_of(raw)
-        checked(exchange, schema, raw)
+    read = codec.decode
+
+    def decode(payload: bytes | memoryview) -> Raw:
+        value: Raw = read(payload)
+        checked(exchange, schema, value)
         return value
 
     signal = Signal[Any](name)
-    signal.codec = copy.copy(signal.codec)
+    signal.codec = copy.copy(codec)
     signal.codec.decode, signal.codec.label = decode, "its schema"
     return signal

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import JOURNAL_BYTES_ENOUGH, PAYLOAD_BYTES_MAX
 from fusee.engine.program import OpResult
+from fusee.record.codec.exact import may_have_tag
 from fusee.record.kinds import OpKind, Outcome
 
 if TYPE_CHECKING:
@@ -69,5 +70,7 @@ def next_step_result(activation: Activation) -> OpResult | Completed | None:
     op = activation.pending.get(upcoming.position)
     if op is None or op.kind is not OpKind.STEP or upcoming.outcome != Outcome.VALUE:
         return None
+    if may_have_tag(upcoming.payload):
+        return None  # Its codec may change or refuse it.
     is_enough = machine.size_bytes + len(upcoming.payload) >= JOURNAL_BYTES_ENOUGH
     return None if is_enough and not machine.has_enough else upcoming

@@ -8,34 +8,45 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.durations import instant
+from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_name
 from fusee.host.attempts import OPERATION, hosted_start, hosted_step
 from fusee.host.checks import checked_signal
+from fusee.host.codecs import NULL, rounded
 from fusee.host.messages import commands, terms
-from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes, value_of
+from fusee.host.signatures import StepSignature
+from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes
 from fusee.sdk.queues import with_queue
-from fusee.sdk.step import NO_OPTIONS, make_options, remote_step, spec_of
+from fusee.sdk.step import NO_OPTIONS, StepSpec, make_options, remote_step, spec_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from msgspec import Raw
+
     from fusee.host.attempts import Closures
     from fusee.host.checks import Exchange
+    from fusee.host.codecs import Codecs
     from fusee.sdk.activation import Activation
     from fusee.sdk.context import Context
     from fusee.sdk.messages import Signal
     from fusee.sdk.op import Op
     from fusee.sdk.ops.children import Child
-    from fusee.sdk.step import StepSpec
     from fusee.sdk.workflow import Workflow
 
-_LOCAL = spec_of(hosted_step)
 _NOT_GIVEN = (None,) * 6
 
 
 @lru_cache(maxsize=1024)
-def _remote(name: str, pool: str) -> StepSpec:
-    return spec_of(remote_step[Any, Any](name, pool=pool))
+def _spec_of(codecs: Codecs, name: str = "", pool: str | None = None) -> StepSpec:
+    """Return the spec of the program's own steps, or of one in a pool."""
+    spec = (
+        StepSpec(hosted_step) if pool is None else spec_of(remote_step[Any, Any](name, pool=pool))
+    )
+    spec.signature = StepSignature(spec.fn, codecs)
+    spec.result = spec.signature.result_codec
+    spec._legacy = spec  # pyright: ignore[reportPrivateUsage]
+    return spec
 
 
 class Operations:
@@ -52,18 +63,31 @@ class Operations:
         self._context = context
         self._activation = activation
         self._closures = closures
+        self._codecs = closures.attempts.codecs
+        self._rounds = activation.format_level < FormatLevel.MOVED_INPUTS
         self._workflow_named = workflow_named
         self._children: dict[int, Child[Any]] = {}
         self._exchange = exchange
         self._signals: dict[tuple[str, int], Signal[Any]] = {}
 
-    def signal_of(self, command: commands.Wait | commands.OnSignal) -> Any:
-        """Return the name of a signal, or if it has a schema, a `Signal` that checks its values."""
+    def input_of(self, value: Raw) -> Raw:
+        """Return a value that the code passes, and that a replay compares with the journal.
+
+        An older host may have recorded a run below format level 6, and has rounded its numbers.
+        Raises `DecodeError`.
+        """
+        self._codecs.checked(value)
+        return rounded(value) if self._rounds and value else value
+
+    def signal_of(self, command: commands.Wait | commands.OnSignal) -> Signal[Any]:
+        """Return the signal of a reader. If that has a schema, it checks the signal's values."""
         if command.schema is None:
-            return command.name
+            return self._codecs.signal(command.name)
         key = command.name, command.schema
         if key not in self._signals:  # The engine remembers by codec which signals were refused.
-            self._signals[key] = checked_signal(self._exchange, *key)
+            self._signals[key] = checked_signal(
+                self._exchange, self._codecs.signal(key[0]).codec, *key
+            )
         return self._signals[key]
 
     def call(self, command: commands.Operation) -> Op[Any]:
@@ -102,15 +126,19 @@ class Operations:
                 heartbeat=step.heartbeat,
                 limit=[limit_of(one) for one in limits],
             )
+        value = self.input_of(step.input)
         if step.pool is None:
-            return self._activation.call_step(_LOCAL, name, arguments_of(step.input), {}, options)
-        spec = _remote(name, step.pool)
-        return self._activation.call_step(spec, name, (value_of(step.input),), {}, options)
+            spec, args = _spec_of(self._codecs), arguments_of(value)
+        else:
+            spec, args = _spec_of(self._codecs, name, step.pool), (value or NULL,)
+        return self._activation.call_step(spec, name, args, {}, options)
 
     def _completion(self, command: Any) -> Op[Any]:
-        return self._context.options(retry=retry_of(command.retry)).await_completion(
+        op: Op[Any] = self._context.options(retry=retry_of(command.retry)).await_completion(
             command.name, Any, hosted_start, timeout=command.timeout, heartbeat=command.heartbeat
         )
+        op.codec = self._codecs.value
+        return op
 
     def _child(self, command: commands.StartChild) -> Child[Any]:
         fields = msgspec.convert(command.options or {}, terms.ChildFields)
@@ -125,7 +153,9 @@ class Operations:
         workflow = self._workflow_named(command.workflow, command.version)
         if command.existing:
             return context.get_child(workflow, command.workflow_id)
-        return context.child(workflow, command.workflow_id, *arguments_of(command.input))
+        return context.child(
+            workflow, command.workflow_id, *arguments_of(self.input_of(command.input))
+        )
 
     def _message(self, command: commands.Operation) -> Op[Any]:
         if isinstance(command, commands.ChildStarted):
@@ -133,10 +163,11 @@ class Operations:
         if isinstance(command, commands.CancelRun):
             return self._context.external(command.workflow_id).cancel(command.reason)
         assert isinstance(command, commands.Send), command
+        signal, value = self._codecs.signal(command.name), self.input_of(command.value)
         if command.child is not None:
-            return self._child_of(command.child).signal(command.name, value_of(command.value))
+            return self._child_of(command.child).signal(signal, value)
         target = self._context.external(command.workflow_id)
-        return target.signal(command.name, value_of(command.value))
+        return target.signal(signal, value)
 
     def _child_of(self, operation: int) -> Child[Any]:
         if operation not in self._children:

@@ -12,7 +12,7 @@ import weakref
 from collections import deque
 from functools import partial
 from itertools import count, islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from msgspec import Raw
 
@@ -21,6 +21,7 @@ from fusee.engine.lifecycle import hold
 from fusee.engine.program import RELOAD, RunOutcome
 from fusee.engine.run_state import Hold
 from fusee.host.attempts import Closures
+from fusee.host.codecs import NULL
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.operations import Operations
@@ -33,13 +34,11 @@ from fusee.host.values import (
     exception_of,
     raw_of,
     search_changes,
-    value_of,
 )
 from fusee.journal.texts import CodeAction, missing_patch, operation_text
 from fusee.loop.evict import Evicted
 from fusee.record.failure.recorded import text_of
-from fusee.record.kinds import Completed, Status
-from fusee.sdk.streams import Stream
+from fusee.record.kinds import Completed, OpKind, Status
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -49,7 +48,7 @@ if TYPE_CHECKING:
     from fusee.host.attempts import Attempts
     from fusee.host.pipe import Pipe
     from fusee.sdk.context import Context
-    from fusee.sdk.op import Op
+    from fusee.sdk.op import Op, WaitOp
     from fusee.sdk.workflow import Workflow
 
 _MAIN = 0
@@ -68,6 +67,7 @@ class Runs:
     ) -> None:
         self.pipe = pipe
         self.attempts = attempts
+        self.codecs = attempts.codecs
         self.workflow_named = workflow_named
         self.numbers = count(1)
         self.loaded: dict[int, HostedRun] = {}
@@ -173,10 +173,11 @@ class HostedRun:
         end = await self._end_of(_MAIN, events.CancelWorkflow)
         self._site = end.site
         if isinstance(end, commands.Return):
-            return value_of(end.value)
+            return self._runs.codecs.checked(end.value)
         if isinstance(end, commands.Continue):
             context: Any = self._context
-            return context.continue_as_new(*arguments_of(end.input), version=end.version)
+            arguments = arguments_of(self._runs.codecs.checked(end.input))
+            return context.continue_as_new(*arguments, version=end.version)
         if isinstance(end, commands.Fail):
             error = exception_of(end.error)
             if end.hold:
@@ -206,12 +207,9 @@ class HostedRun:
         if wakeup is not None and not wakeup.done():
             wakeup.set_result(None)
 
-    def _start_handler(
-        self, kind: type[events.Signal | events.Update], name: str, value: Any
-    ) -> int:
+    def _add_handler(self) -> int:
         handler = next(self._handlers)
         self._ends[handler] = None
-        self._turn(kind(name, raw_of(value), handler))
         return handler
 
     def _place_end(self, handler: int, position: int, task: object) -> None:
@@ -233,26 +231,29 @@ class HostedRun:
             raise asyncio.CancelledError
         if end.error is not None:
             raise exception_of(end.error)
-        return value_of(end.value)
+        return self._runs.codecs.checked(end.value)
 
-    def _on_signal(self, name: str, value: Any) -> Awaitable[Any]:
-        return self._result_of(self._start_handler(events.Signal, name, value))
+    def _on_signal(self, name: str, value: Raw) -> Awaitable[Any]:
+        handler, number = self._add_handler(), self.activation.handlers_of_signals().number
+        self._turn(events.Signal(name, value, handler, number))
+        return self._result_of(handler)
 
-    async def _on_update(self, name: str, value: Any) -> Any:
-        position = self.activation.machine.position
-        return await self._result_of(self._start_handler(events.Update, name, value), position)
+    async def _on_update(self, name: str, value: Raw) -> Any:
+        handler, position = self._add_handler(), self.activation.machine.position
+        self._turn(events.Update(name, value, handler))
+        return await self._result_of(handler, position)
 
     def _read(
-        self, kind: type[events.Query | events.Validate], name: str, value: Any = None
+        self, kind: type[events.Query | events.Validate], name: str, value: Raw = NULL
     ) -> Any:
         """Have the program answer a query, or validate an update."""
-        match self._exchange(kind(name, raw_of(value))):
+        match self._exchange(kind(name, value)):
             case [commands.Answer(error=terms.Error() as error)]:
                 if kind is events.Validate:
                     raise Reject(error.message) from exception_of(error)
                 raise _HandlerError(f"{error.type}: {error.message}") from exception_of(error)
             case [commands.Answer() as answer]:
-                return value_of(answer.value)
+                return self._runs.codecs.checked(answer.value)
             case _:
                 self.activation.queries.spoiled = True
                 raise ReadOnlyViolation(
@@ -413,6 +414,8 @@ class HostedRun:
             event.timed_out = True
         else:
             event.value = raw_of(value)
+            if op.kind is OpKind.WAIT:
+                event.number = cast("WaitOp[Any]", op).signal_number
         self._turn(event)
 
     def _apply(self, command: commands.AnyCommand) -> None:
@@ -448,9 +451,11 @@ class HostedRun:
             assert self._operations is not None, "an evicted run takes no turn"
             context.on_signal(self._operations.signal_of(command))(partial(self._on_signal, name))
         elif isinstance(command, commands.OnQuery):
-            context.on_query(name)(partial(self._read, events.Query, name))
+            context.on_query(self._runs.codecs.query(name))(partial(self._read, events.Query, name))
         else:
-            handler = context.on_update(name)(partial(self._on_update, name))
+            handler = context.on_update(self._runs.codecs.update(name))(
+                partial(self._on_update, name)
+            )
             if command.validates:
                 handler.validator(partial(self._read, events.Validate, name))
 
@@ -460,12 +465,19 @@ class HostedRun:
             case commands.SetSearch():
                 context.set_search(*search_changes(command.attributes))
             case commands.WriteItem():
-                Stream[Any](command.stream).write_sync(value_of(command.value))
+                assert self._operations is not None, "an evicted run takes no turn"
+                value = self._operations.input_of(command.value)
+                self._runs.codecs.stream(command.stream).write_sync(value)
             case commands.SetStatus():
                 context.set_status_text(command.text)
             case commands.Log():
                 getattr(context.log, command.level)("%s", command.text)
             case commands.DeferUpdates():
                 context.defer_updates()
+            case commands.Unread():
+                signals = self.activation.run_state.signals
+                if signals is None or command.number not in signals.received:
+                    raise ValueError(f"the run has no signal with the number {command.number}")
+                self.activation.unseen.numbers.add(command.number)
             case _:
                 self._pipe.refuse(f"the command {command.__struct_config__.tag!r} out of place")

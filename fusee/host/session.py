@@ -14,11 +14,13 @@ import msgspec
 
 from fusee.base.durations import seconds, to_us
 from fusee.base.errors import ConfigError, FuseeError, KeyMissing
+from fusee.base.language import become_host
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.embed.arguments import cluster_of, is_server_url, resolve_cipher, resolve_config
 from fusee.embed.engine import Engine, backend_opener
 from fusee.host.attempts import Attempts
+from fusee.host.codecs import Codecs
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe
 from fusee.host.time_skipping import SkippingClock
@@ -54,6 +56,7 @@ class _Version(msgspec.Struct):
 
 def serve() -> None:
     """Serve the parent process on the standard input and output, and then end this process."""
+    become_host()
     for number in (signal.SIGINT, signal.SIGTERM):  # A terminal or a supervisor signals both.
         signal.signal(number, signal.SIG_IGN)
     output = os.dup(1)
@@ -66,7 +69,9 @@ async def _serve(input_fd: int, output_fd: int) -> None:
     pipe = Pipe(input_fd, output_fd, asyncio.get_running_loop())
     opening = _read_open(pipe)
     try:
-        attempts = Attempts(pipe, opening.clock)
+        attempts = Attempts(
+            pipe, opening.clock, Codecs(is_plain="plain_values" in opening.features)
+        )
         if opening.replay is None:
             await Session(pipe, attempts, opening).run()
             last: outgoing.AnyMessage = outgoing.Closed()
@@ -146,7 +151,7 @@ class Session:
         self._engine = self._create_engine(opening, workflows)
         # The program has the key, so `web.decrypt` does not concern it.
         target = EngineTarget(self._runtime, self._progress, decrypts=True)
-        self._calls = Calls(pipe, target, self._until_open)
+        self._calls = Calls(pipe, attempts.codecs, target, self._until_open)
         self._close: asyncio.Future[incoming.Close] = pipe.loop.create_future()
         self._tasks: set[asyncio.Task[None]] = set()
         attempts.runtime_of = self._opened_runtime

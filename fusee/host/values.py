@@ -11,7 +11,7 @@ from msgspec import Raw
 from fusee.base.errors import RetriesExhausted, StepFailed
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.host.messages.terms import Error, RetryFields
-from fusee.record.codec.payload import codec_for
+from fusee.record.failure.exact_fields import DATA_MARK, keep_fields, with_exact_fields
 from fusee.record.failure.recorded import STACK_MARK, TRACEBACK_MARK, text_of
 from fusee.sdk.limits import Limit, RateLimit
 from fusee.sdk.ops.search import SearchKey
@@ -22,9 +22,6 @@ from fusee.web.api.search_values import Search, changes_of
 if TYPE_CHECKING:
     from fusee.host.messages.terms import LimitFields, QueueFields
     from fusee.sdk.ops.search import SearchChange
-
-_DATA = "Data: "
-_ANY = codec_for(Any, where="the value")
 
 
 class _Absent:
@@ -37,19 +34,14 @@ class _Absent:
 ABSENT: Any = _Absent()
 
 
-def value_of(raw: Raw) -> Any:
-    """Return a value of the program's. Raises `DecodeError`."""
-    return _ANY.decode(bytes(raw))
-
-
-def arguments_of(raw: Raw) -> tuple[Any, ...]:
-    """Return the arguments for an input, which may be absent. Raises `DecodeError`."""
-    return (value_of(raw),) if raw else ()
+def arguments_of(value: Raw) -> tuple[Raw, ...]:
+    """Return the arguments for an input, which may be absent."""
+    return (value,) if value else ()
 
 
 def raw_of(value: Any) -> Raw:
-    """Return a value as the program gets it."""
-    return Raw(_ANY.encode(value) or b"null")
+    """Return a value of the program's, or one of the engine's own, as the program gets it."""
+    return value if type(value) is Raw else Raw(msgspec.json.encode(value))
 
 
 def exception_of(error: Error, depth: int = 1) -> StepFailed:
@@ -59,7 +51,9 @@ def exception_of(error: Error, depth: int = 1) -> StepFailed:
     if error.stack:
         exception.add_note(STACK_MARK + error.stack)
     if error.data:
-        exception.add_note(_DATA + bytes(error.data).decode(errors="replace"))
+        fields = bytes(error.data).decode(errors="replace")
+        exception.add_note(DATA_MARK + fields)
+        keep_fields(exception, fields, is_exact=error.exact)
     if error.cause is not None and depth < ERROR_CHAIN_MAX:
         exception.__cause__ = exception_of(error.cause, depth + 1)
     return exception
@@ -70,14 +64,14 @@ def error_of(exception: BaseException, depth: int = 1) -> Error:
     is_foreign = isinstance(exception, StepFailed) and exception.type
     kind: str = vars(exception)["type"] if is_foreign else type(exception).__name__
     error = Error(kind.rpartition(":")[2], text_of(exception))
-    for note in getattr(exception, "__notes__", ()):
+    for note in with_exact_fields(getattr(exception, "__notes__", ()), vars(exception)):
         if note.startswith(STACK_MARK):
             error.stack = note.removeprefix(STACK_MARK)
         elif note.startswith(TRACEBACK_MARK) and "/fusee/host/" not in note:
             error.stack = error.stack or note.removeprefix(TRACEBACK_MARK)  # Of a step worker.
-        elif note.startswith(_DATA):
+        elif note.startswith(DATA_MARK):
             with suppress(msgspec.DecodeError):  # The record has cut it.
-                error.data = msgspec.json.decode(note.removeprefix(_DATA), type=Raw)
+                error.data = msgspec.json.decode(note.removeprefix(DATA_MARK), type=Raw)
     if isinstance(exception, RetriesExhausted):
         error.data = raw_of({"attempts": exception.attempts})
     if exception.__cause__ is not None and depth < ERROR_CHAIN_MAX:

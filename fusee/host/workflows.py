@@ -7,52 +7,23 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec import UNSET
 
-from fusee.base.errors import DecodeError, PayloadMismatch
 from fusee.engine.program import HoldReason, detailed
 from fusee.host.checks import checked
 from fusee.host.messages.outgoing import Turn
-from fusee.host.messages.terms import NO_VALUE, WorkflowFields
+from fusee.host.messages.terms import WorkflowFields
 from fusee.host.runs import HostedRun, Runs
-from fusee.host.values import ABSENT, arguments_of, queue_of, raw_of
+from fusee.host.signatures import WorkflowSignature
+from fusee.host.values import ABSENT, queue_of
 from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
-
-    from msgspec import Raw
-
     from fusee.host.attempts import Attempts
     from fusee.host.messages.commands import AnyCommand
     from fusee.host.messages.events import Check
     from fusee.host.messages.incoming import Open
     from fusee.host.pipe import Pipe
-
-
-class _OptionalInput(CallSignature):
-    """The signature of a workflow that may be started with or without its one input."""
-
-    check_input: Callable[[Raw], Raw] | None = None
-    """Set if the workflow has a schema."""
-
-    def check_json(self, data: bytes) -> bytes:
-        """See `CallSignature.check_json`. Each start from outside a workflow comes through here."""
-        payload = super().check_json(data)
-        if self.check_input is None:
-            return payload
-        args, kwargs = self.decode_call(payload)
-        given = [raw_of(one) for one in (*args, *kwargs.values()) if one is not ABSENT]
-        try:
-            return self.check(arguments_of(self.check_input(given[0] if given else NO_VALUE)), {})
-        except DecodeError as error:
-            raise PayloadMismatch(f"{self.where}: {error}") from None
-
-    def _mismatch(self, text: str) -> Exception:
-        return PayloadMismatch(f'{text}; {self.where} takes {{"input": VALUE}}')
-
-    def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
-        return [placed for placed in super()._place(args, kwargs) if placed[1] is not ABSENT]
 
 
 class HostedWorkflow(Workflow[Any, Any]):
@@ -65,6 +36,7 @@ class HostedWorkflow(Workflow[Any, Any]):
         retention = RETENTION_S if fields.retention is UNSET else fields.retention
         queue = None if fields.queue is None else queue_of(fields.queue)
         function: Any = run
+        self._codecs = runs.codecs
         exchange = partial(_outside_runs, runs.pipe)
         self._check_input = None if schema is None else partial(checked, exchange, schema)
         super().__init__(function, fields.name, fields.version, (), retention, queue)
@@ -72,7 +44,7 @@ class HostedWorkflow(Workflow[Any, Any]):
     @cached_property
     def signature(self) -> CallSignature:
         """See `Workflow.signature`."""
-        signature = _OptionalInput(self.fn, skip_first=True, name=self.name)
+        signature = WorkflowSignature(self.fn, self._codecs, self.name)
         signature.check_input = self._check_input
         return signature
 

@@ -238,23 +238,24 @@ class Op(OperationFuture[T]):
 class WaitOp(Op[T]):
     """A wait for a signal. The signal is listed in `unseen` until the code reads it (CN-8)."""
 
-    __slots__ = ("_signal", "unseen")
+    __slots__ = ("signal_number", "unseen")
 
     unseen: UnseenSignals
-    _signal: int
+    signal_number: int
 
     def arrive(self, arrival: OpResult) -> None:
         """Complete the wait with its signal or its timeout."""
         is_awaited = bool(cast("Any", self)._callbacks)
         super().arrive(arrival)
-        if arrival.outcome is Outcome.SIGNAL and not is_awaited:
-            self._signal = arrival.number
-            self.unseen.numbers.add(arrival.number)
+        if arrival.outcome is Outcome.SIGNAL:
+            self.signal_number = arrival.number
+            if not is_awaited:
+                self.unseen.numbers.add(arrival.number)
 
     def _note_read(self, *, takes: bool) -> None:
         # Only within a turn, because a replay does not repeat what a query handler read (J-7).
         if self.unseen.numbers and self.owner.loop.turn_thread_id:
-            self.unseen.note_read(getattr(self, "_signal", 0), self.name, takes=takes)
+            self.unseen.note_read(getattr(self, "signal_number", 0), self.name, takes=takes)
 
     def done(self) -> bool:
         """Return whether the wait is over. This counts as a read: a signal may have no value."""

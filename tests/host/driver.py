@@ -4,6 +4,7 @@ import itertools
 import json
 import queue
 import random
+import re
 import subprocess
 import sys
 import threading
@@ -11,6 +12,7 @@ import time
 import uuid
 from collections import defaultdict
 from contextlib import suppress
+from dataclasses import dataclass
 
 HANG_S = 120
 ABSENT = object()
@@ -35,6 +37,18 @@ class Stopped(Exception):
 class Continue:
     def __init__(self, value):
         self.value = value
+
+
+@dataclass(frozen=True)
+class Number:
+    """A number that is written with exactly these digits."""
+
+    digits: str
+
+
+def dumps(message):
+    text = json.dumps(message, default=lambda number: f"<digits {number.digits}>")
+    return re.sub(r'"<digits ([^>]+)>"', r"\1", text)
 
 
 def error_of(exception):
@@ -199,7 +213,8 @@ class Program:
 
     arguments = ("-m", "fusee.cli", "host")
 
-    def __init__(self, workflows, **fields):
+    def __init__(self, workflows, keeps_digits=False, **fields):
+        self._parse_float = Number if keeps_digits else float
         self.workflows = {workflow.__name__: workflow for workflow in workflows or ()}
         self.runs, self.attempts, self.received = {}, {}, []
         self.most_turns_in_a_read = 0
@@ -215,7 +230,7 @@ class Program:
         self.first = self.news.get(timeout=HANG_S)
 
     def send(self, kind, **fields):
-        self.write(json.dumps({"type": kind, **fields}).encode() + b"\n")
+        self.write(dumps({"type": kind, **fields}).encode() + b"\n")
 
     def write(self, data):
         with self._lock:
@@ -229,7 +244,7 @@ class Program:
         partial = b""
         while data := self.process.stdout.read1():
             *lines, partial = (partial + data).split(b"\n")
-            messages = [json.loads(line) for line in lines]
+            messages = [json.loads(line, parse_float=self._parse_float) for line in lines]
             turns = sum(message["type"] == "turn" for message in messages)
             self.most_turns_in_a_read = max(self.most_turns_in_a_read, turns)
             for message in messages:

@@ -188,6 +188,12 @@ class DeferUpdates(Command, tag="defer_updates"):
     """Leaves further updates to the next run."""
 
 
+class Unread(Command, tag="unread"):
+    """Leaves a signal to the next run, because the code has not got it."""
+
+    number: int
+
+
 class Handled(Command, tag="handled"):
     """The end of a handler."""
 
@@ -232,5 +238,5 @@ End = Return | Fail | Cancelled | Continue
 AnyCommand = (
     (Step | Sleep | Wait | AwaitCompletion | StartChild | ChildStarted | Send | CancelRun)
     | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log)
-    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Handled | Answer | End)
+    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | Handled | Answer | End)
 )

@@ -46,6 +46,8 @@ class Result(Delivery, tag="result"):
     error: Error | None = None
     timed_out: bool = False
     """The timeout of a `wait` has passed."""
+    number: int | None = None
+    """The number of the signal that a `wait` has got, for the command `unread`."""
 
 
 class HandlerCall(Delivery):
@@ -58,6 +60,9 @@ class HandlerCall(Delivery):
 
 class Signal(HandlerCall, tag="signal"):
     """Calls the handler of a signal."""
+
+    number: int
+    """The number of the signal, for the command `unread`."""
 
 
 class Update(HandlerCall, tag="update"):

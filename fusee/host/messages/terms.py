@@ -10,7 +10,7 @@ from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.step_task import OnCancel
 
 PROTOCOL = 1
-FEATURES: tuple[str, ...] = ()
+FEATURES = ("plain_values",)
 """The additions to this version that the host offers in `hello`."""
 NO_VALUE = Raw()
 """The default of a value that is left out."""
@@ -37,6 +37,8 @@ class Error(msgspec.Struct, omit_defaults=True):
     stack: str | None = None
     data: Raw = NO_VALUE
     cause: "Error | None" = None
+    exact: bool = False
+    """From the program: `data` is the application's own, so workflow code gets it without masks."""
 
 
 class Fields(msgspec.Struct, forbid_unknown_fields=True):

@@ -105,6 +105,8 @@ class SignalHandlers:
         self.running: dict[WorkflowTask[object], bool] = {}
         """The tasks of the handlers that have not ended, and whether Fusee has cancelled each."""
         self._is_registering = False
+        self.number = 0
+        """The number of the signal that a handler has got last."""
 
     def close(self) -> None:
         """Drop all handlers, because the run's code has left memory."""
@@ -158,6 +160,7 @@ class SignalHandlers:
             return None  # The engine sets it aside and logs that, after this turn (SG-7).
         position = self._schedule_buffered(oldest, oldest.at_us)
         signals.take(oldest.name)
+        self.number = oldest.number
         machine.out.append(
             Completed(position, Outcome.SIGNAL, machine.now_us, number=oldest.number)
         )
@@ -178,6 +181,7 @@ class SignalHandlers:
         delivery = history.deliveries.popleft()
         signal = history.signals[delivery.number]
         self._schedule_buffered(signal, delivery.at_us)
+        self.number = delivery.number
         handler = self.by_name[call.name]
         value = self._decode_recorded(handler, signal.payload)
         if value is UNDECODED:
@@ -205,6 +209,7 @@ class SignalHandlers:
         if machine.replaying and machine.schedule(OpKind.WAIT, handler.name, b"") is not None:
             value = self._decode_recorded(handler, arrival.payload)
         if value is not UNDECODED:
+            self.number = arrival.number
             record_value(machine, arrival.position, handler.codec, arrival.payload, value)
             machine.size_bytes += len(arrival.payload)
             activation.loop.call_soon(self._call, handler, value, context=self._variables.copy())

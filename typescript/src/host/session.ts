@@ -6,6 +6,7 @@ import { ConfigError, EngineStopped } from "../errors.js";
 import { errorOfApi } from "../failures.js";
 import { wireOptions } from "../options.js";
 import { storable } from "../schema.js";
+import { now } from "../timers.js";
 import { decode, encode } from "../values.js";
 import { Context } from "../workflow/context.js";
 import { type Answer, answerOf, Execution } from "../workflow/execution.js";
@@ -23,7 +24,7 @@ import {
 
 /** How the program finds the host. */
 export interface HostOptions {
-  /** The path of `fusee`, or a list such as `["uv", "run", "fusee"]`. The default is the variable `FUSEE_COMMAND`, or else `fusee` on the `PATH`. */
+  /** The path of `fusee`, or a list such as `["uv", "run", "fusee"]`. The default is the variable `FUSEE_COMMAND`, then the bundle of the platform package, then `fusee` on the `PATH`. */
   command?: string | readonly string[];
 }
 
@@ -49,7 +50,7 @@ export class Session {
   readonly #open: object;
   readonly #workflows = new Map<string, AnyWorkflow>();
   readonly #executions = new Map<number, Execution>();
-  readonly #attempts = new Attempts((message) => this.host.send(message));
+  readonly #attempts: Attempts;
   #inbox: (Incoming | EarlyTurn)[] = [];
   #handling: Promise<void> | undefined;
   #fatal: Error | undefined;
@@ -57,7 +58,7 @@ export class Session {
 
   /** Starts a host. `open` has the fields of that message, except for the workflows. */
   constructor(
-    { command }: HostOptions,
+    { command, threads }: HostOptions & { threads?: number },
     workflows: readonly AnyWorkflow[] | undefined,
     open: object,
   ) {
@@ -75,6 +76,7 @@ export class Session {
     const checked = workflows?.flatMap((one, index) => (one.schema ? [index] : []));
     // The copy makes options that have no JSON form fail here, before a process is started.
     this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
+    this.#attempts = new Attempts((message) => this.host.send(message), threads);
     this.host = new HostProcess(command, (messages) => this.#receive(messages));
     void this.host.ended.then((error) => this.#end(error));
   }
@@ -116,7 +118,7 @@ export class Session {
           this.host.send({
             type: "open",
             protocol: PROTOCOL,
-            clock: performance.now(),
+            clock: now(),
             ...this.#open,
           });
         } else {

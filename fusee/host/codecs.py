@@ -1,0 +1,177 @@
+"""The codecs of the program's values, which stay JSON text, so that a number keeps its digits.
+
+In the host, such a value is a `Raw` in the form that the program reads and writes. Its payload is
+the same text without white space, unless the value has the key of Fusee's tags.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, cast
+
+import msgspec
+from msgspec import Raw
+
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
+from fusee.record.codec.exact import KEY, MARK, may_have_tag
+from fusee.record.codec.payload import Codec, codec_for, too_large
+from fusee.record.codec.tags import ANY
+from fusee.sdk.messages import Query, Signal, Update
+from fusee.sdk.streams import Stream
+
+if TYPE_CHECKING:
+    from fusee.record.codec.plan import JsonSource
+
+NULL = Raw(b"null")
+_NAMES_MAX = 1024
+"""For how many names of each kind the codecs are kept."""
+_ANY = codec_for(Any, where="the value")
+_TAG_KEY = re.compile(rb'"\$fusee"\s*:')
+_parse_with_digits = msgspec.json.Decoder(float_hook=Raw).decode
+
+
+def has_tag_key(data: bytes) -> bool:
+    """Return whether an object in a JSON text may have the key of Fusee's tags."""
+    return may_have_tag(data) and _TAG_KEY.search(data) is not None
+
+
+def without_tags(data: bytes) -> bytes:
+    """Return a JSON text in which each of Fusee's tags is replaced by its plain form."""
+    return msgspec.json.encode(_plain(_parse_with_digits(data))) if has_tag_key(data) else data
+
+
+def rounded(value: Raw) -> Raw:
+    """Return a checked value as Python writes it after reading it."""
+    return Raw(msgspec.json.encode(msgspec.json.decode(value)))
+
+
+def _plain(tree: Any) -> Any:
+    if type(tree) is list:
+        return [_plain(item) for item in cast("list[Any]", tree)]
+    if type(tree) is not dict:
+        return tree
+    members = cast("dict[str, Any]", tree)
+    tag: Any = members.get(KEY) if len(members) == 1 else None
+    match tag:
+        case ["dict", dict()]:
+            members = tag[1]
+        case ["object", _, _]:
+            return _plain(tag[2])
+        case [str(), _] | ["exact", _, _]:
+            return _plain(tag[1])
+        case _:
+            pass
+    return {key: _plain(item) for key, item in members.items()}
+
+
+def _escaped(tree: Any) -> Any:
+    if type(tree) is list:
+        return [_escaped(item) for item in cast("list[Any]", tree)]
+    if type(tree) is not dict:
+        return tree
+    members = {key: _escaped(item) for key, item in cast("dict[str, Any]", tree).items()}
+    return {KEY: ("dict", members)} if KEY in members else members
+
+
+class RawCodec(Codec):
+    """Converts between a payload and a value of the program's. It takes only checked values."""
+
+    __slots__ = ("_is_plain", "_limit")
+
+    def __init__(self, where: str, limit: int, *, is_plain: bool) -> None:
+        """With `is_plain`, the program neither reads nor writes Fusee's tags."""
+        super().__init__(Any, ANY, where, limit)
+        self._is_plain, self._limit = is_plain, limit
+        self.encode, self.roundtrip = self._encode, self._roundtrip
+        self.decode = self.decode_stored = self._decode
+        self.snapshot = self.snapshot_argument = self._snapshot
+
+    def decode_from(self, source: JsonSource, data: bytes) -> Raw:
+        """See `Codec.decode_from`. No source has further checks."""
+        return self._decode(data)
+
+    def _decode(self, payload: bytes | memoryview) -> Raw:
+        data = bytes(payload)
+        if not has_tag_key(data):
+            return Raw(data) if data else NULL
+        if self._is_plain:
+            return Raw(without_tags(data))
+        return Raw(_ANY.encode(_ANY.decode(data)) or b"null")
+
+    def _encode(self, value: Any) -> bytes:
+        if type(value) is not Raw:
+            return _ANY.encode(value)  # None, or the absent input, which it refuses.
+        data = bytes(value)
+        if not has_tag_key(data):
+            data = msgspec.json.format(data, indent=-1) if data[:1] in (b"{", b"[") else data
+        elif self._is_plain:
+            data = msgspec.json.encode(_escaped(_parse_with_digits(data)))
+        else:
+            data = _ANY.encode(_ANY.decode(data))
+        if len(data) > self._limit:
+            raise too_large(len(data), self._limit, self.where)
+        return b"" if data == b"null" else data
+
+    def _roundtrip(self, value: Any) -> tuple[bytes, Raw]:
+        payload = self._encode(value)
+        return payload, self._decode(payload)
+
+    def _snapshot(self, value: Any) -> tuple[bytes, Raw] | None:
+        if type(value) is not Raw:
+            return None
+        payload, copied = self._roundtrip(value)
+        return payload or b"null", copied
+
+
+class Codecs:
+    """The codecs of one program, and the signals, queries, updates and streams that use them."""
+
+    def __init__(self, *, is_plain: bool) -> None:
+        self.is_plain = is_plain
+        """Whether the program has chosen the feature `plain_values`."""
+        self.value = self.codec("the value")
+        self.details = self.codec("the details of a heartbeat", HEARTBEAT_DETAILS_BYTES_MAX)
+        self.item = self.codec("an item of a stream", ITEM_BYTES_MAX)
+        self.signal = lru_cache(_NAMES_MAX)(self._signal)
+        self.query = lru_cache(_NAMES_MAX)(self._query)
+        self.update = lru_cache(_NAMES_MAX)(self._update)
+        self.stream = lru_cache(_NAMES_MAX)(self._stream)
+
+    def codec(self, where: str, limit: int = PAYLOAD_BYTES_MAX) -> RawCodec:
+        """Return a new codec. `where` names its value in errors."""
+        return RawCodec(where, limit, is_plain=self.is_plain)
+
+    def checked(self, value: Raw) -> Raw:
+        """Return a value that the program has sent, or raise `DecodeError`.
+
+        The engine's reports could not read a number such as `1e400`, or a tag that is none.
+        """
+        data = bytes(value)
+        # No decoder looks for a tag in a text without this mark.
+        _ANY.decode(data.replace(MARK, b'""') if self.is_plain else data)
+        return value
+
+    def report(self, data: bytes) -> bytes:
+        """Return JSON that has payloads in it, as the program gets it."""
+        return without_tags(data) if self.is_plain else data
+
+    def _signal(self, name: str) -> Signal[Any]:
+        signal = Signal[Any](name)
+        signal.codec = self.codec(f"signal '{name}'")
+        return signal
+
+    def _query(self, name: str) -> Query[Any, Any]:
+        query, codec = Query[Any, Any](name), self.codec(f"query '{name}'")
+        query.codecs = codec, codec
+        return query
+
+    def _update(self, name: str) -> Update[Any, Any]:
+        update, where = Update[Any, Any](name), f"update '{name}'"
+        update.codecs = self.codec(where), self.codec(f"result of {where}")
+        return update
+
+    def _stream(self, name: str) -> Stream[Any]:
+        stream = Stream[Any](name)
+        stream.codec = self.codec(f"item of stream '{name}'", ITEM_BYTES_MAX)
+        return stream

@@ -1,0 +1,98 @@
+"""The signatures of the program's workflows and steps. Each takes one input, or none."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.base.errors import DecodeError, PayloadMismatch
+from fusee.host.messages.terms import NO_VALUE
+from fusee.host.values import ABSENT, arguments_of
+from fusee.record.codec.members import read_members
+from fusee.record.codec.signature import CallSignature
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from inspect import Parameter
+
+    from msgspec import Raw
+
+    from fusee.host.codecs import Codecs
+
+
+class _RawSignature(CallSignature):
+    """A signature whose input and result stay JSON."""
+
+    def __init__(
+        self, fn: Callable[..., Any], codecs: Codecs, *, skip_first: bool, name: str = ""
+    ) -> None:
+        self._codecs = codecs
+        super().__init__(fn, skip_first=skip_first, name=name)
+        self.result_codec = codecs.codec(self.result_codec.where)
+
+    def _typed(self, index: int, parameter: Parameter, annotation: Any) -> Any:
+        param = super()._typed(index, parameter, annotation)
+        codec = self._codecs.codec(param.codec.where)
+        return msgspec.structs.replace(param, codec=codec, annotated=True)
+
+
+class StepSignature(_RawSignature):
+    """The signature of a step of the program, or of a step that it sends to a pool."""
+
+    def __init__(self, fn: Callable[..., Any], codecs: Codecs) -> None:
+        super().__init__(fn, codecs, skip_first=False)
+
+    def snapshot_call(
+        self, args: tuple[Any, ...], kwargs: dict[str, Any], is_retried: bool = False
+    ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
+        """See `CallSignature.snapshot_call`. Nothing can change the input."""
+        return super().snapshot_call(args, kwargs)
+
+    def copy_call(
+        self, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """See `CallSignature.copy_call`. Nothing can change the input."""
+        return args, kwargs
+
+
+class WorkflowSignature(_RawSignature):
+    """The signature of a workflow of the program."""
+
+    check_input: Callable[[Raw], Raw] | None = None
+    """Set if the workflow has a schema."""
+
+    def __init__(self, fn: Callable[..., Any], codecs: Codecs, name: str) -> None:
+        super().__init__(fn, codecs, skip_first=True, name=name)
+
+    def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
+        """See `CallSignature.check`."""
+        return super().check(args, kwargs) if args or kwargs else b""
+
+    def check_json(self, data: bytes) -> bytes:
+        """See `CallSignature.check_json`. Each start from outside a workflow comes through here."""
+        try:
+            members = read_members(data) if data else {}
+        except msgspec.MsgspecError:
+            raise self._mismatch('give the arguments by name, as {"input": ...}') from None
+        given = members.pop("input", None)
+        for name in members:
+            raise self._mismatch(f"there is no parameter {name!r}")
+        try:
+            value = NO_VALUE
+            if given is not None:
+                value = self._codecs.checked(self._codecs.value.decode(bytes(given)))
+            if self.check_input is not None:
+                value = self._codecs.checked(self.check_input(value))
+            return self.check(arguments_of(value), {})
+        except DecodeError as error:
+            raise PayloadMismatch(f"{self.where}: {error}") from None
+
+    def _mismatch(self, text: str) -> Exception:
+        return PayloadMismatch(f'{text}; {self.where} takes {{"input": VALUE}}')
+
+    def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
+        return [placed for placed in super()._place(args, kwargs) if placed[1] is not ABSENT]
+
+    def _copy(self, param: Any, value: Any) -> Any:
+        return value
