@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import codecs
 import re
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
-from fusee.base.format_levels import call_at_level
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
-from fusee.record.codec.exact import may_have_tag
-from fusee.record.codec.parsed_json import is_too_deep, parse
-from fusee.record.codec.payload import codec_for, too_large
+from fusee.record.codec.exact import KEY, may_have_tag
+from fusee.record.codec.parsed_json import WIDE_BYTES_MIN, is_too_deep, parse
+from fusee.record.codec.payload import too_large
 from fusee.sdk.current import encode_details
 
 _VALUE = "the value"
 _ESCAPE = re.compile(rb"\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)", re.IGNORECASE)
 """An escape in a string. The group is a surrogate without its other half."""
+_FRACTION = re.compile(rb"[.eE][-+]?\d+\s*(?:[,\]}]|\Z)")
+"""The end of a number that is no integer, or of a text that looks like one."""
+_parse_with_digits = msgspec.json.Decoder(float_hook=msgspec.Raw).decode
 
 
 def parse_json(data: bytes) -> Any:
@@ -40,13 +42,32 @@ def parse_json(data: bytes) -> Any:
     return value
 
 
-def payload_of(value: Any, format_level: int) -> bytes:
+def with_digits(value: Any, data: bytes) -> Any:
+    """Return what `parse_json` has made of a text, but with each float as the `Raw` of its digits.
+
+    A workflow in another language may read such a number as a decimal.
+    """
+    if value is None or (len(data) >= WIDE_BYTES_MIN and not _FRACTION.search(data)):
+        return value
+    return _parse_with_digits(data.removeprefix(codecs.BOM_UTF8))
+
+
+def payload_of(value: Any) -> bytes:
     """Return the payload of a parsed JSON value: the same bytes as that value sent from Python."""
     data = b"" if value is None else msgspec.json.encode(value)
-    if may_have_tag(data):  # The codec escapes a key that looks like a tag.
-        encode = codec_for(Any, where=_VALUE).encode
-        return call_at_level(format_level, encode, msgspec.json.decode(data))
+    if may_have_tag(data):
+        data = msgspec.json.encode(_escaped(value))
     return _within(PAYLOAD_BYTES_MAX, data, _VALUE)
+
+
+def _escaped(value: Any) -> Any:
+    """Wrap each object that looks like a tag, as the codec does. The codec takes no `Raw`."""
+    if isinstance(value, list | tuple):
+        return [_escaped(item) for item in cast("list[Any]", value)]
+    if not isinstance(value, dict):
+        return value
+    members = {key: _escaped(item) for key, item in cast("dict[str, Any]", value).items()}
+    return {KEY: ("dict", members)} if KEY in members else members
 
 
 def completion_payload_of(value: Any) -> bytes:

@@ -96,7 +96,7 @@ def test_a_parsed_value_has_the_bytes_of_one_from_python(value, is_wide):
     assert completion_payload_of(parsed) == encode_value(value)
     assert details_of(parsed) == encode(value)
     for level in (INITIAL_LEVEL, NEWEST_LEVEL):
-        assert payload_of(parsed, level) == call_at_level(level, encode, value)
+        assert payload_of(parsed) == call_at_level(level, encode, value)
 
 
 @pytest.mark.parametrize(("opening", "closing"), [(b"[", b"]"), (b'{"a":', b"}")])

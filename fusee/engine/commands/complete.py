@@ -23,6 +23,7 @@ from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.ops.completion import record_outcome
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import FinishedRun, RunState, newest_records
+from fusee.record.codec.exact import is_same_json
 from fusee.record.completion_token import decode_input
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
@@ -148,4 +149,4 @@ def _is_same(completed: Completed, outcome: Outcome, payload: bytes) -> bool:
         return False
     if outcome is Outcome.FAILURE:  # A repeated failure may have another traceback.
         return describe_failure(completed.payload) == describe_failure(payload)
-    return completed.payload == payload
+    return is_same_json(completed.payload, payload)

@@ -90,11 +90,28 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     if type(recorded) is Unreadable:
         return True
     if recorded == given or run_level >= FormatLevel.EXACT_PAYLOADS:
-        return recorded == given
+        return is_same_json(recorded, given)
     try:
         return _sorted(recorded) == _sorted(plain_payload(given))
     except (ValueError, RecursionError):
         return False
+
+
+def is_same_json(one: bytes, other: bytes) -> bool:
+    """Return whether two payloads differ at most in digits that a float lacks, as in 19.90.
+
+    The HTTP API keeps those digits, but a client in Python and an older release do not.
+    """
+    if one == other:
+        return True
+    try:
+        return _rewritten(one) == _rewritten(other)
+    except (ValueError, RecursionError):
+        return False
+
+
+def _rewritten(payload: bytes) -> bytes:
+    return msgspec.json.encode(msgspec.json.decode(payload))
 
 
 def _sorted(payload: bytes) -> bytes:

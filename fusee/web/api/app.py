@@ -23,9 +23,9 @@ from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.client.actor import acting_as
 from fusee.record.failure.encode import encode_failure
-from fusee.record.failure.recorded import STACK_MARK, FailureInfo, text_of
-from fusee.record.failure.report import FailureReader
+from fusee.record.failure.recorded import STACK_MARK, text_of
 from fusee.web.api import PREFIX
+from fusee.web.api.failures import RaisedError, raised_error_of
 from fusee.web.api.openapi import openapi_document
 from fusee.web.api.route import GENERATED_KEY_PREFIX, IDEMPOTENCY_HEADER, ApiCall
 from fusee.web.api.routes import ROUTES, steps
@@ -127,11 +127,13 @@ async def answer_route(
         data: bytes = (await request.receive())["body"]  # The guard has joined its parts.
         if route.role is None and data:
             await check_token(target, path["token"])
-        body = _body(route, data)
+        # It is read as JSON whatever its content type, as `curl -d` needs.
+        parsed = parse_json(data) if data.strip() else None
+        body = _body(route, parsed)
         reason = getattr(body, "reason", "") or getattr(parameters, "reason", "")
         with acting_as(identity.name, reason) if route.role is Role.OPERATE else nullcontext():
             given = request.scope["headers"]
-            call = ApiCall(target, path, parameters, body, key, identity, jobs, given)
+            call = ApiCall(target, path, parameters, body, key, identity, jobs, given, data, parsed)
             work = route.handler(call)
             answer = await (_while_connected(request, work) if route.ends_with_client else work)
         if isinstance(answer, StreamEvents):
@@ -149,7 +151,7 @@ async def answer_route(
         return _error(status, type(error).__name__, message, headers, _cause_of(error))
 
 
-def _cause_of(error: Exception) -> FailureInfo | None:
+def _cause_of(error: Exception) -> RaisedError | None:
     """Return the error of a handler or a validator in a host's program, for its SDK to rebuild."""
     cause = error.__cause__
     if cause is None or not isinstance(error, (QueryFailed, UpdateFailed, UpdateRejected)):
@@ -157,7 +159,7 @@ def _cause_of(error: Exception) -> FailureInfo | None:
     for one in (cause, cause.__cause__):  # The host wraps the error of a query or a validator.
         notes: list[object] = getattr(one, "__notes__", [])
         if one is not None and any(str(note).startswith(STACK_MARK) for note in notes):
-            return FailureReader().read(encode_failure(one.with_traceback(None)))
+            return raised_error_of(encode_failure(one.with_traceback(None)))
     return None
 
 
@@ -212,9 +214,7 @@ def _parameters(route: ApiRoute, request: Request) -> msgspec.Struct:
         raise ValueError(f"invalid query parameters: {error}; this route takes: {known}") from None
 
 
-def _body(route: ApiRoute, data: bytes) -> Any:
-    """Return the body. It is read as JSON whatever its content type, as `curl -d` needs."""
-    value = parse_json(data) if data.strip() else None
+def _body(route: ApiRoute, value: Any) -> Any:
     if route.body is None and value not in (None, {}):
         # Ignoring it would lose a reason, or select other runs than the client means.
         known = ", ".join(route.parameters.__struct_fields__) or "none"
@@ -267,7 +267,7 @@ def _refusal(denied: AccessDenied) -> Response:
 
 
 def _error(
-    status: int, kind: str, message: str, headers: dict[str, str], cause: FailureInfo | None = None
+    status: int, kind: str, message: str, headers: dict[str, str], cause: RaisedError | None = None
 ) -> Response:
     text = message.encode(errors="backslashreplace").decode()
     return _json(status, ErrorResponse(ErrorDetail(kind, text), cause), headers)

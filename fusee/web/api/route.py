@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import msgspec
@@ -14,7 +15,7 @@ from fusee.base.limits import WEB_WAIT_S_MAX
 from fusee.base.names import check_id, check_name
 from fusee.record.codec.exact import plain_payload
 from fusee.web.api.schemas import NoParameters
-from fusee.web.values import payload_of
+from fusee.web.values import payload_of, with_digits
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -51,6 +52,9 @@ class ApiCall(Generic[P, B]):
     bulk_jobs: BulkJobs
     headers: Sequence[tuple[bytes, bytes]]
     """The request's headers, as ASGI has them."""
+    data: bytes
+    parsed: Any
+    """The JSON of `data`, from which `body` was made."""
 
     @property
     def workflow_id(self) -> str:
@@ -62,10 +66,15 @@ class ApiCall(Generic[P, B]):
         """The name in the path. Raises `ValueError`."""
         return check_name(self.path["name"], what="name in the path")
 
+    @cached_property
+    def sent(self) -> Any:
+        """The JSON of the body, in which numbers have their digits. Take users' values from it."""
+        return with_digits(self.parsed, self.data)
+
     @property
     def payload(self) -> bytes:
         """The payload of a body that is a value of the user's."""
-        return payload_of(self.body, self.target.format_level)
+        return payload_of(self.sent)
 
 
 @dataclass(frozen=True)

@@ -12,7 +12,7 @@ from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX, PRIORITY_MAX, REASON_C
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import PAGE_RUNS
-from fusee.record.failure.recorded import FailureInfo
+from fusee.web.api.failures import RaisedError
 
 Duration = Annotated[str | float, Meta(description='Seconds, or a text such as "10m".')]
 Ordinal = Annotated[
@@ -87,7 +87,7 @@ class ErrorResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     error: ErrorDetail
-    cause: FailureInfo | None = None
+    cause: RaisedError | None = None
 
 
 class ResultResponse(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -96,7 +96,7 @@ class ResultResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     status: RunStatus
     result: Any
     error: ErrorDetail | None
-    failure: FailureInfo | None = None
+    failure: RaisedError | None = None
 
 
 class RunSummary(msgspec.Struct, frozen=True):

@@ -166,7 +166,7 @@ async def _send(call: PageCall, action: RunAction, info: RunInfo, form: Form) ->
     """Send the request of an action, and return the parameters of the run's page that follows."""
     target, request_id = call.target, _request_id(form)
     if action.name == "signal":
-        name, payload = forms.signal_in(call, form)
+        name, payload = forms.signal_in(form)
         signal = requests.SignalRequest(info.id, info.ordinal, name, payload, request_id.hex())
         if await target.call(signal):
             raise ValueError("this form has already sent another value; open it again")

@@ -208,9 +208,7 @@ class BulkPages:
                 return self._form_page(wanted, job, form, error)
         if not job.has_begun:
             try:
-                signal = (
-                    forms.signal_in(call, form) if wanted.action.name == "signal" else ("", b"")
-                )
+                signal = forms.signal_in(form) if wanted.action.name == "signal" else ("", b"")
             except Exception as error:
                 return self._form_page(wanted, job, form, error)
             job.begin(call.target, wanted.template(request_id, signal))

@@ -63,10 +63,10 @@ def _check_digits(number: str) -> None:
         )
 
 
-def signal_in(call: PageCall, form: Form) -> tuple[str, bytes]:
+def signal_in(form: Form) -> tuple[str, bytes]:
     """Return the name and the payload of the signal in a form. Raises `ValueError`."""
     text = form.get("value", "").strip()
-    payload = payload_of(typed_json(text) if text else None, call.target.format_level)
+    payload = payload_of(typed_json(text) if text else None)
     return check_name(form.get("name", "").strip(), what="signal's name"), payload
 
 

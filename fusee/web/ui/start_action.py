@@ -84,7 +84,7 @@ def _request_of(call: PageCall, start: _Start, form: Form) -> StartRequest:
         check_id(form.get("id", "").strip(), what="workflow ID"),
         check_name(start.workflow, what="workflow's name"),
         "",
-        payload_of(arguments, level) if arguments else b"",
+        payload_of(arguments) if arguments else b"",
         hash128(forms.request_id(form).encode()),
         "fail",
         # A second run of an ID repeats its effects, so it needs the user's consent.

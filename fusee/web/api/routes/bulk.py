@@ -102,7 +102,7 @@ async def bulk_delete(call: BulkApiCall) -> BulkResponse:
 
 async def bulk_signal(call: ApiCall[BulkParameters, BulkSignalBody]) -> BulkResponse:
     """Send a signal to many runs."""
-    payload = payload_of(call.body.value, call.target.format_level)
+    payload = b"" if call.body.value is None else payload_of(call.sent["value"])
     return await _run(call, bulk.signal(call.name, payload, call.key))
 
 

@@ -21,7 +21,7 @@ async def complete(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
 
     The token is the credential. Repeating the request with the same value changes nothing.
     """
-    request = requests.CompleteRequest(_token_of(call), completion_payload_of(call.body))
+    request = requests.CompleteRequest(_token_of(call), completion_payload_of(call.sent))
     await call.target.call(request)
     return EmptyResponse()
 

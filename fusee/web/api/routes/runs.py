@@ -12,8 +12,8 @@ from fusee.api import requests
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus, status_word
 from fusee.engine.reports.tree import RunTree
 from fusee.record.failure.encode import describe_failure
-from fusee.record.failure.report import FailureReader
 from fusee.record.kinds import Status
+from fusee.web.api.failures import raised_error_of
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, json_of, wait_s_of
 from fusee.web.api.schemas import (
     ErrorDetail,
@@ -143,7 +143,7 @@ def _result_of(closed: Closed) -> ResultResponse:
     if status is Status.FAILED:
         kind, message = describe_failure(closed.payload)
         error = ErrorDetail(kind.rpartition(":")[2], message)
-        return ResultResponse(RunStatus.FAILED, None, error, FailureReader().read(closed.payload))
+        return ResultResponse(RunStatus.FAILED, None, error, raised_error_of(closed.payload))
     error = ErrorDetail(_ERROR_TYPES[status], closed.reason)
     return ResultResponse(status_word(status), None, error)
 

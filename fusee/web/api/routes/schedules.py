@@ -177,7 +177,7 @@ async def put_schedule(call: ApiCall[NoParameters, ScheduleBody]) -> PutResponse
         put.definition,
         timing=replace(put.definition.timing, rules=rules_of(_calendars(body.when))),
         workflow=check_name(body.workflow, what="workflow's name"),
-        input=payload_of(body.input, call.target.format_level) if body.input else b"",
+        input=payload_of(call.sent["input"]) if body.input else b"",
     )
     put = replace(put, definition=definition, is_plain_json=True)
     return PutResponse(await _client(call).put(call.name, put))

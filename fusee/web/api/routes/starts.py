@@ -116,7 +116,7 @@ async def _start(
         call.identity.require(Role.OPERATE)
     if body.signal and body.update:
         raise ValueError("a start takes a signal or an update, not both")
-    level, wait_s = call.target.format_level, wait_s_of(call.parameters.wait)
+    wait_s = wait_s_of(call.parameters.wait)
     options = RunOptions().updated(body.delay, body.timeout, body.timeout_grace, body.memo)
     options = with_queue(options, body.queue, body.priority, body.queue_timeout, body.queue_key)
     options = options.debounced(body.debounce, body.debounce_max).with_headers(body.headers)
@@ -125,7 +125,7 @@ async def _start(
         check_id(body.id, what="workflow ID"),
         check_name(workflow, what="workflow's name"),
         check_name(body.version, what="workflow version") if body.version else "",
-        payload_of(body.input, level) if body.input else b"",
+        payload_of(call.sent["input"]) if body.input else b"",
         hash128(call.key.encode()),
         body.on_conflict,
         body.reuse,
@@ -135,10 +135,8 @@ async def _start(
         is_id_given=not call.key.startswith(GENERATED_KEY_PREFIX),
     )
     if given := body.signal or body.update:
-        name, payload = (
-            check_name(given.name, what="message's name"),
-            payload_of(given.value, level),
-        )
+        name = check_name(given.name, what="message's name")
+        payload = payload_of(call.sent["signal" if body.signal else "update"].get("value"))
         message = StartMessage(given is body.update, name, payload, call.key, is_id_given=True)
         request = with_message(request, message)
     caller = call.target if call.parameters.wait_for_worker else StoringCaller(call.target)

@@ -97,7 +97,7 @@ async def poll_steps(call: ApiCall[NoParameters, PollBody]) -> StepsResponse:
 async def send_step_heartbeat(call: ApiCall[NoParameters, StepHeartbeatBody]) -> StepsResponse:
     """Report that an attempt of a remote step is making progress."""
     body = call.body
-    details = b"" if body.details is None else msgspec.json.encode(body.details)
+    details = b"" if body.details is None else msgspec.json.encode(call.sent["details"])
     if len(details) > HEARTBEAT_DETAILS_BYTES_MAX:
         raise too_large(len(details), HEARTBEAT_DETAILS_BYTES_MAX, "the details of a heartbeat")
     report = StepReport(body.token, False, _ciphertext(body.encrypted) or details)
@@ -115,8 +115,9 @@ async def write_step_items(call: ApiCall[NoParameters, StepWriteBody]) -> StepsR
         )
     data = _ciphertext(body.encrypted)
     if is_plain:
+        items = [WrittenItem(**one) for one in call.sent["items"]]
         try:
-            read_write(data := msgspec.json.encode({"first": body.first, "items": body.items}))
+            read_write(data := msgspec.json.encode({"first": body.first, "items": items}))
         except DecodeError as error:
             raise ValueError(str(error)) from None
     return await _ask(call, PollBody(body.worker), StepReport(body.token, False, data, True))
@@ -127,7 +128,7 @@ async def finish_step(call: ApiCall[NoParameters, FinishBody]) -> StepsResponse:
     body = call.body
     if (body.outcome is None) == (not body.encrypted):
         raise ValueError('give "outcome", as {"value": ...} or {"failure": {"message": ...}}')
-    outcome = _ciphertext(body.encrypted) or msgspec.json.encode(body.outcome)
+    outcome = _ciphertext(body.encrypted) or msgspec.json.encode(call.sent["outcome"])
     try:
         if body.outcome is not None:
             msgspec.json.decode(outcome, type=StepResult)

@@ -1,0 +1,52 @@
+"""A failure in the form from which an SDK rebuilds the error that code has raised."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+
+from fusee.record.failure.exact_fields import DATA_MARK
+from fusee.record.failure.recorded import STACK_MARK, FailureInfo, FrameInfo
+from fusee.record.failure.report import FailureReader
+
+
+class RaisedError(msgspec.Struct, frozen=True):
+    """A recorded error. It has the fields of `FailureInfo`, and two more.
+
+    `stack` and `data` are the stack and the fields of an error that a host's program has raised,
+    and otherwise null. `notes` has them too, as texts.
+    """
+
+    type: str
+    message: str
+    module: str = ""
+    frames: list[FrameInfo] = []
+    notes: list[str] = []
+    cause: RaisedError | None = None
+    context: RaisedError | None = None
+    members: list[RaisedError] = []
+    is_shortened: bool = False
+    stack: str | None = None
+    data: Any = None
+
+
+def raised_error_of(payload: bytes) -> RaisedError | None:
+    """Return a recorded failure, or None if it is encrypted."""
+    failure = FailureReader(is_for_code=True).read(payload)
+    return None if failure is None else _with_fields(failure)
+
+
+def _with_fields(failure: FailureInfo) -> RaisedError:
+    fields = msgspec.structs.asdict(failure)
+    fields["cause"] = failure.cause and _with_fields(failure.cause)
+    fields["context"] = failure.context and _with_fields(failure.context)
+    fields["members"] = [_with_fields(one) for one in failure.members]
+    for note in failure.notes:
+        if note.startswith(STACK_MARK):
+            fields["stack"] = note.removeprefix(STACK_MARK)
+        elif note.startswith(DATA_MARK):
+            with suppress(ValueError, RecursionError):  # It was cut, or Python code has added it.
+                fields["data"] = msgspec.json.decode(note.removeprefix(DATA_MARK), type=msgspec.Raw)
+    return RaisedError(**fields)
