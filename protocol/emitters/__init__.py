@@ -1,0 +1,1 @@
+"""One module for each SDK, which turns the model into files of its language."""

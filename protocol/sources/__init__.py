@@ -1,0 +1,1 @@
+"""Derive the published schemas from the declarations in the engine."""
