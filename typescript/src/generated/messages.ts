@@ -248,6 +248,8 @@ export interface Failure {
   stack?: string;
   data?: Json;
   cause?: Failure;
+  /** From the program: `data` is the application's own, so workflow code gets it without masks. */
+  exact?: boolean;
 }
 
 /** What the host gives a run's code in a turn. */
@@ -313,6 +315,7 @@ export type Command =
   | OnQueryCommand
   | OnUpdateCommand
   | DeferUpdatesCommand
+  | UnreadCommand
   | HandledCommand
   | AnswerCommand
   | ReturnCommand
@@ -346,6 +349,8 @@ export interface ResultEvent {
   error?: Failure;
   /** The timeout of a `wait` has passed. */
   timed_out?: boolean;
+  /** The number of the signal that a `wait` has got, for the command `unread`. */
+  number?: number;
   /** On replay, what the schema did with the value when the run first got it. */
   effect?: Effect;
 }
@@ -356,6 +361,8 @@ export interface SignalEvent {
   name: string;
   value: Json;
   handler: number;
+  /** The number of the signal, for the command `unread`. */
+  number: number;
   /** On replay, what the schema did with the value when the run first got it. */
   effect?: Effect;
 }
@@ -587,6 +594,13 @@ export interface OnUpdateCommand {
 /** Leaves further updates to the next run. */
 export interface DeferUpdatesCommand {
   type: "defer_updates";
+  site?: string;
+}
+
+/** Leaves a signal to the next run, because the code has not got it. */
+export interface UnreadCommand {
+  type: "unread";
+  number: number;
   site?: string;
 }
 
