@@ -65,7 +65,10 @@ ENGINE_CODES = (
 
 _REPLACE = "fusee cluster replace {name} --with ADDRESS"
 _WATCH = "fusee cluster status --watch 1"
-_RUN_WORKER = f"FUSEE_DIR={SERVER_URL} fusee run MODULE:ATTR"
+_RUN_WORKER = (
+    "run your application with the server's URL as FUSEE_DIR. For workflows in Python:"
+    f" FUSEE_DIR={SERVER_URL} fusee run MODULE:ATTR"
+)
 _CUT_OFF_PRIMARY = (
     "Workers connect only to the primary, so check the network path from their hosts to it. If"
     " they can reach the other servers of a group: fusee cluster failover"
@@ -147,8 +150,8 @@ _REMEDIES = {
     " its queue, or replace its definition. It tries again at least every 5 minutes. To see the"
     " error: fusee schedule show NAME",
     ReasonCode.STEP_STALLS_PRIMARY: "The primary tries these runs in turn, and holds the one whose"
-    " step stalls it. Give a step that keeps the interpreter lock process=True. The primaries' logs"
-    " name the runs. To see the failovers: fusee cluster history",
+    " step stalls it. If a step in Python keeps the interpreter lock, give it process=True. The"
+    " primaries' logs name the runs. To see the failovers: fusee cluster history",
     ReasonCode.QUEUE_DEADLOCK: "None of these runs can go on. Raise the bound with fusee queue set,"
     " or stop a run that has a slot in each cycle: fusee runs cancel ID",
     ReasonCode.RESTORE_PAUSED: "No run advances until you have reviewed the restored runs and"
@@ -182,8 +185,8 @@ _REMEDIES = {
 }
 _LEFT_CALLS_REMEDY = (
     "These starts or signals were acknowledged, but only a server executes them. Stop the engine,"
-    " or every replica of a group, and run a server and a worker until none is left: fusee run"
-    " MODULE:ATTR --workers 1"
+    " or every replica of a group, and run a server and a worker until none is left. For"
+    " workflows in Python: fusee run MODULE:ATTR --workers 1"
 )
 _STANDALONE_HUNG_REMEDY = (
     "Nothing commits until a write returns. Check the disk and the kernel log, and whether a"
