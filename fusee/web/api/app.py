@@ -142,7 +142,7 @@ async def answer_route(
     except AccessDenied as denied:
         return _refusal(denied)
     except Exception as error:
-        status, message = status_of(error), _with_field_names(text_of(error))
+        status, message = status_of(error), with_field_names(text_of(error))
         if status == INTERNAL_ERROR:
             LOGGER.exception("%s %s failed", route.method, route.path)
             message = "this is a bug in Fusee; please report the traceback in the server's log"
@@ -229,7 +229,7 @@ def _body(route: ApiRoute, value: Any) -> Any:
         raise ValueError(f"invalid body: {error}; its fields are: {known}") from None
 
 
-def _with_field_names(message: str) -> str:
+def with_field_names(message: str) -> str:
     """Turn advice for Python, such as `engine.options(reuse='allow')`, into a field of the body."""
     return re.sub(r"engine\.options\((\w+)='(\w+)'\)", r'"\1": "\2"', message)
 

@@ -133,10 +133,11 @@ async def get_result(call: ApiCall[WaitParameters, None]) -> ResultResponse:
         if info.status in (RunStatus.RUNNING, RunStatus.CONTINUED):
             return ResultResponse(RunStatus.RUNNING, None, None)
         _, closed = await call.target.call(requests.ResultRequest(workflow_id, info.ordinal))
-    return _result_of(closed)
+    return result_of(closed)
 
 
-def _result_of(closed: Closed) -> ResultResponse:
+def result_of(closed: Closed) -> ResultResponse:
+    """Return the answer about a run that has ended."""
     status = Status(closed.status)
     if status is Status.COMPLETED:
         return ResultResponse(RunStatus.COMPLETED, json_of(closed.payload), None)
