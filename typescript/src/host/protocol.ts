@@ -21,6 +21,15 @@ export type AttemptNews = messages.StopMessage | messages.ClosingMessage | messa
 
 export type CallNews = messages.ReplyMessage | messages.ChunkMessage;
 
+/** The members of a union that have an `id`, before the sender has chosen it. */
+type Unnumbered<T> = T extends { id: number } ? Omit<T, "id"> : never;
+
+/** A command that gets a result. */
+export type Operation = Unnumbered<Exclude<messages.Command, messages.CancelCommand>>;
+
+/** A message that gets a reply. */
+export type Question = Unnumbered<Exclude<messages.ProgramMessage, messages.AbortMessage>>;
+
 /** A message to the host, or a command in one, whose fields the compiler does not check. */
 export interface Outgoing {
   type: string;
