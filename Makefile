@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs protocol test-ansible demo-ansible test-typescript \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -322,6 +322,9 @@ test-typescript: $(DEV) $(SHOP)/dist/main.js ## lint, type-check and test the Ty
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
 	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
+
+protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
+	@$(BIN)/python -m protocol
 
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build

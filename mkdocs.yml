@@ -57,6 +57,7 @@ not_in_nav: |
   /bench/
   /cluster/
   /conformance/
+  /protocol/
   /sim/
   /tests/
   /tla/

@@ -13,7 +13,7 @@ import fusee
 ROOT = Path(__file__).parent.parent
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 PAGES += [ROOT / folder / "README.md" for folder in ("tests", "bench", "sim", "tla", "cluster")]
-PAGES += [ROOT / "conformance/README.md"]
+PAGES += [ROOT / "conformance/README.md", ROOT / "protocol/README.md"]
 PAGES += sorted((ROOT / "cluster").glob("*/README.md"))
 PAGES += [ROOT / "ansible/README.md", *sorted((ROOT / "examples").glob("*/README.md"))]
 SOURCES = sorted((ROOT / "fusee").rglob("*.py"))

@@ -50,7 +50,8 @@ ROTATING = (
         4.3,
         "make test-real",
         "fusee/cli fusee/embed fusee/executor fusee/host fusee/runtime fusee/step_worker fusee/web"
-        " conformance docs examples tests/cli tests/examples tests/host tests/support .ci/ci",
+        " conformance docs examples protocol tests/cli tests/examples tests/host tests/protocol"
+        " tests/support .ci/ci",
     ),
     Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
     Stage("manual", 0.8, "make docs", "docs mkdocs.yml"),
