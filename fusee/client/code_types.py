@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 from contextlib import suppress
+from functools import reduce
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -54,7 +55,8 @@ def code_types(registry: Registry) -> CodeTypes:
         found.workflows[workflow.name] = CallTypes(schema, returned, workflow.version, description)
     for table, name, schema, result in messages:
         _add(table, name, CallTypes(schema, builder.result_schema(result) if result else {}))
-    return replace(found, definitions=builder.definitions)
+    found = replace(found, definitions=builder.definitions)
+    return reduce(merged, registry.declared_types, found)
 
 
 def merged(first: CodeTypes, second: CodeTypes) -> CodeTypes:

@@ -17,6 +17,7 @@ from fusee.sdk.step import limits_among
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
+    from fusee.api.code_types import CodeTypes
     from fusee.sdk.interceptors import Interceptor, InterceptorChain
 
 LOGGER = logger("fusee")
@@ -33,6 +34,8 @@ class Registry:
         interceptors: Iterable[Interceptor] = (),
     ) -> None:
         self.interceptors = chain_of(interceptors)
+        self.declared_types: list[CodeTypes] = []
+        """The types of code that has no annotations, because it is in a host's program."""
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
         self._chosen: dict[tuple[str, str | None], str] = {}
         if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]
