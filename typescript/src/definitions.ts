@@ -4,6 +4,7 @@ import type { ErrorClass } from "./failures.js";
 import { checkOptions, type Duration, type Queue, type StepOptions } from "./options.js";
 import type { Schema } from "./schema.js";
 import type { StepContext } from "./steps/attempt.js";
+import { threadModule } from "./steps/threads/messages.js";
 import type { Context } from "./workflow/context.js";
 
 declare const types: unique symbol;
@@ -27,6 +28,11 @@ export interface Checked<Input> {
   schema?: Schema<Input>;
 }
 
+interface Threaded {
+  /** Runs the function in a worker thread. Give the module that exports the step: `import.meta.url` or `__filename`. */
+  thread?: string | URL;
+}
+
 export interface WorkflowOptions<Input> extends Checked<Input> {
   /** The default is `"1"`. */
   version?: string;
@@ -36,6 +42,11 @@ export interface WorkflowOptions<Input> extends Checked<Input> {
   queue?: Queue;
   /** An error of these classes holds the run until you deploy other code, instead of failing it. */
   holdOn?: readonly ErrorClass[];
+  /**
+   * With `true`, a cancelled run or a lost branch of `ctx.race` begins nothing outside `ctx.shield`.
+   * With `false`, it may go on. Without the option it may too, and the log warns.
+   */
+  stopOnCancel?: boolean;
 }
 
 /** A workflow that a client can start, whether or not this program has its code. */
@@ -53,6 +64,8 @@ export interface Workflow<Input, Output> extends WorkflowRef<Input, Output> {
 
 export interface Step<Input, Output> extends Definition<"step", Input, Output> {
   readonly options: StepOptions;
+  /** The URL of the module from which a thread loads the step. */
+  readonly thread?: string | undefined;
   /** Absent if only a step worker has the function. */
   readonly code?: (input: Input, s: StepContext) => Output | Promise<Output>;
 }
@@ -65,6 +78,8 @@ export interface Stream<Item> extends Definition<"stream", Item, Item> {}
 // biome-ignore lint/suspicious/noExplicitAny: a list holds workflows of different input types.
 export type AnyWorkflow = Workflow<any, unknown>;
 export type AnyStep = Step<never, unknown>;
+
+const WORKFLOW_OPTIONS = ["version", "retention", "queue", "holdOn", "schema", "stopOnCancel"];
 
 function named<Kind extends string>(kind: Kind, name: string): { kind: Kind; name: string } {
   if (typeof name !== "string" || name === "" || !name.isWellFormed()) {
@@ -92,8 +107,11 @@ export function workflow<Input = void, Output = void>(
 ): Workflow<Input, Output> {
   const definition = named("workflow", name);
   checkCode("workflow", code);
-  checkOptions("workflow()", options, ["version", "retention", "queue", "holdOn", "schema"]);
-  const { version = "1", schema } = options;
+  checkOptions("workflow()", options, WORKFLOW_OPTIONS);
+  const { version = "1", schema, stopOnCancel = false } = options;
+  if (typeof stopOnCancel !== "boolean") {
+    throw new TypeError(`stopOnCancel must be true or false, not ${stopOnCancel}`);
+  }
   return { ...definition, version, schema, options, code };
 }
 
@@ -110,11 +128,11 @@ export function pythonWorkflow<Input extends object | void = void, Output = void
 export function step<Input = void, Output = void>(
   name: string,
   code: (input: Input, s: StepContext) => Output | Promise<Output>,
-  { schema, ...options }: StepOptions & Checked<Input> = {},
+  { schema, thread, ...options }: StepOptions & Checked<Input> & Threaded = {},
 ): Step<Input, Output> {
   const definition = named("step", name);
   checkCode("step", code);
-  return { ...definition, schema, options, code };
+  return { ...definition, schema, thread: threadModule(thread), options, code };
 }
 
 /** Declares a step that a step worker runs, in any language. */

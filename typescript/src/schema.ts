@@ -1,10 +1,13 @@
 /** Checks of input with a Standard Schema, the interface that zod, valibot and others share. */
 
 import { isDeepStrictEqual } from "node:util";
+import { isPromise } from "node:util/types";
 import { PayloadMismatch } from "./errors.js";
-import { segment } from "./values.js";
+import { encode, segment } from "./values.js";
 
 const ISSUES_MAX = 20;
+/** How many defaults of one value are tried one by one. Each trial checks the whole value. */
+const TRIALS_MAX = 100;
 
 interface Issue {
   readonly message: string;
@@ -25,7 +28,7 @@ export interface Schema<T> {
 export function check<T>(schema: Schema<T> | undefined, value: unknown, where: string): T {
   if (schema === undefined) return value as T;
   const verdict = schema["~standard"].validate(value);
-  if (verdict instanceof Promise) {
+  if (isPromise(verdict)) {
     verdict.catch(() => {});
     throw new TypeError(`the schema of ${where} is asynchronous; do that check in a step`);
   }
@@ -52,13 +55,76 @@ export function checkReceived<T>(schema: Schema<T> | undefined, value: unknown, 
  * Checks a value, and returns the form in which to store it. The run applies the schema to that.
  *
  * This is the schema's result, so that a default is drawn only once. If the schema would change or
- * refuse its own result, it is the value itself.
+ * refuse its own result, it is the value with only those defaults.
  */
 export function storable(schema: Schema<unknown> | undefined, value: unknown, where: string) {
   if (schema === undefined) return value;
   const result = check(schema, value, where);
-  const isStable = accepts(schema, result) && isDeepStrictEqual(check(schema, result, ""), result);
-  return isStable ? result : value;
+  return gives(schema, result, result) ? result : withDefaults(schema, value, result);
+}
+
+/**
+ * Returns a value with the fields that it lacks and that its schema's result has, as far as the schema
+ * keeps them as they are. Returns the value itself if there is none.
+ */
+export function withDefaults(schema: Schema<unknown>, value: unknown, result: unknown): unknown {
+  const fill = (paths: Path[]) => filled(value, result, paths);
+  const gaps = gapsOf(value, result, []);
+  if (gaps.length === 0) return value;
+  const all = fill(gaps);
+  if (gives(schema, all, result)) return all;
+  const isKept = (path: Path) => gives(schema, fill([path]), result, path);
+  const some = fill(gaps.slice(0, TRIALS_MAX).filter(isKept));
+  return some !== value && gives(schema, some, result) ? some : value;
+}
+
+type Path = string[];
+
+const isContainer = (value: unknown): value is Record<string, unknown> =>
+  Array.isArray(value) || Object.prototype.toString.call(value) === "[object Object]";
+
+const at = (value: unknown, path: Path) => path.reduce((part, key) => Object(part)[key], value);
+
+/** Returns the paths at which a value has nothing, and a result has something that can be stored. */
+function gapsOf(value: unknown, result: unknown, path: Path): Path[] {
+  if (value === undefined) return result !== undefined && isStorable(result) ? [path] : [];
+  if (value === result || !isContainer(value) || !isContainer(result)) return [];
+  if (Array.isArray(value) !== Array.isArray(result)) return [];
+  if (Array.isArray(value) && value.length !== result.length) return [];
+  return Object.keys(result).flatMap((key) => gapsOf(value[key], result[key], [...path, key]));
+}
+
+/** Returns a copy of a value that has the parts of a result at some paths. */
+function filled(value: unknown, result: unknown, paths: Path[]): unknown {
+  if (paths.length === 0) return value;
+  if (value === undefined) return result;
+  const below = new Map<string, Path[]>();
+  for (const [key = "", ...rest] of paths) {
+    if (!below.get(key)?.push(rest)) below.set(key, [rest]);
+  }
+  const copy = Array.isArray(value) ? [...value] : { ...(value as object) };
+  for (const [key, rest] of below) {
+    Reflect.set(copy, key, filled(at(value, [key]), at(result, [key]), rest));
+  }
+  return copy;
+}
+
+function isStorable(value: unknown): boolean {
+  try {
+    encode(value);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns whether a schema makes a result of a value, or at least its part at a path. */
+function gives(schema: Schema<unknown>, value: unknown, result: unknown, path: Path = []): boolean {
+  try {
+    return isDeepStrictEqual(at(check(schema, value, ""), path), at(result, path));
+  } catch {
+    return false;
+  }
 }
 
 function accepts(schema: Schema<unknown> | undefined, value: unknown): boolean {

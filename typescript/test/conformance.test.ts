@@ -49,8 +49,8 @@ test("the suite catches a replay that draws new values", async (t) => {
 });
 
 test("the suite catches a shield that lets a cancellation through", async (t) => {
-  const shield = /\.run\(new Scope\(this\), /;
-  const folder = plant(t, "workflow/execution.js", shield, ".run(this.#scope(), ");
+  const shield = /new Scope\(this\.#execution, undefined, true\)/;
+  const folder = plant(t, "workflow/scopes.js", shield, "this.current");
 
   const words = await check(folder, "--only", "a shield finishes its steps");
 
@@ -58,8 +58,8 @@ test("the suite catches a shield that lets a cancellation through", async (t) =>
 });
 
 test("the suite catches a repeated step that gets the input of the new code", async (t) => {
-  const recorded = /check\(step\.schema, value, /;
-  const folder = plant(t, "workflow/context.js", recorded, "check(step.schema, given, ");
+  const recorded = /callStep\(step, value, /;
+  const folder = plant(t, "workflow/context.js", recorded, "callStep(step, given, ");
 
   const words = await check(folder, "--only", "a running step keeps its recorded input");
 

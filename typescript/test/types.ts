@@ -46,6 +46,15 @@ const shop = workflow("shop", async (ctx, order: { cents: number }) => {
   is<boolean | number>()(await ctx.race(() => [ctx.waitFor(review), ctx.step(ping)]));
   ctx.onSignal(review, (value) => is<boolean>()(value));
   ctx.onUpdate(add, { validate: (item) => is<string>()(item.sku), handle: async () => 1 });
+  ctx.onQuery("cart", () => [order]);
+  ctx.onUpdate("addItem", {
+    validate: (item) => (item.qty > 0 ? undefined : "quantity must be positive"),
+    handle: async (item) => item.qty,
+  });
+  ctx.onUpdate("rename", { validate(_: string) {}, handle: (name) => is<string>()(name) });
+  is<string[]>()(await ctx.map([1, 2], (cents) => ctx.step(charge, cents), { concurrency: 2 }));
+  // @ts-expect-error: a validator returns a reason or nothing.
+  ctx.onUpdate("add", { validate: (count: number) => count > 0, handle() {} });
   // @ts-expect-error: the helper notices a wrong type.
   is<number>()("a");
   // @ts-expect-error: the input has the wrong type.

@@ -12,8 +12,10 @@ import {
   type Update,
   type WorkflowRef,
 } from "../definitions.js";
-import { CancelledError } from "../errors.js";
+import { CancelledError, CodeError } from "../errors.js";
+import type { Command, Operation } from "../host/protocol.js";
 import {
+  checkOptions,
   type Duration,
   durationOf,
   mistakeIn,
@@ -25,10 +27,13 @@ import {
   wireOptions,
   wireStepOptions,
 } from "../options.js";
-import { check, checkReceived } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
+import { callStep } from "../steps/threads/pool.js";
 import { encode, type Json } from "../values.js";
+import { Continuation } from "./continuation.js";
 import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
+import type { Message } from "./handlers.js";
+import { type Level, warnOnce } from "./log.js";
 
 /** Cancels one operation, such as the loser of a race. Abort the signal from workflow code only. */
 export interface Cancellable {
@@ -76,6 +81,15 @@ export interface UpdateHandlers<Input, Output> {
   handle: (input: Input) => Output | Promise<Output>;
 }
 
+/** The handlers of an update that has only a name. */
+interface NamedUpdateHandlers<Input, Output> extends UpdateHandlers<Input, Output> {
+  /** Returns the reason, or throws, to reject the update. It must not change anything. */
+  validate?: (input: Input) => string | undefined | void;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: without a definition, nothing gives an input its type.
+type Untyped = any;
+
 type Log = Record<"debug" | "info" | "warn" | "error", (...parts: unknown[]) => void>;
 
 /** Returns the JSON of an input. A call without one records none. */
@@ -88,7 +102,13 @@ function textOf(value: unknown, what: string): string {
   throw new TypeError(`${what} must be a string, not ${value}`);
 }
 
-/** Like `then`. As for an operation, a rejection that nobody awaits does not end the process. */
+function messageOf(given: string | (Message & { kind: string }), kind: string): Message {
+  if (typeof given !== "string") return { name: nameOf(given, kind), schema: given.schema };
+  if (given === "") throw new TypeError(`the name of the ${kind} must not be empty`);
+  return { name: given.toWellFormed(), isPlain: true };
+}
+
+/** Like `then`. As for an operation, a rejection that nobody awaits is not reported. */
 function mapped<T>(promise: Promise<unknown>, map: (value: unknown) => T): Promise<T> {
   const result = promise.then(map);
   result.catch(nothing);
@@ -99,10 +119,12 @@ function nothing(): void {}
 
 /** The patch that marks where a call has been refused for its options. */
 const OPTIONS_PATCH = "fusee-options";
+/** The patch that marks where a signal's `undefined` has become `null`, to differ from a timeout. */
+const SIGNAL_PATCH = "fusee-signal";
+/** The patch that marks where an option that is `undefined` has left a step's own option in force. */
+const UNDEFINED_PATCH = "fusee-undefined";
+const CONCURRENCY = 100;
 const WAIT_OPTIONS = ["timeout", "signal"];
-
-/** The workflows for which the log has warned of a second wait. Some have one on purpose. */
-const warned = new WeakSet<object>();
 
 /** The first argument of a workflow. `Input` is the workflow's input, for `continueAsNew`. */
 export class Context<Input = never> {
@@ -144,12 +166,37 @@ export class Context<Input = never> {
     return this.#execution.turn.should_continue ?? false;
   }
 
-  /** Like `console`, but a replay does not repeat its lines. */
+  /** How many handlers of updates have begun and not ended. */
+  get runningUpdates(): number {
+    return this.#execution.handlers.running.update;
+  }
+
+  /** How many handlers of signals have begun and not ended. */
+  get runningSignalHandlers(): number {
+    return this.#execution.handlers.running.signal;
+  }
+
+  /** Returns how many operations the run has had so far, and the same number on replay. */
+  journalSize(): number {
+    return this.#execution.journalSize;
+  }
+
+  /** In the function of a step, returns that step's idempotency key, which is also `s.key`. */
+  key(): string {
+    const attempt = this.#execution.steps.current;
+    if (attempt?.isRunning) return attempt.key;
+    throw new CodeError(
+      'ctx.key() works only while the function of a step runs, as in ctx.step("charge", () =>' +
+        " charge(ctx.key())); for a key that several steps share, use ctx.uuid()",
+    );
+  }
+
+  /** Like `console`, but a replay does not repeat its lines. A step's function may use it too. */
   get log(): Log {
     const at =
-      (level: string) =>
+      (level: Level) =>
       (...parts: unknown[]) =>
-        this.#execution.command({ type: "log", level, text: format(...parts).toWellFormed() });
+        this.#execution.log(level, format(...parts));
     return { debug: at("debug"), info: at("info"), warn: at("warning"), error: at("error") };
   }
 
@@ -157,6 +204,16 @@ export class Context<Input = never> {
   #checkOptions(call: string, options: unknown, known?: readonly string[]): void {
     const mistake = mistakeIn(call, options, known);
     if (mistake && this.#execution.patched(OPTIONS_PATCH)) throw mistake;
+  }
+
+  /** Returns a step's options with those of a call. One that is `undefined` is not given. */
+  #overridden(own: StepOptions, given: StepOptions): StepOptions {
+    const merged: Record<string, unknown> = { ...own, ...given };
+    const erased = Object.entries(own ?? {}).filter(([name, value]) => {
+      return value !== undefined && merged[name] === undefined;
+    });
+    const restores = erased.length > 0 && this.#execution.patched(UNDEFINED_PATCH);
+    return restores ? { ...merged, ...Object.fromEntries(erased) } : merged;
   }
 
   /** Runs a step, and records its input and its outcome. The options override the step's own. */
@@ -179,19 +236,22 @@ export class Context<Input = never> {
     const { signal, ...options } = all;
     if (typeof step === "string") {
       if (typeof given !== "function") throw new TypeError(`step ${step} needs a function`);
-      const command = { ...wireStepOptions(options), type: "step", name: textOf(step, "a name") };
+      const command: Operation = {
+        ...wireStepOptions(options),
+        type: "step",
+        name: textOf(step, "a name"),
+      };
       return this.#execution.operation(command, signal, (_, s) => given(s)).promise;
     }
     const name = nameOf(step, "step");
     const input = inputOf(given, name);
-    const command = {
-      ...wireStepOptions({ ...step.options, ...options }),
+    const command: Operation = {
+      ...wireStepOptions(this.#overridden(step.options, options)),
       type: "step",
       name,
       input,
     };
-    const code: StepCode = (value, s) =>
-      step.code?.(check(step.schema, value, "input") as never, s);
+    const code: StepCode = (value, s) => callStep(step, value, s);
     return this.#execution.operation(command, signal, code).promise;
   }
 
@@ -208,14 +268,18 @@ export class Context<Input = never> {
       time instanceof Date
         ? { until: time.getTime() * 1000 }
         : { duration: durationOf(time, "the time of a sleep") };
-    const command = { type: "sleep", name: hasName ? textOf(name, "a name") : undefined, ...end };
+    const command: Operation = {
+      type: "sleep",
+      name: hasName ? textOf(name, "a name") : undefined,
+      ...end,
+    };
     return mapped(
       this.#execution.operation(command, (options as Cancellable)?.signal).promise,
       nothing,
     );
   }
 
-  /** Returns the next value of a signal, or `undefined` if the timeout passes first. */
+  /** Returns the next value of a signal. With a timeout, only that gives `undefined`. */
   waitFor<Value>(
     signal: Signal<Value>,
     options?: Cancellable & { timeout?: undefined },
@@ -231,32 +295,34 @@ export class Context<Input = never> {
     const name = nameOf(signal, "signal");
     this.#checkOptions("ctx.waitFor", options, WAIT_OPTIONS);
     const [execution, where] = [this.#execution, `the input of signal ${name}`];
-    const command = {
+    const command: Operation = {
       ...wireOptions({ timeout: options.timeout }),
       type: "wait",
       name,
-      schema: execution.numberOf(signal.schema, where),
+      schema: execution.schemas.numberOf(signal.schema, where),
     };
     const wait = execution.operation(command, options.signal);
     this.#noteWait(name, wait.id);
-    return mapped(wait.promise, (value) =>
-      value === TIMED_OUT ? undefined : execution.received(signal.schema, value, where),
-    );
+    const hasTimeout = options.timeout !== undefined;
+    return mapped(wait.promise, (given) => {
+      if (given === TIMED_OUT) return undefined;
+      const value = execution.schemas.received(signal.schema, given, where);
+      return value === undefined && hasTimeout && execution.patched(SIGNAL_PATCH) ? null : value;
+    });
   }
 
   /** Warns of a wait behind one of an earlier turn, which has usually lost a `Promise.race`. */
   #noteWait(name: string, id: number | undefined): void {
-    const { turn, workflow } = this.#execution;
+    if (id === undefined) return;
+    const { turn } = this.#execution;
     this.#waits ??= new Map();
     const earlier = this.#waits.get(name);
     this.#waits.set(name, { id, turn: turn.event });
     if (!earlier || earlier.turn === turn.event || !this.#execution.isPending(earlier.id)) return;
-    if (turn.replaying || warned.has(workflow)) return;
-    warned.add(workflow);
-    this.log.warn(
+    const text = () =>
       `an earlier waitFor of signal ${name} is still pending, and takes the next value; if it has` +
-        " lost a Promise.race, that value is lost: use ctx.race or the option timeout",
-    );
+      " lost a Promise.race, that value is lost: use ctx.race or the option timeout";
+    warnOnce(this.#execution, "second wait", text);
   }
 
   /**
@@ -268,7 +334,32 @@ export class Context<Input = never> {
     if (typeof begin !== "function") {
       throw new TypeError("race needs a function, as in ctx.race(() => [ctx.sleep(time), ...])");
     }
-    return this.#execution.race(begin) as Promise<Awaited<Racers[number]>>;
+    return this.#execution.scopes.race(begin) as Promise<Awaited<Racers[number]>>;
+  }
+
+  /**
+   * Calls a function for each item, at most `concurrency` (100) at a time, and returns the results in
+   * the order of the items.
+   *
+   * The first error cancels the operations of the other calls. After that or a cancellation, no
+   * further item begins.
+   */
+  map<Item, Result>(
+    items: Iterable<Item>,
+    code: (item: Item, index: number) => Result | Promise<Result>,
+    options: { concurrency?: number } = {},
+  ): Promise<Result[]> {
+    if (typeof items !== "object" || !items?.[Symbol.iterator] || typeof code !== "function") {
+      throw new TypeError(
+        "map needs a list and a function, as in ctx.map(users, (user) => ctx.step(mail, user))",
+      );
+    }
+    checkOptions("ctx.map", options, ["concurrency"]);
+    const { concurrency = CONCURRENCY } = options;
+    if (!(Number.isInteger(concurrency) || concurrency === Infinity) || concurrency < 1) {
+      throw new TypeError(`concurrency must be a whole number of at least 1, not ${concurrency}`);
+    }
+    return this.#execution.scopes.map([...items], code, concurrency);
   }
 
   /** Waits until a predicate of the run's state holds. Returns `false` if the timeout passes first. */
@@ -282,10 +373,7 @@ export class Context<Input = never> {
     this.#checkOptions("ctx.condition", options, WAIT_OPTIONS);
     const { timeout, signal } = options;
     const execution = this.#execution;
-    if (!execution.mayAct()) return new Promise(nothing);
-    signal?.throwIfAborted();
-    if (execution.readOnly(predicate)) return Promise.resolve(true);
-    const timer =
+    const timerOf = () =>
       timeout === undefined
         ? undefined
         : execution.operation({
@@ -293,51 +381,49 @@ export class Context<Input = never> {
             name: "condition",
             duration: durationOf(timeout, "timeout"),
           });
-    return execution.condition(predicate, signal, timer) as Promise<boolean>;
+    return execution.condition(predicate, signal, timerOf) as Promise<boolean>;
   }
 
   /** Calls a handler for each value of a signal. The handler may be async and use `ctx`. */
   onSignal<Value>(signal: Signal<Value>, handle: (value: Value) => unknown): void {
-    const name = nameOf(signal, "signal");
-    const [execution, where] = [this.#execution, `the input of signal ${name}`];
-    const { schema } = signal;
-    execution.command({ type: "on_signal", name, schema: execution.numberOf(schema, where) });
-    execution.handlers.signal.set(name, (value) =>
-      handle(execution.received(schema, value, where) as Value),
-    );
+    const message = { name: nameOf(signal, "signal"), schema: signal.schema };
+    this.#execution.handlers.onSignal(message, handle as (value: unknown) => unknown);
   }
 
+  /** Like the next form, for a query that has only a name. */
+  onQuery<QueryInput = Untyped>(name: string, handle: (input: QueryInput) => unknown): void;
   /** Answers a query. Register the handler before the first `await`. It must not change anything. */
   onQuery<QueryInput, Output>(
     query: Query<QueryInput, Output>,
     handle: (input: QueryInput) => NoInfer<Output>,
-  ): void {
-    const name = nameOf(query, "query");
-    this.#execution.command({ type: "on_query", name });
-    this.#execution.handlers.query.set(name, (value) =>
-      handle(checkReceived(query.schema, value, `the input of query ${name}`) as QueryInput),
-    );
+  ): void;
+  onQuery(query: string | Query<never, unknown>, handle: (input: unknown) => unknown): void {
+    const message = messageOf(query, "query");
+    if (message.isPlain && typeof handle !== "function") {
+      throw new TypeError("onQuery needs a function");
+    }
+    this.#execution.handlers.onQuery(message, handle);
   }
 
+  /** Like the next form, for an update that has only a name. Its validator may return a reason. */
+  onUpdate<UpdateInput = Untyped, Output = unknown>(
+    name: string,
+    handlers: NamedUpdateHandlers<UpdateInput, Output>,
+  ): void;
   /** Handles an update. The handler may be async and use `ctx`. */
   onUpdate<UpdateInput, Output>(
     update: Update<UpdateInput, Output>,
     handlers: NoInfer<UpdateHandlers<UpdateInput, Output>>,
+  ): void;
+  onUpdate(
+    update: string | Update<never, unknown>,
+    handlers: UpdateHandlers<unknown, unknown>,
   ): void {
     const { validate, handle } = handlers;
-    const name = nameOf(update, "update");
+    const message = messageOf(update, "update");
     if (typeof handle !== "function") throw new TypeError("onUpdate needs { handle }");
     this.#checkOptions("ctx.onUpdate", handlers, ["validate", "handle"]);
-    const [execution, where] = [this.#execution, `the input of update ${name}`];
-    const { schema } = update;
-    execution.command({ type: "on_update", name, validates: !!(validate || schema) });
-    execution.handlers.update.set(name, (value) =>
-      handle(execution.received(schema, value, where) as UpdateInput),
-    );
-    execution.handlers.validate.set(name, (value) => {
-      const input = checkReceived(schema, value, where) as UpdateInput;
-      return validate?.(input);
-    });
+    this.#execution.handlers.onUpdate(message, handle, validate);
   }
 
   /** Leaves further updates to the next run, before `continueAsNew`. */
@@ -351,7 +437,7 @@ export class Context<Input = never> {
     start: (completion: Completion, s: StepContext) => unknown,
     { signal, ...options }: CompletionOptions = {},
   ): Promise<Output> {
-    const command = {
+    const command: Operation = {
       ...wireStepOptions(options, ["timeout", "heartbeat", "retry"]),
       type: "completion",
       name: textOf(name, "a name"),
@@ -373,25 +459,27 @@ export class Context<Input = never> {
     const { signal, ...options } = all;
     const name = nameOf(workflow, "workflow");
     const { schema, version } = workflow;
-    if ((options.version ?? version) === version) {
-      this.#execution.checkSent(schema, given, `the input of ${name}`);
-    }
+    const known = (options.version ?? version) === version ? schema : undefined;
+    const input = this.#execution.schemas.sent(known, given, `the input of ${name}`);
     const wait = this.#execution.operation(
       {
         type: "child",
         workflow: name,
         version,
         workflow_id: textOf(id, "an ID"),
-        input: inputOf(given, name),
+        input: inputOf(input, name),
         options: wireOptions(options),
       },
       signal,
     );
-    const child = { child: wait.id };
+    // A child that was refused has no operation, and its calls fail as it has.
+    const perform = (command: Operation) =>
+      wait.id === undefined ? mapped(wait.promise, nothing) : this.#perform(command);
+    const child = { child: wait.id as number };
     return Object.assign(wait.promise as Promise<Output>, {
       id,
-      started: () => this.#perform({ type: "child_started", ...child }),
-      signal: this.#signalTo(child),
+      started: () => perform({ type: "child_started", ...child }),
+      signal: this.#signalTo((send) => perform({ ...send, ...child })),
       cancel: (reason?: string) => {
         const error = new CancelledError(reason ?? "the child was cancelled");
         wait.cancel(error, reason === undefined ? undefined : error.message);
@@ -404,42 +492,50 @@ export class Context<Input = never> {
     const target = { workflow_id: textOf(id, "an ID") };
     return {
       id,
-      signal: this.#signalTo(target),
+      signal: this.#signalTo((send) => this.#perform({ ...send, ...target })),
       cancel: (reason) =>
         this.#perform({ type: "cancel_run", ...target, ...wireOptions({ reason }) }),
     };
   }
 
-  #signalTo(target: object): ExternalRun["signal"] {
+  #signalTo(
+    perform: (send: Extract<Operation, { type: "send" }>) => Promise<void>,
+  ): ExternalRun["signal"] {
     return (signal, ...rest) => {
       const name = nameOf(signal, "signal");
-      this.#execution.checkSent(signal.schema, rest[0], `the input of signal ${name}`);
-      const value = rest.length === 0 ? null : encode(rest[0], `the input of signal ${name}`);
-      return this.#perform({ type: "send", name, value, ...target });
+      const where = `the input of signal ${name}`;
+      const given = this.#execution.schemas.sent(signal.schema, rest[0], where);
+      const value = rest.length === 0 && given === undefined ? null : encode(given, where);
+      return perform({ type: "send", name, value });
     };
   }
 
-  #perform(command: { type: string; [field: string]: unknown }): Promise<void> {
+  #perform(command: Operation): Promise<void> {
     return mapped(this.#execution.operation(command).promise, nothing);
   }
 
   /** Lets a function finish even if the run is cancelled meanwhile, and only then throws `CancelledError`. */
   shield<Output>(code: () => Promise<Output>): Promise<Output> {
-    return this.#execution.shield(code);
+    return this.#execution.scopes.shield(code);
   }
 
   /** Ends this run and begins the next with an empty journal. The workflow must return the result. */
-  continueAsNew(...[input, options = {}]: Arguments<Input, { version?: string }>): never {
-    const { schema, version } = this.#execution.workflow;
-    if ((options.version ?? version) === version) {
-      this.#execution.checkSent(schema, input, "the input of the next run");
-    }
-    const command = {
+  continueAsNew(...[given, options = {}]: Arguments<Input, { version?: string }>): never {
+    const execution = this.#execution;
+    const { schema, version } = execution.workflow;
+    const known = (options.version ?? version) === version ? schema : undefined;
+    const input = execution.schemas.sent(known, given, "the input of the next run");
+    const command: Command = {
       ...wireOptions(options),
       type: "continue",
       input: inputOf(input, "the next run"),
     };
-    if (this.#execution.mayAct()) this.#execution.continuation = command;
+    if (execution.mayAct()) {
+      const refusal = execution.scopes.refusal();
+      if (refusal) throw refusal;
+      if (execution.continuation) execution.continuation.repeat(command);
+      else execution.continuation = new Continuation(execution, command);
+    }
     return command as never;
   }
 
@@ -470,7 +566,10 @@ export class Context<Input = never> {
 
   /** Sets search attributes. `null` removes one. */
   setSearch(attributes: Record<string, Search[string] | null>): void {
-    this.#execution.command({ type: "search", attributes: searchOf(attributes) });
+    this.#execution.record({
+      type: "search",
+      attributes: searchOf(attributes) as Record<string, Json>,
+    });
   }
 
   /** Sets the text that `describe()` and the web UI show for the run. */

@@ -1,55 +1,85 @@
 /**
- * Keeps a rejection that workflow code leaves unhandled from ending the process.
+ * Keeps a rejection that workflow code leaves unhandled from Node and the application's listeners.
  *
- * Node would end it, and again after each replay. It reports such rejections at the end of each
- * callback, so a turn gets a callback of its own, and what Node reports there belongs to its run.
+ * Either could end the process, and would do so again after each replay. Node has no way to claim
+ * one event, so this module wraps `process.emit`, and passes on all that is not of workflow code.
+ *
+ * Node reports rejections at the end of each callback. A turn therefore gets a callback of its own,
+ * and what Node reports there belongs to its run. At any other time, the async context decides.
  */
 
-import { setImmediate } from "node:timers"; // The fake timers of a test replace the global one.
+import { realProcess, setImmediate } from "../timers.js";
+import { places, sharedInProcess } from "./async-context.js";
 
-const delivered = new WeakSet<object>();
+type Emit = (this: unknown, name: string | symbol, ...given: unknown[]) => boolean;
 
-/** Notes an error that workflow code gets from an operation. */
-export function noteDelivered(error: unknown): void {
-  if (error instanceof Error) delivered.add(error);
+const guard = sharedInProcess("rejections", () => ({
+  emit: undefined as Emit | undefined,
+  /** Takes the errors of the open turn. */
+  report: undefined as ((reason: unknown) => void) | undefined,
+  claimed: new WeakSet<object>(),
+}));
+
+/** Returns whether an event of the process is about workflow code, and reports its error. */
+function claim(name: string | symbol, [first, second]: unknown[]): boolean {
+  switch (name) {
+    case "unhandledRejection": {
+      const owner = guard.report ? guard : places.getStore();
+      if (!owner?.report) return false;
+      guard.claimed.add(Object(second));
+      owner.report(first);
+      return true;
+    }
+    case "rejectionHandled":
+      return guard.claimed.has(first as object);
+    case "uncaughtException":
+    case "uncaughtExceptionMonitor":
+      // With --unhandled-rejections=strict, these two come before the event above.
+      if (second === "unhandledRejection") return !!(guard.report ?? places.getStore()?.report);
+      // Node reports the error of an abort listener in this way.
+      if (name === "uncaughtException") guard.report?.(first);
+      return !!guard.report;
+    default:
+      return false;
+  }
 }
 
-/** Code may await a helper later or never, and a failed step or a cancellation is no bug in it. */
-function isDelivered(reason: unknown): boolean {
-  const errors = reason instanceof AggregateError ? reason.errors : [(reason as Error)?.cause];
-  return [reason, ...errors].some((error) => delivered.has(error));
+/** Wraps `process.emit`, and does so again if a library has replaced it since. */
+function wrapEmit(): void {
+  const emit = realProcess.emit as Emit;
+  if (emit === guard.emit) return;
+  guard.emit = function (name, ...given) {
+    return claim(name, given) || emit.call(this, name, ...given);
+  };
+  Object.assign(realProcess, { emit: guard.emit });
 }
 
 /**
  * Calls `code`, which may await only microtasks and ticks, and then `after`.
  *
- * `after` gets the errors for which Node would have ended the process.
+ * `after` gets the errors that the code has left unhandled.
  */
 export function isolated<T>(
   code: () => Promise<void>,
   after: (unhandled: unknown[]) => T,
 ): Promise<T> {
   const unhandled: unknown[] = [];
-  // An application that listens itself has decided what such an error means.
-  const onRejection = (reason: unknown) => {
-    if (process.listenerCount("unhandledRejection") > 1 || isDelivered(reason)) return;
-    unhandled.push(reason);
-  };
-  // Node reports the error of an abort listener in this way.
-  const onException = (error: unknown) => {
-    if (process.listenerCount("uncaughtException") === 1) unhandled.push(error);
-  };
   return new Promise((resolve, reject) => {
+    let running: Promise<void>;
     // Node runs these two with no other callback between them.
     setImmediate(() => {
-      process.prependListener("unhandledRejection", onRejection);
-      process.prependListener("uncaughtException", onException);
-      code().catch(reject);
+      wrapEmit();
+      guard.report = (reason) => void unhandled.push(reason);
+      running = code().catch(reject);
     });
-    setImmediate(() => {
-      process.off("unhandledRejection", onRejection);
-      process.off("uncaughtException", onException);
-      resolve(after(unhandled));
-    });
+    // An uncaught exception puts off the rest of the code until after this callback.
+    setImmediate(() =>
+      running
+        .then(() => {
+          guard.report = undefined;
+          resolve(after(unhandled));
+        })
+        .catch(reject),
+    );
   });
 }

@@ -17,3 +17,9 @@ export function callSite(): string {
   }
   return "";
 }
+
+/** Returns that place as the part of a sentence, such as ` at /app/shop.js:12 in checkout`. */
+export function atCallSite(): string {
+  const site = callSite();
+  return site && ` at ${site}`;
+}

@@ -1,0 +1,224 @@
+/** Which code a cancellation reaches, and what that code may still begin. */
+
+import { type Deferred, deferred } from "../deferred.js";
+import { CancelledError } from "../errors.js";
+import { withoutFrames } from "../failures.js";
+import { type Place, places } from "./async-context.js";
+import type { Execution } from "./execution.js";
+import { isCancellation, unhandledTexts, warnOnce, writeNow } from "./log.js";
+import { atCallSite } from "./site.js";
+
+/** The patch that marks where `stopOnCancel` has refused a call. */
+const STOP_PATCH = "fusee-stop";
+/** A journal has at most this many operations, so more refusals in one turn come from a loop. */
+const REFUSALS_MAX = 100_000;
+
+/** Something that code awaits, and that a cancellation can end. */
+export interface Wait extends Deferred<unknown> {
+  /** The number of its operation, if it has one. */
+  id?: number;
+  /** The type of that operation's command. */
+  type?: string;
+  /** Whether it began after its cancellation, and the run's end should wait for it. */
+  isCleanup?: boolean;
+  /** A child that is cancelled gets `reason`. Without one, the engine names the run that asks. */
+  cancel(error: CancelledError, reason?: string): void;
+}
+
+/** Returns a wait for a call that has begun nothing. Without an error, it never ends. */
+export function idleWait(error?: CancelledError): Wait {
+  const wait = { ...deferred<unknown>(), cancel: () => {} };
+  if (error) wait.reject(error);
+  return wait;
+}
+
+/**
+ * A scope is the code that one cancellation reaches: the workflow's own, a handler, a shield, a race
+ * or a map. Only the last two have a parent, whose cancellation reaches them too.
+ */
+export class Scope implements Place {
+  readonly waits = new Set<Wait>();
+  #cancellation: CancelledError | undefined;
+
+  constructor(
+    readonly execution: Execution,
+    readonly parent?: Scope,
+    readonly isShielded: boolean = parent?.isShielded ?? false,
+  ) {}
+
+  get cancellation(): CancelledError | undefined {
+    return this.#cancellation ?? this.parent?.cancellation;
+  }
+
+  add(wait: Wait): void {
+    this.waits.add(wait);
+    this.parent?.add(wait);
+  }
+
+  delete(wait: Wait): void {
+    this.waits.delete(wait);
+    this.parent?.delete(wait);
+  }
+
+  cancel(reason: string | undefined): void {
+    this.#cancellation = withoutFrames(new CancelledError(reason || "the run was cancelled"));
+    for (const wait of [...this.waits]) wait.cancel(this.#cancellation, reason);
+  }
+
+  /** Returns whether code has ended with this scope's cancellation, as opposed to a failure. */
+  hasCancelled(thrown: unknown): boolean {
+    return !!this.cancellation && isCancellation(thrown);
+  }
+
+  report(reason: unknown): void {
+    for (const text of unhandledTexts([reason])) writeNow(this.execution, "error", text);
+  }
+}
+
+/**
+ * The scopes of one execution.
+ *
+ * The number of promise callbacks in `shield`, `race` and `map` decides the order in which code goes
+ * on within a turn. Stored runs depend on that order, so it must not change.
+ */
+export class Scopes {
+  readonly main: Scope;
+  /** How many functions of `shield` are running. */
+  shields = 0;
+  readonly #execution: Execution;
+  /** The turn of the newest refusal, its answer about the patch, and how many calls it has refused. */
+  #stop: { turn: object; applies: boolean; count: number } | undefined;
+
+  constructor(execution: Execution) {
+    this.#execution = execution;
+    this.main = new Scope(execution);
+  }
+
+  /** The scope of the caller. */
+  get current(): Scope {
+    const place = places.getStore();
+    return place instanceof Scope && place.execution === this.#execution ? place : this.main;
+  }
+
+  /** Returns the cancellation for which `stopOnCancel` refuses the caller's next call, if any. */
+  refusal(): CancelledError | undefined {
+    const execution = this.#execution;
+    const { workflow, turn } = execution;
+    if (!workflow.options.stopOnCancel) return undefined;
+    const scope = this.current;
+    const error = scope.cancellation ?? (scope.isShielded ? undefined : this.main.cancellation);
+    if (!error) return undefined;
+    // A run that has gone on before a deploy added the option replays as it ran.
+    if (this.#stop?.turn !== turn) {
+      this.#stop = { turn, applies: execution.patched(STOP_PATCH), count: 0 };
+    }
+    if (++this.#stop.count > REFUSALS_MAX) {
+      execution.hold(
+        `a loop that catches its cancellation and calls ctx again${atCallSite()}; throw a` +
+          " CancelledError on",
+      );
+    }
+    return this.#stop.applies ? error : undefined;
+  }
+
+  /** Warns if the caller begins an operation after its cancellation, unless the workflow has chosen. */
+  noteOperation(): void {
+    const execution = this.#execution;
+    if (execution.workflow.options.stopOnCancel !== undefined) return;
+    const error = this.current.cancellation;
+    if (!error) return;
+    const text = () =>
+      `begins an operation${atCallSite()} in code that is cancelled (${error.message}); to stop` +
+      " such work, give the workflow the option stopOnCancel: true and put its cleanup into" +
+      " ctx.shield; to allow it, give it stopOnCancel: false";
+    warnOnce(execution, "cancelled", text);
+  }
+
+  /** Returns a wait of the caller's scope. `forget` is called when it ends. */
+  wait(signal: AbortSignal | undefined, forget: () => void): Wait {
+    const scope = this.current;
+    const { promise, resolve, reject } = deferred<unknown>();
+    const abort = () =>
+      wait.cancel(new CancelledError("the operation was aborted", { cause: signal?.reason }));
+    const ending = (settle: (outcome: unknown) => void) => (outcome: unknown) => {
+      scope.delete(wait);
+      signal?.removeEventListener("abort", abort);
+      forget();
+      settle(outcome);
+    };
+    const fail = ending(reject);
+    const wait: Wait = {
+      promise,
+      resolve: ending(resolve),
+      reject: fail,
+      cancel: (error) => fail(withoutFrames(error)),
+    };
+    scope.add(wait);
+    signal?.addEventListener("abort", abort);
+    return wait;
+  }
+
+  /** Runs code in a scope that nothing cancels. A cancellation meanwhile is thrown after its end. */
+  shield<T>(code: () => Promise<T>): Promise<T> {
+    const result = deferred<T>();
+    if (!this.#execution.mayAct()) return result.promise;
+    const outer = this.current;
+    const earlier = outer.cancellation;
+    this.shields++;
+    places
+      .run(new Scope(this.#execution, undefined, true), async () => code())
+      .then((value) => {
+        if (outer.cancellation === earlier) return value;
+        throw outer.cancellation;
+      })
+      .finally(() => this.shields--)
+      .then(result.resolve, result.reject);
+    return result.promise;
+  }
+
+  /** Settles as the first of the promises does, and cancels what `begin` still has pending then. */
+  race(begin: () => Iterable<unknown>): Promise<unknown> {
+    const result = deferred<unknown>();
+    if (!this.#execution.mayAct()) return result.promise;
+    const scope = new Scope(this.#execution, this.current);
+    places
+      .run(scope, async () => Promise.race(begin()))
+      .finally(() => scope.cancel("the operation has lost a race"))
+      .then(result.resolve, result.reject);
+    return result.promise;
+  }
+
+  /** Calls `code` for each item. After an error or a cancellation, it begins no further item. */
+  map<Item, Result>(
+    items: readonly Item[],
+    code: (item: Item, index: number) => Result | Promise<Result>,
+    concurrency: number,
+  ): Promise<Result[]> {
+    const result = deferred<Result[]>();
+    if (!this.#execution.mayAct()) return result.promise;
+    const refusal = this.refusal();
+    if (refusal) return this.#execution.refused(refusal).promise as Promise<never>;
+    const scope = new Scope(this.#execution, this.current);
+    const earlier = scope.cancellation;
+    const results = new Array<Result>(items.length);
+    let next = 0;
+    const work = async () => {
+      try {
+        while (next < items.length) {
+          const index = next++;
+          results[index] = await code(items[index] as Item, index);
+          if (scope.cancellation !== earlier) throw scope.cancellation;
+        }
+      } catch (error) {
+        next = items.length;
+        result.reject(error);
+        const isFirst = scope.cancellation === earlier;
+        if (isFirst && this.#execution.mayAct()) scope.cancel("another item of ctx.map has failed");
+      }
+    };
+    const length = Math.min(concurrency, items.length);
+    const workers = places.run(scope, () => Array.from({ length }, work));
+    void Promise.all(workers).then(() => result.resolve(results));
+    return result.promise;
+  }
+}

@@ -1,0 +1,57 @@
+/** The functions of a run's steps, and what `ctx` knows while one of them runs. */
+
+import type { StepContext } from "../steps/attempt.js";
+import { inTrace } from "../tracing.js";
+import { bound, type Place, places } from "./async-context.js";
+
+export type StepCode = (input: unknown, s: StepContext) => unknown;
+
+/**
+ * One call of a step's function. A connection that the function opens keeps this in its async
+ * context, so it refers to nothing large.
+ */
+class StepPlace implements Place {
+  declare readonly report: undefined;
+  isRunning = true;
+
+  constructor(
+    readonly run: symbol,
+    readonly key: string,
+  ) {}
+}
+
+export class StepCodes {
+  readonly #run = Symbol("run");
+  readonly #codes = new Map<number, StepCode>();
+  #lastSettled = 0;
+
+  /** Keeps the function of an operation, together with the async context of its call. */
+  add(id: number, code: StepCode): void {
+    const run = this.#run;
+    const call: StepCode = async (input, s) => {
+      const place = new StepPlace(run, s.key);
+      try {
+        return await places.run(place, () => inTrace(s.trace, () => code(input, s)));
+      } finally {
+        place.isRunning = false;
+      }
+    };
+    this.#codes.set(id, bound(call));
+  }
+
+  get(id: number): StepCode | undefined {
+    return this.#codes.get(id);
+  }
+
+  /** Notes an operation's result. After an early turn, the host may still run that step again. */
+  settle(id: number): void {
+    this.#codes.delete(this.#lastSettled);
+    this.#lastSettled = id;
+  }
+
+  /** The call of one of these functions from which the caller stems, if there is one. */
+  get current(): { key: string; isRunning: boolean } | undefined {
+    const place = places.getStore();
+    return place instanceof StepPlace && place.run === this.#run ? place : undefined;
+  }
+}
