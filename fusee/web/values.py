@@ -34,12 +34,17 @@ def parse_json(data: bytes) -> Any:
         raise ValueError(too_deep) from None
     except (msgspec.DecodeError, UnicodeError) as error:
         advice = 'write keys and strings in double quotes, as in {"a": [true, null, "text"]}'
-        if any(escape[1] for escape in _ESCAPE.finditer(data)):
+        if has_half_pair(data):
             advice = "a string has half of a surrogate pair; in JavaScript, use toWellFormed()"
         raise ValueError(f"this is not JSON in UTF-8 ({error}); {advice}") from None
     if is_too_deep(value):
         raise ValueError(too_deep)
     return value
+
+
+def has_half_pair(data: bytes) -> bool:
+    """Return whether JSON has half of a surrogate pair, which msgspec reports as a cut text."""
+    return any(escape[1] for escape in _ESCAPE.finditer(data))
 
 
 def with_digits(value: Any, data: bytes) -> Any:
