@@ -52,3 +52,9 @@ test("the guide's step worker serves a remote step, and ends at Ctrl-C", async (
   worker.child.kill("SIGINT");
   assert.deepEqual(await worker.ended, [null, "SIGINT"]);
 });
+
+test("the steps in threads count primes", async (t) => {
+  const survey = program(t, temporaryDirectory(t), "survey");
+  assert.deepEqual(await survey.ended, [0, null]);
+  assert.deepEqual(survey.lines, outputAfter("typescript-threads.md", "It prints:"));
+});

@@ -1,8 +1,8 @@
 /** What the error of a step's function means for its attempt, as data that can leave a thread. */
 
-import { types } from "node:util";
 import { NonRetryable, PayloadMismatch, RetryAfter, StepCancelled } from "../errors.js";
 import { errorOf, type Failure, failureOf } from "../failures.js";
+import { isError } from "../realms.js";
 
 export interface Verdict {
   failure: Failure;
@@ -17,14 +17,12 @@ const ofCopies = new WeakMap<object, Verdict>();
 
 /** `bytes` is the room for the error's stack and fields. */
 export function verdictOf(thrown: unknown, bytes?: number): Verdict {
-  const isError =
-    thrown instanceof Error || thrown instanceof DOMException || types.isNativeError(thrown);
   return (
     ofCopies.get(thrown as object) ?? {
       failure: failureOf(thrown, bytes),
       nonRetryable: thrown instanceof NonRetryable || thrown instanceof PayloadMismatch,
       retryAfter: thrown instanceof RetryAfter ? thrown.delay : undefined,
-      isAbort: thrown instanceof StepCancelled || (isError && thrown.name === "AbortError"),
+      isAbort: thrown instanceof StepCancelled || (isError(thrown) && thrown.name === "AbortError"),
     }
   );
 }

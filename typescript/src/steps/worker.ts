@@ -15,7 +15,8 @@ import { type Failure, failureOf, TRACEBACK_BYTES_MAX, tracebackOf } from "../fa
 import { checkOptions, durationOf } from "../options.js";
 import { drainOnSignal } from "../shutdown.js";
 import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
-import { decode, encode, type Json } from "../values.js";
+import { inTrace } from "../tracing.js";
+import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
 import { refuseInStepThread } from "./threads/messages.js";
 import { callStep, ThreadPool } from "./threads/pool.js";
@@ -225,7 +226,8 @@ export class StepWorker {
       {
         // The finish reports a lasting error, and carries the newest details again.
         heartbeat: (details) => this.#post("heartbeat", { token, details }).then(ignore, ignore),
-        write: async (items) => {
+        write: async (given) => {
+          const items = given.map((item) => ({ ...item, value: forCaller(item.value, call) }));
           if ((await this.#decided("write", { token, first: written, items })) === "refused") {
             attempt.stop();
             throw new StepCancelled(`the engine takes no more items from step ${call.key}`);
@@ -237,8 +239,8 @@ export class StepWorker {
     );
     const step = this.#steps.get(call.step) as AnyStep;
     const done = attempt
-      .run((s) => callStep(step, decode(call.arguments ?? call.input), s))
-      .then((outcome) => this.#finish(token, attempt, forCaller(outcome, call), written))
+      .run((s) => inTrace(s.trace, () => callStep(step, decode(call.arguments ?? call.input), s)))
+      .then((outcome) => this.#finish(token, attempt, outcome, call, written))
       .catch(this.#ending.reject)
       .finally(() => {
         clearTimeout(this.#running.get(token)?.timer);
@@ -266,14 +268,20 @@ export class StepWorker {
     }, this.#abandonMs).unref();
   }
 
-  async #finish(token: string, attempt: Attempt, outcome: Outcome, written: number): Promise<void> {
+  async #finish(
+    token: string,
+    attempt: Attempt,
+    outcome: Outcome,
+    call: Call,
+    written: number,
+  ): Promise<void> {
     const ending = "value" in outcome ? outcome : verdictOf(outcome.thrown, TRACEBACK_BYTES_MAX);
     const hasGivenUp = "failure" in ending && attempt.hasGivenUp(ending);
     const partial = attempt.isStopped || attempt.hasSeenClosing || hasGivenUp;
     const send = (fields: object) =>
       this.#decided("finish", { token, outcome: { ...fields, written, partial } });
     try {
-      await send({ ...fieldsOf(ending), details: attempt.newestDetails });
+      await send({ ...fieldsOf(ending, call), details: attempt.newestDetails });
     } catch (error) {
       // Another attempt would have the same result, which cannot be stored.
       await send({ failure: { ...remoteFailure(failureOf(error)), non_retryable: true } });
@@ -345,13 +353,13 @@ export class StepWorker {
 
 function ignore(): void {}
 
-/** Python reads null as the None that a function without a result returns. */
-function forCaller(outcome: Outcome, { hosted }: Call): Outcome {
-  return "value" in outcome && !hosted ? { value: outcome.value ?? null } : outcome;
+/** Only a workflow in TypeScript can read `undefined`. */
+function forCaller(value: Json, { hosted }: Call): Json {
+  return hosted ? value : forOtherLanguage(value);
 }
 
-function fieldsOf(ending: { value: unknown } | Verdict): object {
-  if ("value" in ending) return { value: encode(ending.value, "result") };
+function fieldsOf(ending: { value: unknown } | Verdict, call: Call): object {
+  if ("value" in ending) return { value: forCaller(encode(ending.value, "result"), call) };
   const { nonRetryable, retryAfter } = ending;
   const failure = remoteFailure(ending.failure);
   return {

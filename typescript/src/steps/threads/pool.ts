@@ -32,7 +32,7 @@ const STOP_GRACE_MS = 2000;
 
 /** Calls the function of a step, in a thread if its definition asks for one. */
 export function callStep(step: AnyStep, input: unknown, s: StepContext): unknown {
-  const { thread } = step as { thread?: string };
+  const { thread } = step;
   if (thread !== undefined && s instanceof Attempt && s.threads?.size) {
     return s.threads.run(thread, step.name, input, s);
   }

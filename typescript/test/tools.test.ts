@@ -1,0 +1,134 @@
+/** The packed package under CommonJS, the compiler, Jest, Vitest and tsx. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Project, TSC } from "./packed.js";
+import { Program } from "./support.js";
+
+const project = await Project.create("runners");
+
+test("require loads no ES module, and its steps run in threads and in an imported engine", async () => {
+  project.write(
+    "square.js",
+    `const { NonRetryable, step } = require("fusee");
+    module.exports = { square: step("square", (n) => {
+      if (n < 0) throw new NonRetryable("negative");
+      return [n * n, require("node:worker_threads").isMainThread];
+    }, { thread: __filename, retry: { attempts: null } }) };`,
+  );
+  project.write(
+    "both.js",
+    `const required = require("fusee");
+    const { square } = require("./square.js");
+    const job = required.workflow("job", (ctx, n) => ctx.step(square, n));
+    import("fusee").then(async (imported) => {
+      console.log(Object.keys(imported).filter((name) => !required[name]));
+      await Promise.all([required, imported].map(async ({ Engine }) => {
+        const engine = await Engine.open({ dir: ":memory:", workflows: [job] });
+        const error = await engine.run(job, "a", -1).catch((thrown) => thrown);
+        console.log(await engine.run(job, "b", 3), error instanceof required.WorkflowFailed);
+        await engine.close();
+      }));
+    });`,
+  );
+  const flags = process.features.require_module ? ["--no-experimental-require-module"] : [];
+  assert.equal(await project.node(...flags, "both.js"), `[]\n${"[ 9, false ] true\n".repeat(2)}`);
+});
+
+test("the types are the same for import and require, under each module resolution", async () => {
+  const library = `import { type Context, workflow } from "fusee";
+    import { TestEngine } from "fusee/testing";
+    export const nap = (ctx: Context) => ctx.sleep("1s");
+    export const open = (): Promise<TestEngine> => TestEngine.open({});
+    // @ts-expect-error
+    workflow(1);`;
+  project.write("types/library.ts", library);
+  project.write(
+    "types/main.mts",
+    `import { type Engine, workflow } from "fusee";
+    import { nap, open } from "./library.js";
+    workflow("job", (ctx) => nap(ctx));
+    export const engine: Engine = await open();`,
+  );
+  for (const [module, resolution, file] of [
+    ["commonjs", "node10", "library.ts"],
+    ["node16", "node16", "main.mts"],
+    ["preserve", "bundler", "main.mts"],
+  ] as const) {
+    const options = `--strict --noEmit --skipLibCheck --target es2022 --lib es2022 --types node`;
+    const modules = ["--module", module, "--moduleResolution", resolution];
+    await project.node(TSC, ...options.split(" "), ...modules, `types/${file}`);
+  }
+});
+
+/** The tests of the manual load the package first. These install every fake before they do. */
+const underFakes = (load: (name: string) => string) => `
+  test("a run with heartbeats and a stream", async () => {
+    const { stream, workflow } = ${load("fusee")};
+    const { TestEngine } = ${load("fusee/testing")};
+    const lines = stream("lines");
+    const job = workflow("job", (ctx) => ctx.step("get", async (s) => {
+      s.heartbeat(1);
+      await s.write(lines, "one");
+      return { at: new Date(5) };
+    }));
+    const engine = await TestEngine.open({ workflows: [job] });
+    expect((await engine.run(job, "a")).at.getTime()).toBe(5);
+    await engine.close();
+  }, 60000);`;
+
+test("Jest runs workflows with its defaults and under its fake timers", async () => {
+  const early = `jest.useFakeTimers(); ${underFakes((name) => `require("${name}")`)}`;
+  project.write("jest/early.test.js", early);
+  const output = await project.node(project.tool("jest/bin/jest.js"), "--runInBand", "build/jest/");
+  assert.match(output, /Tests: +2 passed/);
+  assert.doesNotMatch(output, /did not exit/);
+});
+
+test("Vitest runs workflows under its fake timers", async () => {
+  project.write(
+    "vitest/early.test.mjs",
+    `import { expect, test, vi } from "vitest";
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "setImmediate", "queueMicrotask", "performance", "Date"] });
+    ${underFakes((name) => `await import("${name}")`)}`,
+  );
+  const vitest = project.tool("vitest/vitest.mjs");
+  assert.match(
+    await project.node(vitest, "run", "--no-color", "--dir", "vitest"),
+    /Tests +2 passed/,
+  );
+});
+
+test("under tsx, a step runs in a thread, and SIGTERM drains it", async (t) => {
+  project.write(
+    "tsx/spin.mts",
+    `import { step } from "fusee";
+    export const spin = step("spin", (_: void, s): void => {
+      console.log("spinning");
+      while (!s.closing);
+      console.log("drained");
+    }, { thread: import.meta.url });`,
+  );
+  project.write(
+    "tsx/double.ts",
+    `import { step } from "fusee";
+    export const double = step("double", (n: number) => 2 * n, { thread: __filename });`,
+  );
+  project.write(
+    "tsx/main.mts",
+    `import { Engine, workflow } from "fusee";
+    import { spin } from "./spin.mjs";
+    import commonjs from "./double.js";
+    const job = workflow("job", async (ctx) => {
+      console.log(await ctx.step(commonjs.double, 2));
+      await ctx.step(spin);
+    });
+    await (await Engine.open({ dir: ":memory:", workflows: [job] })).run(job, "a");`,
+  );
+  const command = [project.tool("tsx/dist/cli.mjs"), "tsx/main.mts"];
+  const program = new Program(t, process.execPath, command, project.dir);
+  await program.line("spinning");
+  program.child.kill("SIGTERM");
+  assert.deepEqual(await program.ended, [143, null]);
+  assert.deepEqual(program.lines, ["4", "spinning", "drained"]);
+});
