@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs protocol test-ansible demo-ansible test-typescript \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs protocol test-ansible demo-ansible test-typescript test-typescript-frameworks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -318,10 +318,13 @@ dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrape
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
 
-test-typescript: $(DEV) $(SHOP)/dist/main.js ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
+test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
 	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
+
+test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.package-lock.json ## run the manual's programs for Fastify, NestJS and Next.js on the packed SDK
+	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks
 
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
@@ -352,7 +355,7 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
-	rm -rf typescript/node_modules typescript/dist typescript/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
+	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -396,7 +399,11 @@ $(SHOP_MODULES): $(SHOP)/package-lock.json | $(NODE_MODULES)
 	@cd $(SHOP) && npm ci --loglevel=error
 
 # The shop imports the compiled SDK. The compiler also checks the types of both.
-$(SHOP)/dist/main.js: $(NODE_MODULES) $(SHOP_MODULES) $(wildcard $(SHOP)/src/*.ts typescript/src/*.ts typescript/src/*/*.ts)
+typescript/tools/%/node_modules/.package-lock.json: typescript/tools/%/package-lock.json | $(NODE_MODULES)
+	@echo "environment: typescript/tools/$*/node_modules"
+	@cd typescript/tools/$* && npm ci --loglevel=error
+
+$(SHOP)/dist/main.js: $(NODE_MODULES) $(SHOP_MODULES) $(wildcard $(SHOP)/src/*.ts typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
 	@cd typescript && npm run --silent build
 	@cd $(SHOP) && npm run --silent build
 

@@ -95,6 +95,8 @@ nav:
       - docs/remote-steps.md
       - docs/step-protocol.md
       - docs/typescript.md
+      - docs/typescript-tools.md
+      - docs/typescript-threads.md
       - docs/host-protocol.md
       - docs/schedules.md
       - docs/completions.md

@@ -79,6 +79,12 @@ ROTATING = (
         "make demo-cluster demo-server demo-agent demo-typescript",
         "cluster/local examples typescript fusee/host fusee/node fusee/server fusee/worker",
     ),
+    Stage(
+        "node-frameworks",
+        2.0,
+        "make test-typescript-frameworks",
+        "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
+    ),
     Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
     Stage(
         "slow-system",
