@@ -398,11 +398,11 @@ $(SHOP_MODULES): $(SHOP)/package-lock.json | $(NODE_MODULES)
 	@echo "environment: $(SHOP)/node_modules"
 	@cd $(SHOP) && npm ci --loglevel=error
 
-# The shop imports the compiled SDK. The compiler also checks the types of both.
 typescript/tools/%/node_modules/.package-lock.json: typescript/tools/%/package-lock.json | $(NODE_MODULES)
 	@echo "environment: typescript/tools/$*/node_modules"
 	@cd typescript/tools/$* && npm ci --loglevel=error
 
+# The shop imports the compiled SDK. The compiler also checks the types of both.
 $(SHOP)/dist/main.js: $(NODE_MODULES) $(SHOP_MODULES) $(wildcard $(SHOP)/src/*.ts typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
 	@cd typescript && npm run --silent build
 	@cd $(SHOP) && npm run --silent build
