@@ -56,11 +56,19 @@ const ship = step("ship", (paid: Settlement, s) => pay("capture", paid, s), retr
 const refund = step("refund", (paid: Settlement, s) => pay("refund", paid, s), retried);
 
 /** Charges an order, and then ships it if a reviewer approves in time, or else refunds it. */
-export const checkout = workflow("checkout", async (ctx, order: Order): Promise<Receipt> => {
-  const payment = await ctx.step(price, order);
-  const paid = { order: order.id, charge: await ctx.step(charge, payment) };
-  // A real shop would wait for days here, which costs no memory.
-  const shipped = (await ctx.waitFor(review, { timeout: "1s" })) ?? false;
-  const settlement = await ctx.step(shipped ? ship : refund, paid);
-  return { charge: paid.charge, settlement, shipped };
-});
+export const checkout = workflow(
+  "checkout",
+  async (ctx, order: Order): Promise<Receipt> => {
+    const payment = await ctx.step(price, order);
+    // A cancellation must not leave an order charged, so it leads to a refund from here on.
+    return ctx.shield(async () => {
+      const paid = { order: order.id, charge: await ctx.step(charge, payment) };
+      // A real shop would wait for days here, which costs no memory.
+      const isApproved = (await ctx.waitFor(review, { timeout: "1s" })) ?? false;
+      const shipped = isApproved && !ctx.signal.aborted;
+      const settlement = await ctx.step(shipped ? ship : refund, paid);
+      return { charge: paid.charge, settlement, shipped };
+    });
+  },
+  { stopOnCancel: true },
+);
