@@ -54,6 +54,7 @@ from fusee.base.logging import logger
 from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.record.codec.payload import too_large
+from fusee.record.codec.undefined import without_undefined
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.sdk.current import CURRENT, decode_details, encode_details
@@ -555,9 +556,11 @@ class StepWorker:
 def _arguments_of(spec: StepSpec, call: StepCall) -> bytes:
     """Return a call's arguments by name. The input of a `remote_step` is the first argument."""
     if call.arguments:
-        return bytes(call.arguments)
-    first = next(iter(inspect.signature(spec.fn).parameters), None)
-    return msgspec.json.encode({first: call.input} if first else {})
+        arguments = bytes(call.arguments)
+    else:
+        first = next(iter(inspect.signature(spec.fn).parameters), None)
+        arguments = msgspec.json.encode({first: call.input} if first else {})
+    return without_undefined(arguments) if call.hosted else arguments
 
 
 def _outcome_of(job: _Job, payload: bytes = b"", *, error: BaseException | None = None) -> bytes:

@@ -15,6 +15,7 @@ import {
   signal,
   step,
   stream,
+  update,
   workflow,
 } from "fusee";
 import { all, causeOf, FUSEE, freePort, Program, ROOT, until } from "./support.js";
@@ -31,6 +32,8 @@ const same = workflow("same", async (ctx, input: unknown) => {
 });
 const double = remoteStep<number, number>("double", { pool: "python" });
 const doubling = workflow("doubling", (ctx, number: number) => ctx.step(double, number));
+const show = remoteStep<unknown, string>("show", { pool: "python" });
+const showing = workflow("showing", (ctx, value: unknown) => ctx.step(show, value));
 
 class Declined extends Error {
   readonly codes = new Set([51]);
@@ -53,10 +56,11 @@ test("TypeScript beside a Python application", async (t) => {
   const [url, nodeUrl, deadUrl] = [pythonPort, nodePort, deadPort].map(
     (port) => `http://127.0.0.1:${port}`,
   ) as [string, string, string];
-  new Program(t, join(dirname(FUSEE), "python"), ["python_app.py", String(pythonPort)], TESTS);
+  const python = join(dirname(FUSEE), "python");
+  const app = new Program(t, python, ["python_app.py", String(pythonPort)], TESTS);
   const engine = await Engine.open({
     dir: ":memory:",
-    workflows: [same, doubling, paying, hanging],
+    workflows: [same, doubling, showing, paying, hanging],
     settings: { api: `127.0.0.1:${nodePort}` },
   });
   t.after(() => engine.close());
@@ -69,6 +73,7 @@ test("TypeScript beside a Python application", async (t) => {
     async ({ customer, cents }: { customer: string; cents: number }, s) => {
       if (customer === "nobody") throw new fusee.NonRetryable("no customer");
       if (customer === "void") return;
+      if (customer === "partial") return { note: undefined, lines: [undefined] };
       if (customer === "function") return () => {};
       if (customer === "slow") {
         s.heartbeat("half");
@@ -99,11 +104,29 @@ test("TypeScript beside a Python application", async (t) => {
     assert.equal(await run.result(), "Ada owes 5");
     assert.equal(await client.run(bill, "b", { customer: "nobody", cents: 5 }), "NonRetryable");
     assert.equal(await client.run(bill, "v", { customer: "void", cents: 5 }), null);
+    const partial = await client.run(bill, "p", { customer: "partial", cents: 5 });
+    assert.deepEqual(partial, { lines: [null] });
     assert.equal(await client.run(bill, "c", { customer: "function", cents: 5 }), "EncodeError");
     await assert.rejects(
       client.start(bill, "d", { customer: "Ada", cents: 0.5 }),
       fusee.PayloadMismatch,
     );
+  });
+
+  await t.test("Python gets no undefined in an input, a message or a completion", async () => {
+    const inbox = pythonWorkflow<{ order: object; coupon?: string }, string>("inbox");
+    const value = { refund: undefined, lines: [undefined] };
+    const input = { order: value, coupon: undefined };
+    const options = { onConflict: undefined, headers: { tenant: undefined as never } };
+    const note = update<unknown, void>("note");
+    await client.updateWithStart(inbox, "inbox", input, note, value, options);
+    const run = client.get("inbox");
+    await run.update(note, undefined, { updateId: "1" });
+    await run.signal(go, undefined, { signalId: "1" });
+    await client.signalWithStart(inbox, "inbox", input, go, value, options);
+    await client.complete(await app.line("token "), value);
+    const seen = "{'lines': [None]}";
+    assert.equal(await run.result(), `[${seen}, 'none', ${seen}, None, None, ${seen}, ${seen}]`);
   });
 
   await t.test("a closing step worker gives its attempt back with the details", async () => {
@@ -120,6 +143,7 @@ test("TypeScript beside a Python application", async (t) => {
   await t.test("a TypeScript workflow calls a Python step", async (t) => {
     new Program(t, FUSEE, ["work", "python_app", "--pool", "python", "--url", nodeUrl], TESTS);
     assert.equal(await engine.run(doubling, "a", 21), 42);
+    assert.equal(await engine.run(showing, "s", { a: undefined, b: [undefined] }), "{'b': [None]}");
   });
 
   await t.test("a remote step's undefined and its error come back equal", async (t) => {
@@ -162,7 +186,9 @@ test("TypeScript beside a Python application", async (t) => {
         outcome,
       ]);
     });
-    assert.deepEqual(await journals[1], await journals[0]);
+    // A number keeps the digits of its sender, and JavaScript writes the sign of an exponent.
+    const ofPython = JSON.stringify(await journals[0]).replaceAll("1e21", "1e+21");
+    assert.equal(JSON.stringify(await journals[1]), ofPython);
   });
 
   await t.test("an address without an engine is reported", async () => {

@@ -24,6 +24,30 @@ def double(number: int) -> int:
     return 2 * number
 
 
+@fusee.step(pool="python")
+def show(value: Any) -> str:
+    return repr(value)
+
+
+@fusee.workflow
+async def inbox(ctx: fusee.Context, order: dict[str, Any], coupon: str = "none") -> Any:
+    """Return how Python sees each value that reaches the run."""
+    seen: list[Any] = [order, coupon]
+
+    @ctx.on_update("note")
+    def note(value: Any = None) -> None:  # pyright: ignore[reportUnusedFunction]
+        seen.append(value)
+
+    seen.append(await ctx.wait_for("go"))
+    seen.append(await ctx.wait_for("go"))
+    seen.append(await ctx.await_completion("token", Any, hand_out))
+    return repr(seen)
+
+
+def hand_out(completion: fusee.Completion) -> None:
+    print("token", completion.token, flush=True)
+
+
 @fusee.step
 def echo(input: Any) -> Any:
     return input
@@ -38,7 +62,7 @@ async def same(ctx: fusee.Context, input: Any) -> Any:
 
 async def main() -> None:
     address = f"127.0.0.1:{sys.argv[1]}"
-    async with fusee.Engine.open(":memory:", workflows=[bill, same], api=address):
+    async with fusee.Engine.open(":memory:", workflows=[bill, same, inbox], api=address):
         await asyncio.Event().wait()
 
 

@@ -28,6 +28,7 @@ from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
+from fusee.record.codec.undefined import UNDEFINED, without_undefined
 from fusee.record.kinds import AnyRecord, Started
 from fusee.record.schedules import DESCRIBE_QUERY, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartMessage, StartReply
@@ -131,6 +132,8 @@ def _start_with_message(
     local: LocalDispatcher, request: requests.StartRequest, started: Started, message: StartMessage
 ) -> start.StartAdmission:
     started = replace(started, at_us=local.core.log.now_us())  # The call may have waited.
+    if UNDEFINED in message.payload:
+        message = replace(message, payload=without_undefined(message.payload))
     following = () if request.options is None else request.options.records(started.at_us)
     policy = StartPolicy(request.on_conflict, request.reuse)
     return start_with_message(local.core, request.workflow_id, started, policy, following, message)
@@ -139,6 +142,8 @@ def _start_with_message(
 async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> bool:
     """Record a signal, and return whether its ID was already used with another value."""
     workflow_id, ordinal, name, payload, _, since, by, reason, call_id = astuple(request)
+    if UNDEFINED in payload:
+        payload = without_undefined(payload)
     await local.admit()
     unique = request.id_or_new(local.entropy)
     send = partial(
@@ -191,6 +196,8 @@ async def _send_signal(
 async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> UpdateReply:
     """Send an update, and wait until the run has accepted or refused it."""
     workflow_id, ordinal, name, payload, *_ = astuple(request)
+    if UNDEFINED in payload:
+        payload = without_undefined(payload)
     await local.admit()
     if update_command.is_suspended_schedule(local.core, workflow_id):
         raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
@@ -263,6 +270,8 @@ async def _ask_run(local: LocalDispatcher, request: requests.QueryRequest) -> by
     if local.core.is_paused:  # A query needs the run's code to run.
         raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
     workflow_id, ordinal, name, payload = astuple(request)
+    if UNDEFINED in payload:
+        payload = without_undefined(payload)
     answer = await local.wait(
         lambda take: query_command.query(local.core, workflow_id, ordinal, name, payload, take)
     )

@@ -1,0 +1,51 @@
+"""Errors and values that come from an SDK of another language."""
+
+import pytest
+
+from fusee.base.errors import StepFailed
+from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.record.codec.undefined import without_undefined
+from fusee.record.failure.encode import decode_failure, encode_failure
+from fusee.record.failure.exact_fields import DATA_MARK, keep_fields, with_exact_fields
+from fusee.record.failure.report import FailureReader
+
+FIELDS = '{"url":"https://pay.example/?token=abc123"}'
+LEVEL = FormatLevel.EXACT_ERROR_FIELDS
+
+
+def recorded(level, *, is_exact):
+    error = StepFailed("confirm", "Unconfirmed")
+    error.add_note(DATA_MARK + FIELDS)
+    keep_fields(error, FIELDS, is_exact=is_exact)
+    return call_at_level(level, encode_failure, error)
+
+
+def test_code_gets_the_exact_fields_of_an_error_and_a_report_does_not():
+    payload = recorded(LEVEL, is_exact=True)
+    error = decode_failure(payload)
+
+    assert with_exact_fields(error.__notes__, vars(error)) == [DATA_MARK + FIELDS]
+    assert "token=***" in str(FailureReader().read(payload))
+    assert "abc123" not in str(FailureReader().read(payload))
+
+
+@pytest.mark.parametrize(("level", "is_exact"), [(LEVEL - 1, True), (LEVEL, False)])
+def test_an_older_run_and_an_error_of_a_library_record_only_masked_fields(level, is_exact):
+    assert b"abc123" not in recorded(level, is_exact=is_exact)
+
+
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        (b"U", b""),
+        (b'{"a":U,"b":[U,{"c":U}],"d":null}', b'{"b":[null,{}],"d":null}'),
+        (b'[U,12345678901234567890123,{"$js":["bigint","1"]}]', None),
+        (b"[U", b'[{"$js":["undefined"]}'),
+    ],
+)
+def test_python_gets_undefined_as_json_would_have_it(given, expected):
+    payload = given.replace(b"U", b'{"$js":["undefined"]}')
+
+    assert without_undefined(payload) == (
+        given.replace(b"U", b"null") if expected is None else expected
+    )
