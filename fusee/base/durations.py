@@ -19,6 +19,7 @@ from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from functools import lru_cache
 
 from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.language import worded
 from fusee.base.patterns import lazy_pattern
 
 HOUR_US = 3_600_000_000
@@ -102,7 +103,8 @@ def to_us(value: str | timedelta | float) -> int:
     else:
         exact = round(_EXACT.multiply(Decimal.from_float(value), 1_000_000))
     if exact > LATEST_US:
-        raise ValueError("the duration ends after the year 9999; None where no limit is meant")
+        advice = worded("None", "leave it out")
+        raise ValueError(f"the duration ends after the year 9999; {advice} where no limit is meant")
     return max(exact, 0)
 
 
@@ -149,8 +151,12 @@ def _total_us(amounts: dict[str, str]) -> int:
     return round(total)
 
 
-def _not_a_duration(text: str, advice: str = _HOW) -> ValueError:
-    return ValueError(f"{text[:_TEXT_MAX]!r} is not a duration; {advice}")
+def _how() -> str:
+    return worded(_HOW, 'write it like "500ms", "10m", "1h30m" or "7d"')
+
+
+def _not_a_duration(text: str, advice: str = "") -> ValueError:
+    return ValueError(f"{text[:_TEXT_MAX]!r} is not a duration; {advice or _how()}")
 
 
 @lru_cache(maxsize=256)
@@ -203,7 +209,7 @@ def _amounts_in_words(text: str) -> dict[str, str]:
         amounts[unit] = amount
         position = match.end()
     if not amounts or position != len(text):
-        raise ValueError(_HOW)
+        raise ValueError(_how())
     return amounts
 
 

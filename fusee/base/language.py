@@ -10,7 +10,7 @@ _is_host = False
 
 def become_host() -> None:
     """Note that this process serves a program in another language."""
-    global _is_host
+    global _is_host  # noqa: PLW0603
     _is_host = True
 
 
@@ -26,3 +26,8 @@ def worded(python: str, other: str) -> str:
     needed: a module may be imported before `become_host`.
     """
     return other if _is_host else python
+
+
+def open_option(name: str) -> str:
+    """Return where a program lists its workflows, queues or limits, to follow "pass it to"."""
+    return worded(f"Engine.open({name}=[...])", f"the engine's option `{name}`")

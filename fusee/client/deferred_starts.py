@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import PayloadTooLarge
+from fusee.base.language import worded
 from fusee.base.limits import DEBOUNCED_INPUT_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.engine.commands.start import unknown_queue
@@ -68,7 +69,8 @@ def check_queue(name: str, known: Collection[str] | None) -> None:
     defined = list(DEFINED_NAMES)
     if get_close_matches(name.lower(), [one.lower() for one in defined], 1, _SIMILARITY):
         error = unknown_queue(name, defined)
-        raise type(error)(f"{error}. If they have it, pass its fusee.Queue instead of its name")
+        advice = worded("pass its fusee.Queue instead of its name", "list it here too")
+        raise type(error)(f"{error}. If they have it, {advice}")
     if name not in _warned and len(_warned) < WARNINGS_MAX:
         _warned.add(name)
         LOGGER.warning(

@@ -19,9 +19,9 @@ from fusee.base.errors import KeyMissing
 from fusee.base.format_levels import FormatLevel
 from fusee.client.forwarding import value_of
 from fusee.engine.encryption import (
-    NO_KEY,
     has_marker,
     is_confidential,
+    missing_key_text,
 )
 from fusee.wire.calls import CallReply
 
@@ -50,7 +50,7 @@ async def forward(core: Core, request: Request[Any], send: Send) -> Any:
     cipher = core.table.codec.cipher
     if cipher is None:
         if has_marker(core) and needs_key(request):
-            raise KeyMissing(NO_KEY)
+            raise KeyMissing(missing_key_text())
         return value_of(await send(request))
     if core.log.format_level < FormatLevel.ENCRYPTION:
         if core.encryption.is_wanted:

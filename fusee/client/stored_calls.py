@@ -29,7 +29,7 @@ from fusee.base.errors import (
 from fusee.base.limits import STORED_CALL_BYTES_MAX
 from fusee.client.deferred_starts import check_debounce, check_queue, lane_of, undefined_queue
 from fusee.client.encryption import decrypt_request, encode_message
-from fusee.engine.encryption import NO_KEY, has_marker, is_confidential
+from fusee.engine.encryption import has_marker, is_confidential, missing_key_text
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import StartReply
 from fusee.wire.frame import BadFrame
@@ -119,7 +119,7 @@ def pack_call(core: Core, request: StartRequest | SignalRequest) -> StoreCallReq
     if cipher is not None and is_confidential(core):
         call, key_ids = encrypt_call(cipher, call), list(cipher.key_ids)
     elif has_marker(core):
-        raise KeyMissing(NO_KEY)
+        raise KeyMissing(missing_key_text())
     name, version = request.needed_code or (getattr(request, "name", ""), None)
     stored = StoreCallRequest(request.workflow_id, name, version, call, request.identity, key_ids)
     if isinstance(request, StartRequest) and (lane := lane_of(request)):

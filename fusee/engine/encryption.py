@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from fusee.base.advice import RESTORE_EVERYTHING
 from fusee.base.errors import DecodeError, KeyMissing, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.language import worded
 from fusee.engine.program import HoldReason, detailed
 from fusee.engine.run_state import FinishedRun, Hold, records_of
 from fusee.engine.run_table import ENCRYPTION_MARKER
@@ -35,15 +36,19 @@ if TYPE_CHECKING:
 _LEVEL = FormatLevel.ENCRYPTION
 KEY_MISSING: Final = "key-missing"
 """The reason of a hold. The ID of the key follows after a colon, if one key is meant."""
-NO_KEY = (
-    "this directory uses payload encryption, and the engine has no key; give it one with"
-    " Engine.open(key=...), the setting encryption_key_file or the option --key-file"
-)
+_NO_KEY = "this directory uses payload encryption, and the engine has no key; give it one with"
+NO_KEY = f"{_NO_KEY} Engine.open(key=...), the setting encryption_key_file or the option --key-file"
+HOST_HAS_NO_KEY = f"{_NO_KEY} the setting encryption_key_file"
 KEY_NOT_SHARED = (
     "the primary does not encrypt with its key, because no quorum of replicas is known to have it;"
     " give every replica the same key file, and restart it"
 )
 LEVEL_NEEDED = level_needed("payload encryption", _LEVEL)
+
+
+def missing_key_text() -> str:
+    """Return the advice for this process, which has no key."""
+    return worded(NO_KEY, HOST_HAS_NO_KEY)
 
 
 def begin_encryption(core: Core) -> None:
@@ -92,7 +97,7 @@ def _is_key_unsafe(core: Core) -> bool:
 
 def no_key_text(core: Core) -> str:
     """Return why an engine that should encrypt cannot do so, and what to do."""
-    return KEY_NOT_SHARED if core.encryption.is_withheld else NO_KEY
+    return KEY_NOT_SHARED if core.encryption.is_withheld else missing_key_text()
 
 
 def marker_groups(core: Core, ordinal: int) -> list[bytes]:
@@ -166,7 +171,8 @@ def no_key_hold(run: RunState) -> Hold:
         records_of(run, strict=True)
     except UnreadableTurn as error:
         reason = unreadable_hold(run, error.unreadable).reason
-    return Hold(reason, NO_KEY if run.codec.cipher is None else KEY_NOT_SHARED, is_expected=True)
+    text = missing_key_text() if run.codec.cipher is None else KEY_NOT_SHARED
+    return Hold(reason, text, is_expected=True)
 
 
 def unreadable_error(run: RunState | FinishedRun, unreadable: Unreadable) -> PayloadError:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, FuseeError
 from fusee.base.format_levels import FormatLevel
+from fusee.base.language import worded
 from fusee.base.limits import (
     DELTA_INPUT_BYTES_MIN,
     JOURNAL_BYTES_ENOUGH,
@@ -52,6 +53,8 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.journal.texts import RunFacts
+
+_CONTINUE = "`if ctx.should_continue_as_new: return ctx.continue_as_new(...)`"
 
 
 class JournalLimits(NamedTuple):
@@ -278,8 +281,8 @@ class Machine:
             self._warn(
                 f"has used {position:,} of {self._operations_max:,} operations and"
                 f" {size_bytes // MIB} of {self._bytes_max // MIB} MiB of its journal, and will be"
-                " held at either limit; add `if ctx.should_continue_as_new: return"
-                " ctx.continue_as_new(...)` to its loop"
+                " held at either limit; "
+                + worded(f"add {_CONTINUE} to its loop", "let its loop continue as new")
             )
 
     def _pass_thresholds(self, position: int, size_bytes: int) -> bool:
@@ -307,9 +310,12 @@ class Machine:
         self.mismatch = CodeError(
             f"run {run} has {what}, the most a journal takes\n"
             "  held: the run cannot continue; its progress is recorded\n"
-            "  hint: `if ctx.should_continue_as_new: return ctx.continue_as_new(...)` in its loop "
-            "keeps later runs short; to resume this one, raise `journal_operations=` or "
-            "`journal_bytes=` in Engine.open"
+            f"  hint: {worded(_CONTINUE, 'continuing as new')} in its loop keeps later runs short;"
+            " to resume this one, raise "
+            + worded(
+                "`journal_operations=` or `journal_bytes=` in Engine.open",
+                "the setting `journal_operations` or `journal_bytes`",
+            )
         )
         return False
 

@@ -15,6 +15,7 @@ from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.errors import NonDeterminism
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.language import worded
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
 
@@ -223,17 +224,21 @@ def _hint(history: History, position: int, called: CodeAction) -> str:
         record = history.scheduled[later]
         if operation_text(record.op, record.name) == called.what:
             if later == position + 1 and record.at_us == history.scheduled[position].at_us:
-                return "two names swapped within one turn: is a set of strings iterated?"
+                return "two names swapped within one turn: " + worded(
+                    "is a set of strings iterated?",
+                    "does the order of a loop vary?",
+                )
             return (
                 f"{called.what} is recorded later, at position {later}: an operation was removed "
                 f"or moved; {_GUARD}"
             )
     recorded = history.scheduled[position]
     if recorded.op == OpKind.STEP and called.what.startswith(OP_TRAITS[OpKind.STEP].label):
-        return (
-            f"was a function renamed? then keep the name: ctx.step({recorded.name!r}, ...); if a "
-            f"step was added, {_GUARD}"
+        renamed = worded(
+            f"was a function renamed? then keep the name: ctx.step({recorded.name!r}, ...)",
+            f"was the step renamed? then keep the name {recorded.name!r}",
         )
+        return f"{renamed}; if a step was added, {_GUARD}"
     return (
         f"the journal never recorded {called.what} after this place: an operation was added; "
         f"{_GUARD}"
@@ -260,10 +265,11 @@ def _text(
     at = datetime.fromtimestamp(real_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     what = "it" if called.verb == "cancelled" else called.what.partition("\n")[0]
     where = f", at {called.source}" if called.source else ""
+    python = worded(f"python {facts.python}, ", "")
     lines = [
         f"the journal recorded {recorded} here but the code {called.verb} {what}".rstrip(),
         f"  run {facts.label}, position {position}{where}",
-        f"  recorded: {recorded}   (python {facts.python}, fusee {facts.fusee}, {at})",
+        f"  recorded: {recorded}   ({python}fusee {facts.fusee}, {at})",
         f"  called:   {called.what or called.verb}",
         "  held: the run waits for code that matches; nothing was run",
     ]

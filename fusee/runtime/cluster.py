@@ -9,6 +9,7 @@ from pathlib import Path
 
 from fusee.base.addresses import is_loopback, join_address, plain_address, split_address
 from fusee.base.durations import to_us
+from fusee.base.language import worded
 from fusee.base.limits import SILENCE_NS_MAX, SILENCE_NS_MIN
 from fusee.base.names import LABEL
 from fusee.io.net.tls import Tls, TlsFiles
@@ -76,7 +77,8 @@ class Cluster:
                     " letters, digits and inner hyphens"
                 )
         if me not in replicas:
-            raise ValueError(f"Cluster({me!r}, ...): this replica is not among {list(replicas)}")
+            given = worded(f"Cluster({me!r}, ...)", f"cluster.me is {me!r}")
+            raise ValueError(f"{given}: this replica is not among {list(replicas)}")
         if len(replicas) not in GROUP_SIZES:
             raise ValueError(f"a group has one, three or five replicas, not {len(replicas)}")
         addresses = {replica: split_address(text) for replica, text in replicas.items()}
@@ -105,10 +107,11 @@ class Cluster:
         if self.listen is not None and not is_loopback(self.listen[0]):
             far.append(f"listen={join_address(*self.listen)!r} lets other machines in")
         if far:
+            secure = worded("pass certificates=DIR", "set cluster.certificates")
+            plain = worded("plain=True", "cluster.plain")
             raise ValueError(
-                f"{far[0]} and there are no certificates: pass"
-                " certificates=DIR (`fusee cluster certs` makes some to try it), or plain=True"
-                " where the network is secured otherwise"
+                f"{far[0]} and there are no certificates: {secure} (`fusee cluster certs` makes"
+                f" some to try it), or {plain} where the network is secured otherwise"
             )
 
     def tls(self) -> Tls | None:

@@ -28,6 +28,7 @@ from fusee.base.errors import (
     WorkflowTimedOut,
 )
 from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.base.language import is_host, worded
 from fusee.engine.commands.complete import CHECK_QUERY
 from fusee.engine.core import WARNING
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
@@ -537,8 +538,8 @@ class Activation:
                 WARNING,
                 f"{run.key} keeps its old clock, which is {lead_text(ahead_us)} ahead, because it"
                 " read that clock before the time was corrected. Its ctx.now() is wrong, and its"
-                " ctx.sleep_until ends early. To give it the real time, continue it as a new run,"
-                " or end it and start it again",
+                f" {worded('ctx.sleep_until', 'sleep until a time')} ends early. To give it the"
+                " real time, continue it as a new run, or end it and start it again",
             )
 
     def take_log_lines(self) -> list[tuple[int, str]]:
@@ -755,13 +756,14 @@ class Activation:
         start = self.services.begin_next(self.run_state, self.search, args, kwargs, version)
         site = self.continued_at = self.machine.locate()
         self.unseen.sites.append(site)
-        if self.updates is not None and self.updates.running:
+        warns = not is_host()  # There, only the SDK knows which handlers still run.
+        if warns and self.updates is not None and self.updates.running:
             self.run_log.warning(
                 f"ctx.continue_as_new(...) at {site} has copied its arguments while update handlers"
                 " are running, so the next run misses what they still change; first call"
                 " `ctx.defer_updates()` and `await ctx.condition(lambda: not ctx.running_updates)`"
             )
-        if self.signal_handlers is not None and self.signal_handlers.running:
+        if warns and self.signal_handlers is not None and self.signal_handlers.running:
             self.run_log.warning(
                 f"ctx.continue_as_new(...) at {site} has copied its arguments while signal handlers"
                 " are running, so the next run misses what they still change; first call"

@@ -12,6 +12,7 @@ from datetime import timedelta
 from typing import Any, cast
 
 from fusee.base.durations import seconds
+from fusee.base.language import worded
 
 Duration = str | timedelta | int | float
 
@@ -60,17 +61,20 @@ class Retry:
         when: Callable[[Exception], bool] | None = None,
     ) -> None:
         if attempts is not None and (type(attempts) is not int or attempts < 1):
-            raise ValueError(f"Retry(attempts={attempts!r}): at least 1, or None for no end")
+            none = worded("None", "null")
+            raise ValueError(f"{_field('attempts', attempts)}: at least 1, or {none} for no end")
         if not math.isfinite(factor) or factor < 1:
-            raise ValueError(f"Retry(factor={factor!r}): a finite number of at least 1")
+            raise ValueError(f"{_field('factor', factor)}: a finite number of at least 1")
         if not math.isfinite(jitter) or not 0 <= jitter <= 1:
-            raise ValueError(f"Retry(jitter={jitter!r}): between 0 and 1")
+            raise ValueError(f"{_field('jitter', jitter)}: between 0 and 1")
         self.attempts = attempts
         self.initial_s = seconds(initial)
         self.factor = factor
         self.max_s = 100 * self.initial_s if max is None else seconds(max)
         if self.max_s < self.initial_s:
-            raise ValueError(f"Retry(max={max!r}) is shorter than initial={initial!r}")
+            raise ValueError(
+                f"{_field('max', max)}{worded('', ', which')} is shorter than initial={initial!r}"
+            )
         self.jitter = jitter
         self.within_s = None if within is None else seconds(within)
         self.on = _classes("on", on)
@@ -79,6 +83,10 @@ class Retry:
 
     def __repr__(self) -> str:
         return f"Retry({self.attempts}, initial={self.initial_s:g}, max={self.max_s:g})"
+
+
+def _field(name: str, value: object) -> str:
+    return worded(f"Retry({name}={value!r})", f"retry.{name} is {value!r}")
 
 
 def _classes(name: str, given: Any) -> tuple[type[Exception], ...]:

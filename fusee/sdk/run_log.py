@@ -13,8 +13,10 @@ from traceback import format_exception, format_tb
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.exits import NO_TEXT, on_error, pass_on_exit
+from fusee.base.language import is_host
 from fusee.base.logging import logger
-from fusee.record.failure.recorded import clean, repr_of
+from fusee.record.failure.credentials import mask_text
+from fusee.record.failure.recorded import STACK_MARK, clean, repr_of
 
 if TYPE_CHECKING:
     from fusee.sdk.unawaited import TrackedOp
@@ -96,12 +98,22 @@ def _formatted(message: Any, args: Any) -> str:
 @on_error("")
 def _trace_of(error: BaseException) -> str:
     """Return an error's traceback, or "" if the class raises while it is printed (UC-1)."""
-    return "".join(format_exception(error))
+    return _stack_of(error) if is_host() else "".join(format_exception(error))
+
+
+def _stack_of(error: BaseException) -> str:
+    """Return an error of a host's program with its own stack. The host's frames would mislead."""
+    notes: list[str] = getattr(error, "__notes__", [])
+    stack = next((n.removeprefix(STACK_MARK) for n in notes if n.startswith(STACK_MARK)), "")
+    text = mask_text(stack if str(error) in stack else f"{repr_of(error)}\n{stack}".rstrip())
+    return text if error.__cause__ is None else f"{text}\ncaused by {_stack_of(error.__cause__)}"
 
 
 @on_error(NO_TEXT)
 def _frames_of(error: BaseException) -> str:
     """Return an error's traceback and class, without its message."""
+    if is_host():
+        return str(vars(error).get("type") or type(error).__qualname__)
     return "".join([*format_tb(error.__traceback__), type(error).__qualname__])
 
 

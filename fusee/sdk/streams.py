@@ -125,7 +125,8 @@ def _write_in_turn(activation: Activation, stream: Stream[T], value: T) -> None:
         activation.items.add(stream.name, call_at_level(NEWEST_LEVEL, stream.codec.encode, value))
     except FuseeError as error:
         # The code must not catch it: a replay of the turn would not raise it again.
-        error.args = (f"the write at {machine.locate()} holds run {run.key}: {error}",)
+        site = machine.locate()
+        error.args = (f"the write{site and f' at {site}'} holds run {run.key}: {error}",)
         machine.mismatch = error.with_traceback(None)
 
 

@@ -23,7 +23,7 @@ from fusee.base.limits import (
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.base.worker_report import OlderSession, session_obstacles
-from fusee.engine.encryption import NO_KEY
+from fusee.engine.encryption import HOST_HAS_NO_KEY, NO_KEY
 from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.server.handshake import check_level
 from fusee.server.hangs import blockage_text
@@ -59,6 +59,7 @@ _SCANS = (messages.ListActive, messages.ListDue)
 """Each of these reads all runs in memory, so it uses up a session's share of an iteration."""
 _NOT_PRIMARY = SessionEnd(EndReason.NOT_PRIMARY, "this server is not the primary of its group")
 _NO_KEY = SessionEnd(EndReason.KEY_MISSING, NO_KEY)
+_HOST_HAS_NO_KEY = SessionEnd(EndReason.KEY_MISSING, HOST_HAS_NO_KEY)
 _CLOSING = SessionEnd(EndReason.CLOSING, "the server is closing")
 
 
@@ -327,7 +328,7 @@ class Coordinator:
         key.key_id = next(iter(hello.key_ids), "")
         for other in [one for one in self.sessions.values() if one.takes_shards]:
             if not other.has_key:
-                self._end(other, _NO_KEY)
+                self._end(other, _HOST_HAS_NO_KEY if other.is_host else _NO_KEY)
             elif key.key_id and (refusal := key.refusal_of(other.key_ids)) is not None:
                 self._end(other, refusal)
         reign.begin_encryption()
@@ -345,7 +346,7 @@ class Coordinator:
             return SessionEnd(EndReason.TOO_MANY_CONNECTIONS, text)
         if self.reign.is_encrypted and hello.takes_shards:
             if not hello.has_key:
-                return _NO_KEY
+                return _HOST_HAS_NO_KEY if hello.is_host else _NO_KEY
             if (refusal := self.reign.key.check(hello.key_ids, self.sessions.values())) is not None:
                 return refusal
         self._adopt_level(hello)

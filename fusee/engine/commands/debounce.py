@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import AlreadyRunning, Backlogged, PayloadTooLarge, StorageFull
 from fusee.base.format_levels import FormatLevel
+from fusee.base.language import worded
 from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DEBOUNCED_STARTS_MAX
 from fusee.engine.commands.control import has_request
 from fusee.engine.commands.signal import runs_open_since
@@ -200,9 +201,10 @@ def _warn_of_attributes(core: Core, run: RunState, started: Started) -> None:
     own = run.facts().attributes
     names = sorted(name for name, value in started.attributes.items() if own.get(name) != value)
     if names and core.input_warnings.is_first_of(started.workflow):
+        call = worded("with ctx.set_search", "itself")
         text = (
             f"run {run.key} takes the input of a debounced start, but not its search attributes"
-            f" ({', '.join(names)}); set them in workflow '{started.workflow}' with ctx.set_search."
+            f" ({', '.join(names)}); set them in workflow '{started.workflow}' {call}."
             " Fusee logs this once for each workflow"
         )
         core.gate.when(run.last_ticket, core.say, [(WARNING, text)])

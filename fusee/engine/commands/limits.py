@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import Overloaded, RunStoreDamaged, UnknownLimit, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.language import open_option
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_REQUESTS_KNOWN
 from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal
@@ -74,7 +75,7 @@ def _current(core: Core, name: str, override: LimitRule | None) -> LimitRule:
         known = ", ".join(info.name for info in permits_of(core).describe()[:20]) or "none"
         text = (
             f"there is no limit '{name}' (known: {known}); if no step has used it yet, pass it to"
-            " Engine.open(limits=[...])"
+            f" {open_option('limits')}"
         )
         raise _refusal(core, UnknownLimit(text))
     is_same_kind = override is not None and bool(override.per_us) == bool(in_force.per_us)

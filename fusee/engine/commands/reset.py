@@ -24,6 +24,7 @@ from fusee.base.errors import (
     UpgradeRequired,
 )
 from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.language import worded
 from fusee.engine.commands.control import RETRY_RUNS_MAX, has_request
 from fusee.engine.commands.reset_plan import Choice, Source, options_of, result_of
 from fusee.engine.commands.terminate import begin_termination, finish_termination
@@ -278,7 +279,8 @@ def check_confirmed(
     lines += (f"  {operation}" for operation in operations[:_NAMED_MAX])
     if len(operations) > _NAMED_MAX:
         lines.append(f"  and {len(operations) - _NAMED_MAX} more")
-    lines.append("check them, then confirm with repeat_effects=True or --repeat-effects")
+    option = worded("repeat_effects=True", "the option that repeats effects,")
+    lines.append(f"check them, then confirm with {option} or --repeat-effects")
     raise CommandRefusal(ResetNotConfirmed("\n".join(lines)), ticket_of(core, source))
 
 

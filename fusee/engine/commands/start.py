@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull, UnknownQueue
+from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.commands.terminate import begin_termination, finish_termination
@@ -119,10 +120,11 @@ def start(
             admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
         return admitted
     how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
+    option = worded("engine.options(reuse='allow')", "the option reuse set to 'allow'")
     raise CommandRefusal(
         AlreadyFinished(
             f"{how} and reuse={policy.reuse!r} forbids another; choose another ID, or start "
-            "with engine.options(reuse='allow')",
+            f"with {option}",
             before,
         ),
         ticket_of(core, before),
@@ -163,11 +165,12 @@ def _repeat_warning(before: RunState | FinishedRun, status: Status, ordinal: int
         effects = "and may have had effects"
     else:
         return ""
+    advice = worded("use engine.options(reuse='reject')", "set its option reuse to 'reject'")
     return (
         f"run {before.workflow_id}/{ordinal} starts from the beginning. The previous run,"
         f" {before.workflow_id}/{before.ordinal}, ended as {status.name.lower()} {effects}. The new"
         " run has new idempotency keys, so those effects may happen twice; to refuse such a start,"
-        " use engine.options(reuse='reject')"
+        f" {advice}"
     )
 
 
@@ -202,7 +205,10 @@ def _conflict(
         case "fail":
             error = AlreadyRunning(
                 f"run {run.key} of this ID is open; use another ID, or "
-                "engine.options(on_conflict='use_existing')",
+                + worded(
+                    "engine.options(on_conflict='use_existing')",
+                    "the conflict policy 'use_existing'",
+                ),
                 run,
             )
             raise CommandRefusal(error, run.last_ticket)
@@ -277,11 +283,12 @@ def unknown_queue(name: str, known: Iterable[str]) -> UnknownQueue:
     if not name:
         return UnknownQueue(
             "a priority, a key and a queue_timeout need a queue, and this workflow has none; give"
-            " one with the option queue, or with @workflow(queue=...)"
+            " one with the option queue"
+            + worded(", or with @workflow(queue=...)", " of the start or of the workflow")
         )
     names = ", ".join(sorted(known)[:20]) or "none"
     return UnknownQueue(
-        f"there is no queue {name!r} (known: {names}); pass it to Engine.open(queues=[...]) where"
+        f"there is no queue {name!r} (known: {names}); pass it to {open_option('queues')} where"
         " the workflows run"
     )
 

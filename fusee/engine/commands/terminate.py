@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.language import is_host, worded
 from fusee.engine.control import state_of
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import check_readable
@@ -103,12 +104,13 @@ def _cut_off_text(run: RunState) -> str:
     if state_of(run).needs_slot and not state_of(run).is_cancel_delivered:
         return ""
     if run.closed_status is Status.TIMED_OUT:
-        text = "was still open at the end of its grace period (timeout_grace=)"
+        text = "was still open at the end of its grace period" + worded(" (timeout_grace=)", "")
     elif state_of(run).is_cancel_delivered:
         text = "was terminated after its code had received a cancellation"
     else:
         text = ""
-    tasks = "" if run.program is None else run.program.unfinished_tasks()
+    # In a host, the tasks only stand in for the program's handlers.
+    tasks = "" if run.program is None or is_host() else run.program.unfinished_tasks()
     if tasks:
         return f"{text or 'was terminated'}; its unfinished tasks are cut off: {tasks}"
     return text and f"{text}; any unfinished cleanup is cut off"

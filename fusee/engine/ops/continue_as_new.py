@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from fusee.base.checksum import hash128
 from fusee.base.format_levels import FormatLevel
+from fusee.base.language import worded
 from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
 from fusee.engine.control import inherited_records
 from fusee.engine.run_state import records_of
@@ -95,8 +96,9 @@ def start_next_run(
 
 def withheld_text(run: RunState, name: str, site: str) -> str:
     """Return the warning for a wait that gets no signal because of `continue_as_new`."""
+    call = worded(f"called ctx.continue_as_new(...) at {site}", "asked to continue as new")
     return (
-        f"{run.key} has called ctx.continue_as_new(...) at {site} and has not ended yet:"
+        f"{run.key} has {call} and has not ended yet:"
         f" signal '{name}', which it waits for, and all others are left to the next run"
     )
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import AlreadyRunning, ChildLimitExceeded, StepCancelled, UnknownWorkflow
+from fusee.base.language import open_option, worded
 from fusee.base.limits import CHILD_ID_BYTES_MAX, MIB
 from fusee.engine.control import state_of
 from fusee.engine.core import WARNING
@@ -105,7 +106,7 @@ def _start_error(core: Core, run: RunState, call: ChildScheduled) -> FuseeError 
     if len(links.children) + len(links.reserved) >= limits.open_children:
         return ChildLimitExceeded(
             f"run {run.key} has {limits.open_children:,} open children, which is the limit; start"
-            " fewer at a time, for example with ctx.map(..., max_parallel=...)"
+            " fewer at a time" + worded(", for example with ctx.map(..., max_parallel=...)", "")
         )
     if links.id_bytes + len(call.target.encode()) > CHILD_ID_BYTES_MAX:
         return ChildLimitExceeded(
@@ -118,12 +119,13 @@ def _start_error(core: Core, run: RunState, call: ChildScheduled) -> FuseeError 
         version = f"@{call.version}" if call.version else ""
         return UnknownWorkflow(
             f"no workflow '{call.workflow}{version}' is registered: pass it to"
-            " Engine.open(workflows=[...])"
+            f" {open_option('workflows')}"
         )
     if (depth := _child_depth(run)) > limits.depth:
         return ChildLimitExceeded(
             f"a child of run {run.key} would be nested {depth} deep, and the limit is"
-            f" {limits.depth}; use ctx.continue_as_new(...) to repeat a workflow"
+            f" {limits.depth}; {worded('use ctx.continue_as_new(...)', 'continue as new')} to"
+            " repeat a workflow"
         )
     return None
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import ChildLimitExceeded, RunStoreDamaged, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.language import worded
 from fusee.engine.commands.start import no_queues
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import QUEUE_TIMEOUT_REASON, state_of
@@ -142,10 +143,11 @@ class QueuedRuns:
             bound, advice = "concurrency_per_key", "another key or queue"
         else:
             return
+        policy = worded("close_policy='abandon'", "the close policy 'abandon'")
         error = ChildLimitExceeded(
             f"the child {workflow_id!r} was refused: its caller and that run's ancestors fill queue"
             f" {rule.name!r} under its {bound}, so the child cannot begin before they end; give it"
-            f" {advice}, or start it with close_policy='abandon' and do not await it"
+            f" {advice}, or start it with {policy} and do not await it"
         )
         raise CommandRefusal(error, self._core.log.appended)
 

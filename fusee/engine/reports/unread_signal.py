@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.durations import instant
+from fusee.base.language import is_host
 from fusee.engine.reports.describe import PendingOperation, RunInfo, UnreadSignal, status_word
 from fusee.engine.run_state import RunState
 
@@ -40,7 +41,11 @@ def signal_warning(info: RunInfo, signal_id: str, name: str = "") -> str | None:
         problem = f"is not waiting for signal {signal.name!r}"
     else:
         return None  # It will be read when the run's code next gets a turn.
-    labels = (f"{w.name!r} ({w.value_type})" if w.value_type else repr(w.name) for w in waits)
+    has_types = not is_host()  # Only the program of a host knows them.
+    labels = (
+        f"{w.name!r} ({w.value_type})" if has_types and w.value_type else repr(w.name)
+        for w in waits
+    )
     awaited = list(dict.fromkeys(labels))
     more = " and more" if len(awaited) > NAMED_WAITS_MAX else ""
     return (

@@ -35,6 +35,7 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
+from fusee.base.language import worded
 from fusee.base.limits import CRASHES_MAX
 from fusee.engine.core import WARNING
 from fusee.engine.lifecycle import hold, is_loading
@@ -560,13 +561,13 @@ def _is_working(run: RunState, work: _Work, now_us: int) -> bool:
 
 def hang_hold(run: RunState, hangs: Sequence[Hung]) -> Hold:
     """Return the hold of a run that has hung too many workers."""
+    place = worded("a step that is a plain `def`, which runs in a thread", "another thread")
     return Hold(
         BLOCKED_LOOP,
         f"the run has blocked the event loops of {len(hangs)} workers until they lost their shards,"
         f" the last time in {hangs[-1].text}\n"
         f"  held: run {run.key} does not resume by itself; its progress is recorded\n"
-        "  hint: move the blocking call into a step that is a plain `def`, which runs in a thread;"
-        " after the fix, use `fusee runs retry`",
+        f"  hint: move the blocking call into {place}; after the fix, use `fusee runs retry`",
     )
 
 
@@ -574,13 +575,16 @@ def stall_hold(run: RunState, history: History, stalls: Sequence[Stalled]) -> Ho
     """Return the hold of a run whose step has stalled its primaries."""
     calls = [history.scheduled.get(position) for position in stalls[-1].positions[:_NAMES_MAX]]
     steps = [operation_text(call.op, call.name) for call in calls if isinstance(call, Scheduled)]
+    advice = worded(
+        "look for a call that keeps the interpreter lock, and give its step `process=True`",
+        "look for what stops the whole machine during that step, such as a lack of memory",
+    )
     return Hold(
         STALLED_PRIMARY,
         f"{len(stalls)} primaries stood still and were deposed while they ran"
         f" {' or '.join(steps)}\n"
         f"  held: run {run.key} does not resume by itself; its progress is recorded\n"
-        "  hint: look for a call that keeps the interpreter lock, and give its step `process=True`,"
-        " or raise `max_silence_timeout`; after the fix, use `fusee runs retry`",
+        f"  hint: {advice}, or raise `max_silence_timeout`; after the fix, use `fusee runs retry`",
     )
 
 

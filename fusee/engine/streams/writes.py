@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import StreamLimitExceeded, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.language import worded
 from fusee.base.limits import KIB
 from fusee.engine.run_state import AttemptState, records_of
 from fusee.engine.streams.append import append_items, append_with_record, totals_of
@@ -83,7 +84,8 @@ def too_much(run_key: str, limit_bytes: int) -> StreamLimitExceeded:
     """Return the error for items beyond the bound of their run."""
     return StreamLimitExceeded(
         f"the streams of run {run_key} would have more than {limit_bytes:,} bytes; write less,"
-        " continue as new, or raise `stream_bytes=` in Engine.open"
+        " continue as new, or raise "
+        + worded("`stream_bytes=` in Engine.open", "the setting `stream_bytes`")
     )
 
 

@@ -40,7 +40,7 @@ BASES_ATTRIBUTE = "_fusee_bases"
 _FRAME = lazy_pattern(r'(?m)^  File "(.*)", line (\d{1,9}|None), in (.*)(?:\n    (.*))?')
 # The paths are those of the machine and the release that recorded the failure.
 _OF_FUSEE = lazy_pattern(
-    r"/fusee/(base|client|embed|engine|executor|io|journal|loop|record|runtime|sdk|telemetry"
+    r"/fusee/(base|client|embed|engine|executor|host|io|journal|loop|record|runtime|sdk|telemetry"
     r"|step_worker|testing|worker)/"
     r"|/([Ll]ib|python3\.\d+t?)/(asyncio/|concurrent/futures/|threading\.py$)"
 )
@@ -146,9 +146,13 @@ def traceback_lines(failure: FailureInfo) -> Iterator[tuple[str | None, str]]:
     if earlier := failure.cause or failure.context:
         yield from traceback_lines(earlier)
         yield None, "That exception caused:" if failure.cause else "While that was handled:"
-    if failure.frames:
+    # An error from the program of a host has its own stack, and only the host's frames here.
+    has_stack = any(note.startswith(STACK_MARK) for note in failure.notes)
+    is_foreign = has_stack and all(frame.origin == "fusee" for frame in failure.frames)
+    shown = [] if is_foreign else failure.frames
+    if shown:
         yield None, "Traceback (most recent call last):"
-    for origin, frames in groupby(failure.frames, lambda frame: frame.origin):
+    for origin, frames in groupby(shown, lambda frame: frame.origin):
         if origin == "fusee":
             count = len(list(frames))
             yield origin, f"  ... {count} frame{'s' * (count > 1)} of Fusee"

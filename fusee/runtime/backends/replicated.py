@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from fusee.base.addresses import split_address
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
+from fusee.base.language import worded
 from fusee.base.limits import LOG_KEPT_BYTES
 from fusee.base.logging import logger
 from fusee.base.replica_settings import is_of_server
@@ -456,7 +457,8 @@ def check_identity(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
     if own.name != cluster.me:
         raise DirectoryRefused(
             f"this directory is replica {own.name} of its group, but the engine is configured as"
-            f" Cluster({cluster.me!r}, ...): correct the directory or the name"
+            f" {worded(f'Cluster({cluster.me!r}, ...)', f'replica {cluster.me}')}: correct the"
+            " directory or the name"
         )
     if is_replaced(superblock):
         LOGGER.warning(

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Literal, get_args
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US, duration_text, instant, instant_us, to_us
+from fusee.base.language import worded
 from fusee.base.limits import CRON_CHARS_MAX, SCHEDULE_TIMES_MAX
 from fusee.sdk.schedules.state import AtRule, CronRule, EveryRule
 
@@ -119,7 +120,8 @@ class Every(Calendar):
     def __init__(self, period: Duration, offset: Duration = 0) -> None:
         period_us, offset_us = to_us(period), to_us(offset)
         if period_us % US_PER_S or offset_us % US_PER_S:
-            raise ValueError(f"Every({period!r}, {offset!r}): a schedule counts whole seconds")
+            given = worded(f"Every({period!r}, {offset!r})", f"every {period!r}, offset {offset!r}")
+            raise ValueError(f"{given}: a schedule counts whole seconds")
         if str(offset).lstrip().startswith("-"):
             raise ValueError(f"offset={offset!r}: it must not be negative; add the period to it")
         self._rule = check_rule(EveryRule(period_us // US_PER_S, offset_us // US_PER_S))

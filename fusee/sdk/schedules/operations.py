@@ -18,6 +18,7 @@ from fusee.base.errors import (
     WorkflowTimedOut,
 )
 from fusee.base.format_levels import FormatLevel
+from fusee.base.language import open_option
 from fusee.loop.evict import Evicted
 from fusee.record.attributes import Attribute, AttributeKind, changed
 from fusee.record.failure.encode import decode_failure
@@ -101,7 +102,7 @@ def checked_input(activation: Activation, definition: Definition, *, is_plain_js
     if workflow is None:
         raise NoWorkflow(
             f"no workflow '{name}{f'@{version}' if version else ''}' is registered: pass it to"
-            " Engine.open(workflows=[...])"
+            f" {open_option('workflows')}"
         )
     try:
         if not is_plain_json:
