@@ -1,7 +1,13 @@
 /** The recorded form of an error, and the copy that code gets from it. */
 
-import { registeredClass, registeredNameOf, standardClass } from "./error-classes.js";
-import * as errors from "./errors.js";
+import {
+  type ErrorClass,
+  registeredClass,
+  registeredNameOf,
+  standardClass,
+} from "./error-classes.js";
+import { FuseeError } from "./errors.js";
+import { ERROR_BASES } from "./generated/errors.js";
 import { explainPrivateFields, inherited, privateGetters } from "./private-fields.js";
 import { isAggregateError, isError } from "./realms.js";
 import { decode, encode, type Json, parseJson } from "./values.js";
@@ -21,6 +27,9 @@ export interface Failure {
 export interface FailureInfo {
   type: string;
   message: string;
+  /** Fusee 0.3.0 has these two only in `notes`. */
+  stack?: string | null;
+  data?: Json;
   notes?: string[];
   cause?: FailureInfo | null;
 }
@@ -41,21 +50,6 @@ const DATA_MARK = "\nData: ";
 /** In such a traceback, this line before the fields stands for `exact`. */
 const EXACT_MARK = "\nExact data";
 const CREDENTIAL = /auth|cookie|credential|key$|passw|secret|token/i;
-
-/** The kinds of `EngineError` that have no class here, so programs may register these names. */
-const ENGINE_ERRORS = new Set([
-  "AcknowledgedDataLost",
-  "DirectoryRefused",
-  "NoQuorum",
-  "NotInitialised",
-  "NotPrimary",
-  "Overloaded",
-  "RunStoreDamaged",
-  "StorageFull",
-  "UnknownLimit",
-  "UnknownQueue",
-  "UpgradeRequired",
-]);
 
 const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
 
@@ -220,18 +214,24 @@ export function errorOfApi({ type, message }: Failure, cause?: FailureInfo | nul
   const error = errorOf({ type, message, cause: cause ? failureOfInfo(cause) : undefined });
   Error.captureStackTrace(error);
   if (standardClass(type)) return error;
-  const base = ENGINE_ERRORS.has(type) ? errors.EngineError : errors.FuseeError;
-  return Object.setPrototypeOf(error, base.prototype);
+  return Object.setPrototypeOf(error, baseOf(type).prototype);
 }
 
-function failureOfInfo({ type, message, notes = [], cause }: FailureInfo): Failure {
+/** Returns the nearest base of an engine's error that has no class here. */
+function baseOf(type: string): ErrorClass {
+  const bases: Record<string, string | null> = ERROR_BASES;
+  const base = Object.hasOwn(bases, type) ? bases[type] : null;
+  return base ? (standardClass(base) ?? baseOf(base)) : FuseeError;
+}
+
+function failureOfInfo({ type, message, stack, data, notes = [], cause }: FailureInfo): Failure {
   const note = (prefix: string) =>
     notes.find((one) => one.startsWith(prefix))?.slice(prefix.length);
   return {
     type,
     message,
-    stack: note("Stack: "),
-    data: dataOf(note("Data: ")),
+    stack: stack ?? note("Stack: "),
+    data: data ?? dataOf(note("Data: ")),
     cause: cause ? failureOfInfo(cause) : undefined,
   };
 }

@@ -1,6 +1,7 @@
 /** The options of steps, starts and queues, and their form for the engine. */
 
 import { types } from "node:util";
+import { DURATION_OPTIONS, OPTION_NAMES } from "./generated/options.js";
 import { encode, forOtherLanguage } from "./values.js";
 
 /** A text with a unit, such as `"500ms"`, `"30s"`, `"1h30m"` or `"2 days"`. */
@@ -87,32 +88,25 @@ export function durationOf(value: unknown, name: string): Duration {
   throw new TypeError(`${name} must be a text with a unit, such as "500ms" or "30s", not ${value}`);
 }
 
-/** Returns the options that are set. One that is `undefined` must not override a default. */
-export function withoutUndefined<T extends object>(options: T | undefined): T {
-  const given = Object.entries(options ?? {}).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(given) as T;
-}
-
 /** Returns search attributes as the engine reads them. */
 export function searchOf(search: Record<string, unknown>): object {
   return Object.fromEntries(
-    Object.entries(withoutUndefined(search)).map(([name, value]) => [
-      name,
-      types.isDate(value) ? { time: value.toISOString() } : encode(value, `search.${name}`),
-    ]),
+    Object.entries(search)
+      .filter(([, value]) => value !== undefined)
+      .map(([name, value]) => [
+        name,
+        types.isDate(value) ? { time: value.toISOString() } : encode(value, `search.${name}`),
+      ]),
   );
 }
 
-const DURATIONS = new Set(
-  `timeout timeoutGrace heartbeat delay queueTimeout debounce debounceMax initial max within per
-  every offset catchup`.split(/\s+/),
-);
+/** `retention` also takes a number of seconds. */
+const DURATIONS = new Set<string>(DURATION_OPTIONS.filter((name) => name !== "retention"));
 
 /** The host takes these in another type for a malformed message, and would end. */
 const TYPES = new Map(
   Object.entries({ readOnly: "boolean", pool: "string", version: "string", reason: "string" }),
 );
-const STEP_OPTIONS = ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool"];
 
 const warned = new Set<string>();
 const WARNINGS_MAX = 100;
@@ -153,7 +147,10 @@ export function checkOptions(call: string, options: unknown, known?: readonly st
 }
 
 /** Like `wireOptions` for the fields of a command, of which the host would ignore a misspelled one. */
-export function wireStepOptions(options: object, known = STEP_OPTIONS): Record<string, unknown> {
+export function wireStepOptions(
+  options: object,
+  known: readonly string[] = OPTION_NAMES.StepOptions,
+): Record<string, unknown> {
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown === undefined) return wireOptions(options);
   throw new TypeError(`there is no option ${unknown}; the options are ${known.join(", ")}`);

@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { EngineError, PayloadTooLarge } from "../errors.js";
 import { errorOfApi, type FailureInfo } from "../failures.js";
+import { DICTIONARY_FIELDS } from "../generated/reports.js";
 import { traceHeaders } from "../tracing.js";
 import { parseJson } from "../values.js";
 import { bodyOf, type Request, type Response, type Transport } from "./transport.js";
@@ -104,7 +105,7 @@ export function jsonOf({ status, body }: Response): unknown {
 }
 
 /** The fields whose keys are the user's. */
-const DICTIONARIES = new Set(["memo", "search", "attributes", "unread_signals", "missed"]);
+const DICTIONARIES = new Set<string>(DICTIONARY_FIELDS);
 
 function camelCased(json: unknown): unknown {
   if (typeof json !== "object" || json === null) return json;
