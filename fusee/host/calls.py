@@ -9,38 +9,32 @@ from urllib.parse import unquote
 
 import msgspec
 from msgspec import Raw
-from starlette.requests import Request
 
-from fusee.base.limits import WEB_BODY_BYTES_MAX
+from fusee.base.logging import logger
+from fusee.host.messages.incoming import AwaitResult, Call, Start
 from fusee.host.messages.outgoing import Chunk, Reply
+from fusee.host.run_calls import await_result, start_run
+from fusee.record.failure.recorded import text_of
 from fusee.web.api import PREFIX
-from fusee.web.api.app import answer_route, create_api
-from fusee.web.api.routes import ROUTES
-from fusee.web.bulk_jobs import BulkJobs
-from fusee.web.errors import status_of
-from fusee.web.identity import IDENTITY_KEY, Identity
+from fusee.web.api.app import create_api, with_field_names
+from fusee.web.errors import INTERNAL_ERROR, status_of
+from fusee.web.identity import Identity
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from starlette.types import Message, Receive, Scope, Send
+    from starlette.types import Message
 
     from fusee.host.codecs import Codecs
-    from fusee.host.messages.incoming import Call
     from fusee.host.pipe import Pipe
     from fusee.web.access import AccessPolicy
     from fusee.web.target import WebTarget
 
+LOGGER = logger("fusee")
 CALLS_MAX = 100_000
 """How many calls may be open at a time. Most of them wait for a result."""
 _EVENT_DATA = re.compile(rb"(?<=^data: ).+", re.MULTILINE)
 _PROGRAM = Identity("application")
-_DIRECT = {
-    one.method: (re.compile(PREFIX + one.path.replace("{id}", "(?P<id>[^/]+)")), one)
-    for one in ROUTES
-    if (one.method, one.path) in (("POST", "/runs"), ("GET", "/runs/{id}/result"))
-}
-"""By method, the routes that each run uses. They skip the guard and Starlette's router."""
 
 
 class _OwnProgram:
@@ -67,18 +61,19 @@ class Calls:
         self._pipe = pipe
         self._codecs = codecs
         self._until_open = until_open
-        self._target, self._jobs = target, BulkJobs()
+        self._target = target
         self._api = create_api(target, cast("AccessPolicy", _OwnProgram()))
         self.open: dict[int, asyncio.Task[None]] = {}
 
-    def start(self, call: Call) -> None:
+    def start(self, call: Call | Start | AwaitResult) -> None:
         """Begin to answer a call."""
         if call.id in self.open:
             self._pipe.refuse(f"two calls with the ID {call.id}")
         if len(self.open) >= CALLS_MAX:
             self.refuse(call.id, 429, "Overloaded", f"{CALLS_MAX:,} calls are open; await some")
             return
-        task = self.open[call.id] = self._pipe.loop.create_task(self._answer(call))
+        work = self._answer(call) if isinstance(call, Call) else self._answer_directly(call)
+        task = self.open[call.id] = self._pipe.loop.create_task(work)
         task.add_done_callback(lambda _: self.open.pop(call.id))
 
     def abort(self, call_id: int) -> None:
@@ -116,23 +111,29 @@ class Calls:
 
         try:
             await self._until_open()
-            await self._route(_scope_of(call), len(call.body), receive, send)
+            await self._api(_scope_of(call), receive, send)
         except Exception as error:
             if not reply.status:
                 self.refuse(call.id, status_of(error), type(error).__name__, str(error))
         if reply.more:
             pipe.send(Chunk(call.id, done=True))
 
-    async def _route(self, scope: Scope, body_bytes: int, receive: Receive, send: Send) -> None:
-        if body_bytes <= WEB_BODY_BYTES_MAX and scope["method"] in _DIRECT:
-            pattern, route = _DIRECT[scope["method"]]
-            if match := pattern.fullmatch(scope["raw_path"].decode()):
-                scope["path_params"], scope[IDENTITY_KEY] = match.groupdict(), _PROGRAM
-                request = Request(scope, receive)
-                response = await answer_route(self._target, self._jobs, route, request)
-                await response(scope, receive, send)
-                return
-        await self._api(scope, receive, send)
+    async def _answer_directly(self, call: Start | AwaitResult) -> None:
+        answer: msgspec.Struct
+        try:
+            await self._until_open()
+            if isinstance(call, Start):
+                answer = await start_run(self._target, call)
+            else:
+                answer = await await_result(self._target, call)
+        except Exception as error:
+            if (status := status_of(error)) == INTERNAL_ERROR:
+                LOGGER.exception("the message `%s` has failed", call.__struct_config__.tag)
+            self.refuse(call.id, status, type(error).__name__, with_field_names(text_of(error)))
+        else:
+            self._pipe.send(
+                Reply(call.id, 200, Raw(self._codecs.report(msgspec.json.encode(answer))))
+            )
 
 
 def _scope_of(call: Call) -> dict[str, Any]:

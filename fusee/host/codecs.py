@@ -1,12 +1,13 @@
 """The codecs of the program's values, which stay JSON text, so that a number keeps its digits.
 
 In the host, such a value is a `Raw` in the form that the program reads and writes. Its payload is
-the same text without white space, unless the value has the key of Fusee's tags.
+the same text, unless the value has the key of Fusee's tags.
 """
 
 from __future__ import annotations
 
 import re
+import sys
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, cast
 
@@ -15,7 +16,7 @@ from msgspec import Raw
 
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
 from fusee.record.codec.exact import KEY, MARK, may_have_tag
-from fusee.record.codec.payload import Codec, codec_for, too_large
+from fusee.record.codec.payload import Codec, codec_for, encode_error, too_large
 from fusee.record.codec.tags import ANY
 from fusee.sdk.messages import Query, Signal, Update
 from fusee.sdk.streams import Stream
@@ -26,7 +27,16 @@ if TYPE_CHECKING:
 NULL = Raw(b"null")
 _NAMES_MAX = 1024
 """For how many names of each kind the codecs are kept."""
-_ANY = codec_for(Any, where="the value")
+_ANY = codec_for(Any, where="the value", limit=sys.maxsize)
+_DIGITS = bytes.maketrans(b"123456789E+", b"000000000e0")
+_LARGE_EXPONENT = re.compile(rb"e000+(?:[\s,\]}]|\Z)")
+_MANY_DIGITS = b"0" * 200
+_BRACKETS = bytes.maketrans(b"{}", b"[]")
+_NO_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
+_SHALLOW = 32
+_SPACED = re.compile(rb"[,:] ")
+_SAMPLE_BYTES = 256
+"""A program that writes white space does so from the start. Later spaces are stored."""
 _TAG_KEY = re.compile(rb'"\$fusee"\s*:')
 _parse_with_digits = msgspec.json.Decoder(float_hook=Raw).decode
 
@@ -44,6 +54,26 @@ def without_tags(data: bytes) -> bytes:
 def rounded(value: Raw) -> Raw:
     """Return a checked value as Python writes it after reading it."""
     return Raw(msgspec.json.encode(msgspec.json.decode(value)))
+
+
+def _is_surely_readable(data: bytes) -> bool:
+    """Return whether valid JSON has no huge number and no deep nesting. This does not parse it."""
+    if not data.isascii():
+        try:
+            data.decode()
+        except UnicodeError:
+            return False
+    digits = data.translate(_DIGITS)
+    if _LARGE_EXPONENT.search(digits) or _MANY_DIGITS in digits:
+        return False
+    if len(data) <= _SHALLOW:
+        return True
+    brackets = data.translate(_BRACKETS, _NO_BRACKETS)
+    for _ in range(_SHALLOW):
+        if len(brackets) <= _SHALLOW:
+            return True
+        brackets = brackets.replace(b"[]", b"")
+    return False
 
 
 def _plain(tree: Any) -> Any:
@@ -103,15 +133,21 @@ class RawCodec(Codec):
         if type(value) is not Raw:
             return _ANY.encode(value)  # None, or the absent input, which it refuses.
         data = bytes(value)
-        if not has_tag_key(data):
-            data = msgspec.json.format(data, indent=-1) if data[:1] in (b"{", b"[") else data
-        elif self._is_plain:
-            data = msgspec.json.encode(_escaped(_parse_with_digits(data)))
-        else:
-            data = _ANY.encode(_ANY.decode(data))
+        if has_tag_key(data):
+            data = self._rewritten(data)
+        elif b"\r" in data or _SPACED.search(data, 0, _SAMPLE_BYTES):
+            data = msgspec.json.format(data, indent=-1)
         if len(data) > self._limit:
             raise too_large(len(data), self._limit, self.where)
         return b"" if data == b"null" else data
+
+    def _rewritten(self, data: bytes) -> bytes:
+        if not self._is_plain:
+            return _ANY.encode(_ANY.decode(data))
+        try:
+            return msgspec.json.encode(_escaped(_parse_with_digits(data)))
+        except RecursionError as error:
+            raise encode_error(error, self.where) from None
 
     def _roundtrip(self, value: Any) -> tuple[bytes, Raw]:
         payload = self._encode(value)
@@ -143,13 +179,14 @@ class Codecs:
         return RawCodec(where, limit, is_plain=self.is_plain)
 
     def checked(self, value: Raw) -> Raw:
-        """Return a value that the program has sent, or raise `DecodeError`.
+        """Return a value that the program has sent, or raise `DecodeError` or `EncodeError`.
 
-        The engine's reports could not read a number such as `1e400`, or a tag that is none.
+        The engine's reports could not read `1e400`, a tag that is none, or very deep nesting.
         """
         data = bytes(value)
-        # No decoder looks for a tag in a text without this mark.
-        _ANY.decode(data.replace(MARK, b'""') if self.is_plain else data)
+        if may_have_tag(data) or not _is_surely_readable(data):
+            # No decoder looks for a tag in a text without this mark.
+            _ANY.encode(_ANY.decode(data.replace(MARK, b'""') if self.is_plain else data))
         return value
 
     def report(self, data: bytes) -> bytes:

@@ -56,8 +56,8 @@ class Pipe:
         self._partial = bytearray()
         self._unread: deque[bytes] = deque()
         self._messages: deque[AnyMessage] = deque()
-        self._asked: deque[tuple[int, list[Commands]]] = deque()
-        """For each turn without an answer: its run, and the place for the answer."""
+        self._asked: deque[tuple[outgoing.Turn, list[Commands]]] = deque()
+        """For each turn without an answer: the turn, and the place for its answers."""
         self.offered: dict[int, list[Commands]] = {}
         """For each run that may take its next turn early: the place for the answer."""
         self._unsent = bytearray()
@@ -145,13 +145,13 @@ class Pipe:
         """Send a turn at the next wait, and return the list that will get its answer."""
         self._add(turn)
         place: list[Commands] = []
-        self._asked.append((turn.run, place))
+        self._asked.append((turn, place))
         return place
 
-    def answer(self, place: list[Commands]) -> Commands:
-        """Block until the program has answered a turn."""
+    def answer(self, place: list[Commands], index: int = 0) -> Commands:
+        """Block until the program has answered a turn, or so many of the results after it."""
         read_bytes, silence_s = 0, self.warns_after_s
-        while not place:
+        while len(place) <= index:
             if (size := self._wait(silence_s)) is None:
                 LOGGER.warning(_BLOCKED, silence_s)
                 silence_s = None
@@ -161,7 +161,7 @@ class Pipe:
                 self.refuse(f"over {_UNREAD_BYTES_MAX // MIB} MiB without answering a turn")
         if self._messages or self._unsent:
             self._schedule()
-        return place[0]
+        return place[index]
 
     def _wait(self, timeout_s: float | None = None) -> int | None:
         """Write and read a part. Return how many bytes were read, or None after the timeout."""
@@ -203,8 +203,11 @@ class Pipe:
             elif message.early:
                 if (place := self.offered.pop(message.run, None)) is not None:
                     place.append(message)  # Otherwise the run has been evicted meanwhile.
-            elif self._asked and self._asked[0][0] == message.run:
-                self._asked.popleft()[1].append(message)
+            elif self._asked and self._asked[0][0].run == message.run:
+                turn, place = self._asked[0] if message.more else self._asked.popleft()
+                place.append(message)
+                if message.more and len(place) > len(turn.next):
+                    self.refuse(f"commands for run {message.run} with `more`, but no event is left")
             else:
                 self.refuse(f"commands for run {message.run}, whose turn it is not")
 

@@ -86,6 +86,13 @@ class TurnPatches:
             return None
         return [name for _, _, name in self._reached]
 
+    def turns_alike(self, history: History) -> int:
+        """Return how many recorded turns after the present one get the same answers as it."""
+        if self._reached:
+            return 0
+        turn = history.delivery_count - len(history.deliveries)
+        return max(0, self._ahead[0][0] - turn - 1) if self._ahead else len(history.deliveries)
+
 
 def _buffered_next(history: History) -> int:
     """Count the next outcomes that belong to this turn: signals that a registration has taken."""

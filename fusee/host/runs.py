@@ -21,7 +21,9 @@ from fusee.engine.lifecycle import hold
 from fusee.engine.program import RELOAD, RunOutcome
 from fusee.engine.run_state import Hold
 from fusee.host.attempts import Closures
+from fusee.host.batches import BATCHED_KINDS, RESULTS_MAX, RESULTS_MIN, Batch, next_results
 from fusee.host.codecs import NULL
+from fusee.host.first_turns import FirstTurns
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.operations import Operations
@@ -35,10 +37,12 @@ from fusee.host.values import (
     raw_of,
     search_changes,
 )
+from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.journal.texts import CodeAction, missing_patch, operation_text
 from fusee.loop.evict import Evicted
 from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Completed, OpKind, Status
+from fusee.sdk.activation import PARKED
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -53,6 +57,7 @@ if TYPE_CHECKING:
 
 _MAIN = 0
 """The number of the workflow's own function among its handlers."""
+_UNBATCHED_MAX = 1000
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
 
 
@@ -64,6 +69,8 @@ class Runs:
         pipe: Pipe,
         attempts: Attempts,
         workflow_named: Callable[[str, str | None], Workflow[Any, Any]],
+        *,
+        has_batches: bool,
     ) -> None:
         self.pipe = pipe
         self.attempts = attempts
@@ -72,7 +79,21 @@ class Runs:
         self.numbers = count(1)
         self.loaded: dict[int, HostedRun] = {}
         self.by_program: dict[object, HostedRun] = {}
+        self.first_turns = FirstTurns(pipe, self.numbers)
+        self.has_batches = has_batches
+        self.unbatched: dict[str, None] = {}
+        """The keys of the latest runs for which the engine has not confirmed a batch."""
+        self.on_load: Callable[[], None] = lambda: None
         attempts.offer_turn = self.offer_turn
+
+    def ask_ahead(self, core: Core, asking: HostedRun) -> None:
+        """Send the next turns of the other ready runs, as far as they are certain."""
+        self.first_turns.drop()
+        for run in islice(core.ready, RUNS_AHEAD_MAX):
+            if run.program is None:
+                self.first_turns.ask(core, run)
+            elif (other := self.by_program.get(run.program)) is not None and other is not asking:
+                other.ask_ahead()
 
     def offer_turn(self, run: int, operation: int, task: StepTask) -> Offer | None:
         """Offer an early turn for the value of an attempt, or return None."""
@@ -82,6 +103,7 @@ class Runs:
     def hold_stray(self, core: Core, message: incoming.Stray) -> None:
         """Hold a run whose code has called its context outside a turn (J-7)."""
         if (hosted := self.loaded.get(message.run)) is None:
+            self.first_turns.drop(message.run)  # Its code then begins again, and strays again.
             return
         run = hosted.activation.run_state
         if run.program is hosted.activation and run.is_open:
@@ -109,7 +131,12 @@ class HostedRun:
         self._pipe = runs.pipe
         self._context = context
         self.activation = activation = context._activation  # pyright: ignore[reportPrivateUsage]
-        self._number = next(runs.numbers)
+        loader: Any = activation.services
+        self._core: Core = loader._core_of()
+        first = runs.first_turns.take(self._core, activation)
+        self._number = next(runs.numbers) if first is None else first.run
+        self._first = None if first is None else first.place
+        """The place of the answer to the first turn, if that was sent ahead."""
         self._closures: Closures | None = Closures(runs.attempts, self._number)
         self._operations: Operations | None = Operations(
             context, activation, self._closures, runs.workflow_named, self._check
@@ -123,9 +150,15 @@ class HostedRun:
         """The operation whose result the program has got ahead, and the place of its answer."""
         self._offer: Offer | None = None
         """The offer of an early turn since the last turn."""
+        self._batch: Batch | None = None
+        """Set while the program has taken results that the engine has not delivered yet."""
+        self._batch_size = RESULTS_MIN
+        self._may_batch = runs.has_batches and not (
+            runs.unbatched and activation.run_state.key in runs.unbatched
+        )
+        self._last_id = self._batched_id = 0
+        """The newest operation, and the latest one whose result may begin a batch."""
         self._has_handlers = False
-        loader: Any = activation.services
-        self._core: Core = loader._core_of()
         self._events: deque[events.AnyEvent] = deque()
         self._is_applying = False
         self._site = ""
@@ -138,6 +171,7 @@ class HostedRun:
         runs.loaded[self._number] = activation._keep(self)  # pyright: ignore[reportPrivateUsage]
         runs.by_program[activation] = self
         activation.machine.locate = lambda: self._site
+        runs.on_load()
 
     def close(self) -> None:
         """Have the program drop the code, as soon as no attempt can need its functions."""
@@ -264,28 +298,14 @@ class HostedRun:
 
     def _exchange(self, event: events.AnyEvent) -> list[commands.AnyCommand]:
         receipt = self._effects.prepare(event) if isinstance(event, events.Delivery) else None
-        ahead, offer = self._ahead, self._offer
-        self._ahead = self._offer = None
-        if offer is not None and offer.place:
-            ahead = offer.operation, offer.place
-        if ahead is None:
-            place = self._ask(event)
-            for run in islice(self._core.ready, RUNS_AHEAD_MAX):
-                other = self._runs.by_program.get(run.program)
-                if other is not None and other is not self:
-                    other.ask_ahead()
-            answer = self._answer(place)
-            is_in_order = True
+        if self._batch is not None:
+            answer = self._batched_answer(self._batch, event)
+        elif self._first is not None:
+            answer, self._first = self._answer(self._first), None
         else:
-            answer = self._answer(ahead[1])
-            is_in_order = (
-                type(event) is events.Result and event.id == ahead[0] and bool(event.value)
-            )
-        self._pipe.offered.pop(self._number, None)
-        # The early turn may also have crossed this one.
-        if not is_in_order or (offer is not None and offer.place and not offer.counts):
-            called = CodeAction("is", "ahead of its outcomes")
-            self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold=RELOAD)
+            answer = self._new_answer(event)
+        if answer is None:
+            self._reload()
             return []
         if answer.hold:
             self._site = ""
@@ -294,15 +314,81 @@ class HostedRun:
             self._effects.review(receipt, event, answer)
         return answer.commands
 
+    def _new_answer(self, event: events.AnyEvent) -> incoming.Commands | None:
+        """Return the answer to an event, or None if the program has taken another one ahead."""
+        ahead, offer = self._ahead, self._offer
+        self._ahead = self._offer = None
+        if offer is not None and offer.place:
+            ahead = offer.operation, offer.place
+        if ahead is None:
+            turn = self._turn_of(event)
+            if self._may_batch and self._ends_a_lone_operation(event):
+                turn.next = self._next_results()
+            place = self._pipe.ask(turn)
+            if self._core.ready:
+                self._runs.ask_ahead(self._core, self)
+            answer, is_in_order = self._answer(place), True
+            if answer.more:
+                self._batch = Batch(turn, place)
+            elif turn.next:
+                self._batch_size = RESULTS_MIN
+        else:
+            answer = self._answer(ahead[1])
+            is_in_order = (
+                type(event) is events.Result and event.id == ahead[0] and bool(event.value)
+            )
+        self._pipe.offered.pop(self._number, None)
+        # The early turn may also have crossed this one.
+        has_crossed = offer is not None and offer.place and not offer.counts
+        return answer if is_in_order and not has_crossed else None
+
+    def _ends_a_lone_operation(self, event: events.AnyEvent) -> bool:
+        """Return whether an event is a result that has a turn of the engine for itself."""
+        return type(event) is events.Result and event.id == self._batched_id and not self._events
+
+    def _next_results(self) -> list[events.Result]:
+        history, count = self.activation.machine.history, self._batch_size
+        if history is not None:
+            count = min(count, self._patches.turns_alike(history))
+        elif self._has_handlers or not self.activation.run_state.inbox:
+            return []  # A query must not see what the engine has not recorded.
+        return next_results(self.activation, self._ids, self._last_id, count)
+
+    def _batched_answer(self, batch: Batch, event: events.AnyEvent) -> incoming.Commands | None:
+        """Return the next answer of a batch, or None if the program has got another turn."""
+        sent, machine = batch.turn, self.activation.machine
+        is_same = event == sent.next[batch.taken] and sent.should_continue == machine.has_enough
+        if not is_same or sent.patches != self._patches.applied(self.activation):
+            unbatched = self._runs.unbatched
+            unbatched[self.activation.run_state.key] = None
+            if len(unbatched) > _UNBATCHED_MAX:
+                del unbatched[next(iter(unbatched))]
+            return None
+        batch.taken = taken = batch.taken + 1
+        answer = self._answer(batch.place, taken)
+        if not answer.more:
+            self._batch, self._batch_size = None, max(RESULTS_MIN, min(2 * taken, RESULTS_MAX))
+        return answer
+
+    def _reload(self) -> None:
+        """Have the engine discard the present turn, and replay the run."""
+        if self.activation.machine.history is not None:
+            self.activation.machine.mismatch = FullReplayNeeded()
+        else:
+            called = CodeAction("is", "ahead of its outcomes")
+            self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold=RELOAD)
+
     def _check(self, event: events.AnyEvent) -> list[commands.AnyCommand]:
         """Exchange an event that is no part of the code's turns."""
         return self._answer(self._pipe.ask(outgoing.Turn(self._number, event))).commands
 
-    def _answer(self, place: list[incoming.Commands]) -> incoming.Commands:
+    def _answer(self, place: list[incoming.Commands], index: int = 0) -> incoming.Commands:
+        if len(place) > index:
+            return place[index]
         # Any code of the program may be blocking it, so the wait must not count against this run.
         watch = self._core.watch
         watched, watch.run = watch.run, None
-        answer = self._pipe.answer(place)
+        answer = self._pipe.answer(place, index)
         watch.number += 1
         watch.run = watched
         return answer
@@ -313,20 +399,17 @@ class HostedRun:
         now_us = max(core.log.now_us(), activation.machine.now_us)
         return now_us - activation.draws.offset_us() if core.corrections.entries else now_us
 
-    def _ask(self, event: events.AnyEvent) -> list[incoming.Commands]:
+    def _turn_of(self, event: events.AnyEvent) -> outgoing.Turn:
         activation = self.activation
         machine = activation.machine
         is_replay, patches = machine.history is not None, self._patches.applied(activation)
-        return self._pipe.ask(
-            outgoing.Turn(
-                self._number, event, self._now_us(), is_replay, patches, machine.has_enough
-            )
-        )
+        now_us = self._now_us()
+        return outgoing.Turn(self._number, event, now_us, is_replay, patches, machine.has_enough)
 
     def offer_turn(self, operation: int, task: StepTask) -> Offer | None:
         """See `Runs.offer_turn`."""
         activation = self.activation
-        if self._offer is not None:
+        if self._offer is not None or self._batch is not None:
             return None  # Early commands do not say to which attempt they belong.
         if self._has_handlers or not awaits_only(activation, task):
             return None
@@ -338,14 +421,14 @@ class HostedRun:
 
     def ask_ahead(self) -> None:
         """Send the run's next turn now, if it is certain."""
-        if self._ahead is not None or self._has_handlers:
+        if self._ahead is not None or self._batch is not None or self._has_handlers:
             return
         if self._offer is not None and (self._offer.place or not self._offer.counts):
             return  # The program has taken that turn early, or still may.
         result = next_step_result(self.activation)
         if result is not None and (operation := self._ids.get(result.position)) is not None:
             event = events.Result(operation, Raw(result.payload or b"null"))
-            self._ahead = operation, self._ask(event)
+            self._ahead = operation, self._pipe.ask(self._turn_of(event))
 
     def _hold(self, what: str) -> None:
         """Have the engine discard the present turn, and hold the run."""
@@ -391,6 +474,7 @@ class HostedRun:
         assert self._operations is not None, "an evicted run takes no turn"
         if command.id in self._pending:
             self._pipe.refuse(f"two operations with the ID {command.id}")
+        self._last_id = command.id
         try:
             op = self._pending[command.id] = self._operations.call(command)
         except _REFUSALS as error:
@@ -405,6 +489,8 @@ class HostedRun:
         if self._pending.pop(operation, None) is None:
             return
         event = events.Result(operation)
+        if op.kind in BATCHED_KINDS and op.position != PARKED:
+            self._batched_id = operation
         if error is not None:
             event.error = error_of(error)
             if not self._ends:  # The workflow and its handlers have ended.

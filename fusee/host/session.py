@@ -21,6 +21,7 @@ from fusee.embed.arguments import cluster_of, is_server_url, resolve_cipher, res
 from fusee.embed.engine import Engine, backend_opener
 from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
+from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe
 from fusee.host.time_skipping import SkippingClock
@@ -155,11 +156,18 @@ class Session:
         self._close: asyncio.Future[incoming.Close] = pipe.loop.create_future()
         self._tasks: set[asyncio.Task[None]] = set()
         attempts.runtime_of = self._opened_runtime
+        if opening.loaded_max is not None:
+            limit = LoadedLimit(opening.loaded_max, self._runs.loaded, self._opened_runtime)
+            self._runs.on_load = limit.check
 
     def _create_engine(self, opening: incoming.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
         config, cluster = resolve_config(_config_of(opening), None)
         limits, queues = map(limit_of, opening.limits), map(queue_of, opening.queues)
         registry = Registry(workflows, list(limits), list(queues))
+        if opening.schemas:
+            from fusee.host.declared_types import declared_types  # Few programs need it.
+
+            registry.declared_types = declared_types(opening.schemas, registry)
         environment, cipher = Environment(is_host=True), resolve_cipher(None, config)
         if self._clock is not None:
             if os.fspath(config.dir) != MEMORY:
@@ -247,7 +255,7 @@ class Session:
         match message:
             case incoming.Finish():
                 self._finish(message)
-            case incoming.Call():
+            case incoming.Start() | incoming.AwaitResult() | incoming.Call():
                 self._calls.start(message)
             case incoming.Write():
                 self._attempts.write(message)

@@ -42,6 +42,9 @@ class StepSignature(_RawSignature):
 
     def __init__(self, fn: Callable[..., Any], codecs: Codecs) -> None:
         super().__init__(fn, codecs, skip_first=False)
+        # All of the program's steps share one function, whose name must not reach a user.
+        self.where, self.result_codec.where = "the step", "the step's result"
+        self._params[0].codec.where = "the step's input"
 
     def snapshot_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], is_retried: bool = False

@@ -65,11 +65,12 @@ def define(pipe: Pipe, attempts: Attempts, opening: Open) -> tuple[Runs, list[Wo
         known = by_name.get(name) if version is None else by_version.get((name, version))
         return known or HostedWorkflow(runs, WorkflowFields(name, version or "1"))
 
-    runs = Runs(pipe, attempts, named)
+    runs = Runs(pipe, attempts, named, has_batches="batches" in opening.features)
     workflows: list[Workflow[Any, Any]] = [
         HostedWorkflow(runs, fields, index if index in opening.checked else None)
         for index, fields in enumerate(opening.workflows or ())
     ]
     by_version = {(workflow.name, workflow.version): workflow for workflow in workflows}
     by_name = {workflow.name: workflow for workflow in workflows}
+    runs.first_turns.workflows.update(by_version)
     return runs, workflows

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 
 HANG_S = 120
 ABSENT = object()
+BATCHED = {"step", "sleep", "now", "random", "uuid", "patched", "search", "write", "status", "log"}
 
 
 class Failure(Exception):
@@ -260,7 +261,14 @@ class Program:
         if kind == "turn":
             if message["event"]["type"] == "begin":
                 self.runs[message["run"]] = Run()
-            commands = self.runs[message["run"]].take(message, self.workflows)
+            run = self.runs[message["run"]]
+            commands = run.take(message, self.workflows)
+            for event in message.get("next", ()):
+                is_pending = event["id"] in run.ops and run.ops[event["id"]].result is None
+                if not is_pending or any(one["type"] not in BATCHED for one in commands):
+                    break
+                self.send("commands", run=message["run"], commands=commands, more=True)
+                commands = run.take({**message, "event": event}, self.workflows)
             self.send("commands", run=message["run"], commands=commands)
         elif kind == "evict":
             del self.runs[message["run"]]

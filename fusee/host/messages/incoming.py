@@ -1,11 +1,12 @@
 """The messages that the program sends."""
 
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
-from msgspec import Raw
+from msgspec import Meta, Raw
 
 from fusee.host.messages.commands import AnyCommand
+from fusee.host.messages.schemas import CallSchemas
 from fusee.host.messages.terms import (
     NO_VALUE,
     Duration,
@@ -35,6 +36,10 @@ class Open(Message, tag="open"):
     checked: list[int] = []
     limits: list[LimitFields] = []
     queues: list[QueueFields] = []
+    loaded_max: Annotated[int, Meta(ge=1)] | None = None
+    """With more runs loaded than this, the host parks those that only wait."""
+    schemas: list[CallSchemas] = []
+    """They describe the workflows and messages, and check nothing."""
     skip_time: bool = False
     replay: str | None = None
 
@@ -53,6 +58,8 @@ class Commands(Message, tag="commands"):
     early: bool = False
     hold: str = ""
     effect: Effect | None = None
+    more: bool = False
+    """The program takes the next event of the turn's `next`, and answers that next."""
 
 
 class Stray(Message, tag="stray"):
@@ -101,6 +108,28 @@ class Call(Message, tag="call"):
     body: Raw = NO_VALUE
 
 
+class Start(Message, tag="start"):
+    """Starts a run without options. The `reply` is that of `POST /runs`."""
+
+    id: int
+    workflow: str
+    workflow_id: str
+    version: str | None = None
+    input: Raw = NO_VALUE
+    key: str | None = None
+    """The idempotency key."""
+    trace: dict[str, str] = {}
+    """The caller's trace context, as HTTP headers."""
+
+
+class AwaitResult(Message, tag="result"):
+    """Waits for the end of a run. The `reply` is that of `GET /runs/{id}/result`."""
+
+    id: int
+    workflow_id: str
+    ordinal: int | None = None
+
+
 class Abort(Message, tag="abort"):
     """Ends a call."""
 
@@ -114,4 +143,6 @@ class Skip(Message, tag="skip"):
     duration: Duration
 
 
-AnyMessage = Open | Close | Commands | Stray | Heartbeat | Write | Finish | Call | Abort | Skip
+AnyMessage = (Open | Close | Commands | Stray | Heartbeat | Write | Finish) | (
+    Call | Start | AwaitResult | Abort | Skip
+)

@@ -3,7 +3,7 @@
 import msgspec
 from msgspec import Raw
 
-from fusee.host.messages.events import AnyEvent
+from fusee.host.messages.events import AnyEvent, Result
 from fusee.host.messages.terms import NO_VALUE, Error, Time
 
 
@@ -55,6 +55,8 @@ class Turn(Message, tag="turn"):
     patches: list[str] | None = None
     """The patches that apply in this turn. Without the field, all do."""
     should_continue: bool = False
+    next: list[Result] = []
+    """With the feature `batches`: the events of further turns, which have the same fields."""
 
 
 class Evict(Message, tag="evict"):

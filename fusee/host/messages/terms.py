@@ -10,7 +10,7 @@ from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.step_task import OnCancel
 
 PROTOCOL = 1
-FEATURES = ("plain_values",)
+FEATURES = ("batches", "loaded_max", "plain_values", "run_calls")
 """The additions to this version that the host offers in `hello`."""
 NO_VALUE = Raw()
 """The default of a value that is left out."""
@@ -32,8 +32,9 @@ def checked_later(kind: object) -> Meta:
 class Error(msgspec.Struct, omit_defaults=True):
     """An error, in either direction."""
 
-    type: str = "Error"
-    message: str = ""
+    # With a factory, the host does not leave these two out.
+    type: str = msgspec.field(default_factory=lambda: "Error")
+    message: str = msgspec.field(default_factory=str)
     stack: str | None = None
     data: Raw = NO_VALUE
     cause: "Error | None" = None

@@ -31,6 +31,8 @@ export type ProgramMessage =
   | WriteMessage
   | FinishMessage
   | CallMessage
+  | StartMessage
+  | ResultMessage
   | AbortMessage
   | SkipMessage;
 
@@ -80,6 +82,8 @@ export interface TurnMessage {
   /** The patches that apply in this turn. Without the field, all do. */
   patches?: string[];
   should_continue?: boolean;
+  /** With the feature `batches`: the events of further turns, which have the same fields. */
+  next?: ResultEvent[];
 }
 
 /** Has the program drop the code of a run. */
@@ -162,6 +166,10 @@ export interface OpenMessage {
   checked?: number[];
   limits?: LimitFields[];
   queues?: QueueFields[];
+  /** With more runs loaded than this, the host parks those that only wait. */
+  loaded_max?: number;
+  /** They describe the workflows and messages, and check nothing. */
+  schemas?: CallSchemas[];
   skip_time?: boolean;
   replay?: string;
 }
@@ -180,6 +188,8 @@ export interface CommandsMessage {
   early?: boolean;
   hold?: string;
   effect?: Effect;
+  /** The program takes the next event of the turn's `next`, and answers that next. */
+  more?: boolean;
 }
 
 /** The code of a run has called its context outside a turn. */
@@ -228,6 +238,28 @@ export interface CallMessage {
   body?: Json;
 }
 
+/** Starts a run without options. The `reply` is that of `POST /runs`. */
+export interface StartMessage {
+  type: "start";
+  id: number;
+  workflow: string;
+  workflow_id: string;
+  version?: string;
+  input?: Json;
+  /** The idempotency key. */
+  key?: string;
+  /** The caller's trace context, as HTTP headers. */
+  trace?: Record<string, string>;
+}
+
+/** Waits for the end of a run. The `reply` is that of `GET /runs/{id}/result`. */
+export interface ResultMessage {
+  type: "result";
+  id: number;
+  workflow_id: string;
+  ordinal?: number;
+}
+
 /** Ends a call. */
 export interface AbortMessage {
   type: "abort";
@@ -264,6 +296,20 @@ export type Event =
   | ValidateEvent
   | CheckEvent;
 
+/** Settles an operation. */
+export interface ResultEvent {
+  type: "result";
+  id: number;
+  value?: Json;
+  error?: Failure;
+  /** The timeout of a `wait` has passed. */
+  timed_out?: boolean;
+  /** The number of the signal that a `wait` has got, for the command `unread`. */
+  number?: number;
+  /** On replay, what the schema did with the value when the run first got it. */
+  effect?: Effect;
+}
+
 /** The arguments of `fusee.workflow`. */
 export interface WorkflowFields {
   name: string;
@@ -290,6 +336,22 @@ export interface QueueFields {
   per?: string | number;
   burst?: number;
   max_waiting?: number;
+}
+
+/** What a workflow or a message takes and returns, for the OpenAPI document and the UI. */
+export interface CallSchemas {
+  kind: "query" | "signal" | "update" | "workflow";
+  name: string;
+  /** That of a workflow. */
+  version?: string;
+  /** A JSON Schema. It may refer to itself, and to its own `$defs`. */
+  input?: Record<string, Json>;
+  /** A JSON Schema, like `input`. */
+  result?: Record<string, Json>;
+  /** A workflow may be started without an input. */
+  optional?: boolean;
+  /** What a workflow does. */
+  description?: string;
 }
 
 /** Something that the code has done in a turn. */
@@ -337,20 +399,6 @@ export interface BeginEvent {
   headers: Record<string, string>;
   recorded: Recorded;
   input?: Json;
-  /** On replay, what the schema did with the value when the run first got it. */
-  effect?: Effect;
-}
-
-/** Settles an operation. */
-export interface ResultEvent {
-  type: "result";
-  id: number;
-  value?: Json;
-  error?: Failure;
-  /** The timeout of a `wait` has passed. */
-  timed_out?: boolean;
-  /** The number of the signal that a `wait` has got, for the command `unread`. */
-  number?: number;
   /** On replay, what the schema did with the value when the run first got it. */
   effect?: Effect;
 }

@@ -2,7 +2,8 @@
 
 import type { Request, Response, Transport } from "../client/transport.js";
 import { type Deferred, deferred } from "../deferred.js";
-import type { CallNews, Outgoing } from "./protocol.js";
+import type { Json } from "../values.js";
+import type { CallNews, Outgoing, Question } from "./protocol.js";
 
 interface OpenCall {
   reply: Deferred<Response & { more: boolean }>;
@@ -19,6 +20,8 @@ const UNREAD_CHARACTERS_MAX = 8_000_000;
 export class Calls implements Transport {
   /** While a signal ends the process, calls stay open, so that no error of theirs ends it first. */
   isInterrupted = false;
+  /** Whether the host has the messages `start` and `result`, which cost it less than a `call`. */
+  hasRunCalls = false;
   readonly #send: (message: Outgoing) => void;
   readonly #open = new Map<number, OpenCall>();
   #lastId = 0;
@@ -29,7 +32,8 @@ export class Calls implements Transport {
   }
 
   send(request: Request): Promise<Response> {
-    return this.ask(messageOf(request), request.signal);
+    const direct = this.hasRunCalls ? (startOf(request) ?? resultOf(request)) : undefined;
+    return this.ask(direct ?? messageOf(request), request.signal);
   }
 
   /** Sends a message that the host answers with one `reply`. */
@@ -121,6 +125,31 @@ export class Calls implements Transport {
   }
 }
 
-function messageOf({ method, path, headers, body }: Request): Outgoing {
-  return { type: "call", method, path, headers, body };
+function messageOf({ method, path, headers, body }: Request): Question {
+  return { type: "call", method, path, headers, body: body as Json };
+}
+
+const isText = (given: unknown): given is string => typeof given === "string";
+
+/** Returns the message `start`, if a request is a start with one input at most and no options. */
+function startOf({ method, path, headers, body }: Request): Question | undefined {
+  if (method !== "POST" || path !== "/runs") return undefined;
+  const { id, workflow, version, input = {}, ...options } = body as Record<string, unknown>;
+  if (!isText(id) || !isText(workflow) || !(version === undefined || isText(version))) return;
+  if (typeof input !== "object" || input === null || Array.isArray(input)) return undefined;
+  const { input: value, ...others } = input as Record<string, Json>;
+  if (Object.values({ ...options, ...others }).some((one) => one !== undefined)) return undefined;
+  const { "idempotency-key": key, ...trace } = headers;
+  if (key?.includes('"')) return undefined; // The route strips quotes from a key.
+  return { type: "start", workflow, workflow_id: id, version, input: value, key, trace };
+}
+
+const RESULT_PATH = /^\/runs\/([^/?]+)\/result\?(?:run=([1-9]\d{0,8})&)?wait=\w+$/;
+
+/** Returns the message `result` for a wait, which its caller would repeat until the run ends. */
+function resultOf({ method, path, waits }: Request): Question | undefined {
+  const [, id, ordinal] = (method === "GET" && waits && RESULT_PATH.exec(path)) || [];
+  if (id === undefined) return undefined;
+  const workflow_id = decodeURIComponent(id);
+  return { type: "result", workflow_id, ordinal: ordinal ? Number(ordinal) : undefined };
 }

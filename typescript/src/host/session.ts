@@ -10,6 +10,7 @@ import { now } from "../timers.js";
 import { decode, encode } from "../values.js";
 import { Context } from "../workflow/context.js";
 import { type Answer, answerOf, Execution } from "../workflow/execution.js";
+import { Answers, allowsMore } from "./answers.js";
 import { Attempts } from "./attempts.js";
 import { Calls } from "./calls.js";
 import { HostProcess } from "./process.js";
@@ -37,6 +38,8 @@ interface EarlyTurn {
   finish(): void;
 }
 
+const FEATURES = ["batches", "run_calls"];
+
 const keyOf = (name: string, version: string): string => JSON.stringify([name, version]);
 
 export class Session {
@@ -51,6 +54,7 @@ export class Session {
   readonly #workflows = new Map<string, AnyWorkflow>();
   readonly #executions = new Map<number, Execution>();
   readonly #attempts: Attempts;
+  readonly #answers: Answers;
   #inbox: (Incoming | EarlyTurn)[] = [];
   #handling: Promise<void> | undefined;
   #fatal: Error | undefined;
@@ -78,6 +82,7 @@ export class Session {
     this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
     this.#attempts = new Attempts((message) => this.host.send(message), threads);
     this.host = new HostProcess(command, (messages) => this.#receive(messages));
+    this.#answers = new Answers(this.host, (run) => this.#executions.get(run)?.evict());
     void this.host.ended.then((error) => this.#end(error));
   }
 
@@ -91,19 +96,15 @@ export class Session {
       do {
         await null; // The caller stores this promise first.
         for (const message of this.#inbox.splice(0)) {
-          if (message.type === "early") {
-            const execution = this.#executions.get(message.turn.run);
-            const isOffered = execution !== undefined && execution.turn === message.after;
-            if (isOffered && !this.#hasEnded) await this.#turn(message.turn, true);
-            message.finish();
-            this.host.flush();
-          } else if (message.type !== "turn") {
-            this.#handle(message);
-          } else if (!this.#hasEnded) {
-            await this.#turn(message);
-            this.host.flush();
+          if (message.type === "turn") {
+            if (!this.#hasEnded) await this.#turn(message);
+            continue;
           }
+          this.#answers.flush(); // The function of an attempt may take long.
+          if (message.type === "early") await this.#earlyTurn(message);
+          else this.#handle(message);
         }
+        this.#answers.flush();
       } while (this.#inbox.length > 0);
     } catch (cause) {
       this.host.kill(new EngineStopped(`the SDK cannot handle a message: ${cause}`, { cause }));
@@ -115,8 +116,11 @@ export class Session {
     switch (message.type) {
       case "hello":
         if (message.protocol === PROTOCOL) {
+          const features = FEATURES.filter((name) => message.features?.includes(name));
+          this.calls.hasRunCalls = features.includes("run_calls");
           this.host.send({
             type: "open",
+            features,
             protocol: PROTOCOL,
             clock: now(),
             ...this.#open,
@@ -161,7 +165,18 @@ export class Session {
     });
   }
 
-  async #turn(turn: Turn, early?: true): Promise<void> {
+  async #earlyTurn({ turn, after, finish }: EarlyTurn): Promise<void> {
+    const execution = this.#executions.get(turn.run);
+    const isOffered = execution !== undefined && execution.turn === after;
+    if (isOffered && !this.#hasEnded) {
+      this.#answers.add({ run: turn.run, early: true, ...(await execution.takeTurn(turn)) });
+      this.#answers.send();
+    }
+    finish();
+    this.host.flush();
+  }
+
+  async #turn(turn: Turn): Promise<void> {
     const { run, event } = turn;
     if (event.type === "begin") {
       const workflow = this.#workflows.get(keyOf(event.workflow, event.version)) as AnyWorkflow;
@@ -169,21 +184,17 @@ export class Session {
       const execution = new Execution(workflow, event, stray, (own) => new Context(own));
       this.#executions.set(run, execution);
     }
-    const send = (answer: Answer) => {
-      this.host.send({ type: "commands", run, early, ...answer });
-      // An older host ignores `hold`, but holds the run for this.
-      if (answer.hold && !early) this.host.send({ type: "stray", run, site: answer.hold });
-    };
-    const answer =
+    const execution = this.#executions.get(run);
+    let answer =
       event.type === "check" && run === 0
         ? this.#checkStart(event)
-        : ((await this.#executions.get(run)?.takeTurn(turn)) ?? { commands: [] });
-    try {
-      send(answer);
-    } catch {
-      this.#executions.get(run)?.evict();
-      send({ commands: [], hold: "values of over 64 MiB in one turn; make fewer calls at a time" });
+        : ((await execution?.takeTurn(turn)) ?? { commands: [] });
+    for (const result of turn.next ?? []) {
+      if (!execution?.isPending(result.id) || !allowsMore(answer)) break;
+      this.#answers.add({ run, more: true, ...answer });
+      answer = await execution.takeTurn({ ...turn, event: result });
     }
+    this.#answers.add({ run, ...answer });
   }
 
   #checkStart({ schema, value }: Check): Answer {

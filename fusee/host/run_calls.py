@@ -1,0 +1,56 @@
+"""Answer the two calls that each run needs, its start and its result, without the web layer."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+from fusee.api.requests import ResultRequest, StartRequest
+from fusee.base.checksum import hash128
+from fusee.base.limits import ORDINAL_MAX
+from fusee.base.names import check_id, check_name
+from fusee.host.codecs import Codecs
+from fusee.telemetry.incoming import continuing_trace, trace_context_of
+from fusee.web.api.route import GENERATED_KEY_PREFIX
+from fusee.web.api.routes.runs import result_of
+from fusee.web.api.routes.starts import StartResponse
+
+if TYPE_CHECKING:
+    from fusee.host.messages.incoming import AwaitResult, Start
+    from fusee.web.api.schemas import ResultResponse
+    from fusee.web.target import WebTarget
+
+_PLAIN = Codecs(is_plain=True)
+"""The HTTP API takes plain JSON from every client."""
+
+
+async def start_run(target: WebTarget, start: Start) -> StartResponse:
+    """Do what `POST /runs` does for a start without options."""
+    key = GENERATED_KEY_PREFIX + os.urandom(16).hex() if start.key is None else start.key
+    headers = [(name.lower().encode(), text.encode()) for name, text in start.trace.items()]
+    given = b""
+    if start.input:
+        given = b'{"input":%b}' % (_PLAIN.value.encode(_PLAIN.checked(start.input)) or b"null")
+    request = StartRequest(
+        check_id(start.workflow_id, what="workflow ID"),
+        check_name(start.workflow, what="workflow's name"),
+        check_name(start.version, what="workflow version") if start.version else "",
+        given,
+        hash128(check_id(key, what="the key of a start").encode()),
+        "fail",
+        "allow_failed_only",
+        {},
+        trace_context=trace_context_of(headers) if headers else {},
+        is_id_given=not key.startswith(GENERATED_KEY_PREFIX),
+    )
+    with continuing_trace(headers):
+        began = await target.call(request)
+    return StartResponse(start.workflow_id, began.ordinal, began.started_by_me, began.input_differs)
+
+
+async def await_result(target: WebTarget, wanted: AwaitResult) -> ResultResponse:
+    """Do what `GET /runs/{id}/result` does, but wait without a time limit."""
+    if wanted.ordinal is not None and not 1 <= wanted.ordinal <= ORDINAL_MAX:
+        raise ValueError(f"a run's ordinal must be from 1 to {ORDINAL_MAX}, not {wanted.ordinal}")
+    workflow_id = check_id(wanted.workflow_id, what="workflow ID")
+    return result_of((await target.call(ResultRequest(workflow_id, wanted.ordinal)))[1])
