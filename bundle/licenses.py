@@ -1,0 +1,56 @@
+"""Writes the bundle's folder licenses/."""
+
+from __future__ import annotations
+
+import shutil
+from typing import TYPE_CHECKING, NamedTuple
+
+from bundle.tools import BuildFailed
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+_PUBLIC_DOMAIN = "blessing"
+"""How SPDX names the terms of SQLite, whose package has no licence file."""
+
+_INTRODUCTION = """\
+This folder has the licence files of each component, as its package ships them. A file named
+*.cyclonedx.json lists a package's Rust libraries, with their authors and licences.
+
+The binaries are stripped of symbols, and the path of their installation is replaced. Otherwise the
+components are unchanged. conda-forge's recipe of a package names its source code, and PyPI has the
+source code of each wheel but Fusee's.
+"""
+
+
+class Component(NamedTuple):
+    """A package that has files in the bundle."""
+
+    name: str
+    version: str
+    license: str
+    texts: list[Path]
+    """The files and folders that state its licence."""
+
+
+def write(folder: Path, components: dict[str, list[Component]]) -> None:
+    """Copy the licences, and list the components under the name of their origin."""
+    lines = [_INTRODUCTION]
+    for origin, group in components.items():
+        lines += [f"{origin}:"]
+        for component in sorted(group, key=lambda component: component.name.lower()):
+            _copy_texts(component, folder / component.name)
+            lines += [f"  {component.name} {component.version}: {component.license}"]
+        lines += [""]
+    (folder / "README.txt").write_text("\n".join(lines))
+
+
+def _copy_texts(component: Component, folder: Path) -> None:
+    if not component.texts and component.license != _PUBLIC_DOMAIN:
+        raise BuildFailed(f"{component.name} has no licence file, so the bundle cannot include it")
+    for path in component.texts:
+        folder.mkdir(parents=True, exist_ok=True)
+        if path.is_dir():
+            shutil.copytree(path, folder, dirs_exist_ok=True)
+        else:
+            shutil.copy(path, folder)

@@ -1,0 +1,159 @@
+"""The bundle's files, and how its launcher starts Python."""
+
+import re
+import shutil
+import subprocess
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from bundle import licenses, target
+from bundle.conda import without_prefix
+from bundle.tools import BuildFailed, require_tools
+from fusee import __version__
+from tests.bundle.empty_root import BUNDLE
+
+pytestmark = pytest.mark.real
+
+
+def test_the_archive_has_only_regular_files_and_no_path_of_the_build(archive):
+    with tarfile.open(archive) as opened:
+        for member in opened:
+            assert member.isreg(), member.name
+            assert bytes(archive.parent) not in opened.extractfile(member).read(), member.name
+
+
+def test_every_module_has_bytecode_that_ignores_the_time_of_its_source(unpacked):
+    tag = f"cpython-{target.PYTHON.replace('.', '')}"
+    sources = list(unpacked.rglob("*.py"))
+
+    assert len(sources) > 1000
+    for source in sources:
+        bytecode = source.parent / "__pycache__" / f"{source.stem}.{tag}.pyc"
+        assert bytecode.read_bytes()[4:8] == b"\x01\0\0\0", "the flags of an unchecked hash"
+
+
+def test_no_binary_needs_a_newer_glibc_than_the_manual_says(unpacked):
+    binaries = [unpacked / target.INTERPRETER, *unpacked.rglob("*.so"), *unpacked.glob("lib/*.so*")]
+    listed = subprocess.check_output(["readelf", "--version-info", *binaries], text=True)
+    newest = max(map(int, re.findall(r"Name: GLIBC_2\.(\d+)", listed)))
+
+    assert newest <= int(target.GLIBC.removeprefix("2."))
+
+
+def test_each_component_is_listed_with_its_licence(unpacked):
+    index = (unpacked / "licenses/README.txt").read_text()
+    listed = {name.lower() for name in re.findall(r"^  (\S+) \S+: \S", index, re.MULTILINE)}
+    with_files = {path.parent.name.lower() for path in unpacked.glob("licenses/*/*")}
+    wheels = (unpacked / target.SITE_PACKAGES).glob("*.dist-info")
+
+    assert listed - with_files == {"libsqlite"}, "which is in the public domain"
+    assert {"python", "openssl", "ca-certificates", "libgcc", "libstdcxx", "libzlib"} <= listed
+    for wheel in (path.name.partition("-")[0] for path in wheels):
+        assert {wheel, wheel.replace("_", "-")} & listed
+    assert "GENERAL PUBLIC LICENSE" in (unpacked / "licenses/libgcc/COPYING").read_text()
+    assert not list(unpacked.rglob("*readline*.so*"))
+
+
+def test_the_root_has_no_python_and_no_shell(machine):
+    for program in ("/usr/bin/python3", "/bin/sh"):
+        assert machine.attempt(program=program).returncode == 127
+    assert machine.python("import os; print(os.access('/', os.W_OK))") == "False"
+
+
+def test_the_command_works_by_its_path_and_through_a_link(machine):
+    expected = f"fusee {__version__}\n"
+
+    assert machine.run("--version") == expected
+    assert machine.run("--version", program=f"{BUNDLE}/bin/fusee") == expected
+
+
+def test_arguments_and_the_exit_code_pass_through(machine):
+    done = machine.attempt("two  wörds")
+
+    assert (done.returncode, "No such command 'two  wörds'" in done.stderr) == (2, True)
+
+
+def test_the_users_python_settings_and_modules_are_ignored(machine):
+    trap = "raise SystemExit('a module of the user was imported')"
+    site = machine.data / f".local/lib/python{target.PYTHON}/site-packages"
+    site.mkdir(parents=True)
+    for path in (machine.data / "click.py", site / "click.py", site / "usercustomize.py"):
+        path.write_text(trap)
+    machine.variables = {"HOME": "/data", "PYTHONPATH": "/data", "PYTHONHOME": "/data"}
+    machine.variables["PYTHONTZPATH"] = "/data"
+
+    server = machine.serve("server")
+
+    inherited_by_children = Path(f"/proc/{server.pid}/environ").read_text()
+    assert "HOME=/data" in inherited_by_children.split("\0")
+    assert not re.search("PYTHON[A-Z]*=/data", inherited_by_children)
+
+
+def test_every_module_of_fusee_imports_unless_it_needs_a_library_that_is_left_out(machine):
+    code = """
+import importlib, pkgutil, fusee
+missing = set()
+for module in pkgutil.walk_packages(fusee.__path__, "fusee.", onerror=lambda name: None):
+    if not module.name.startswith("fusee.integrations") and not module.name.endswith("__main__"):
+        try:
+            importlib.import_module(module.name)
+        except ModuleNotFoundError as error:
+            missing.add(error.name)
+print(*missing)
+"""
+    assert set(machine.python(code).split()) <= {"pytest", "_pytest", "pydantic", "watchfiles"}
+
+
+def test_ca_certificates_come_from_the_bundle_unless_the_user_names_some(machine):
+    code = "import ssl; print(len(ssl.create_default_context().get_ca_certs()))"
+    assert int(machine.python(code)) > 50
+
+    machine.run("cluster", "certs", "tls", "a", "--cluster", "shop")
+    machine.variables["SSL_CERT_FILE"] = "/data/tls/ca.pem"
+    assert machine.python(code) == "1"
+
+
+def test_ca_certificates_of_the_machine_come_before_those_of_the_bundle(unpacked):
+    if not (installed := Path("/etc/ssl/certs/ca-certificates.crt")).exists():
+        pytest.skip("this machine keeps its certificates elsewhere")
+    code = "import ssl; print(ssl.get_default_verify_paths().cafile)"
+
+    found = subprocess.check_output([unpacked / target.INTERPRETER, "-c", code], env={}, text=True)
+
+    assert found.strip() == str(installed)
+
+
+@pytest.mark.parametrize(
+    ("folder", "advice"), [("bin", "needs the bundle's whole folder"), ("tools", "link to its")]
+)
+def test_a_copy_of_the_launcher_says_what_it_needs(unpacked, tmp_path, folder, advice):
+    (tmp_path / folder).mkdir()
+    copy = shutil.copy(unpacked / "bin/fusee", tmp_path / folder)
+
+    done = subprocess.run([copy], capture_output=True, text=True, check=False)
+
+    assert (done.returncode, advice in done.stderr) == (127, True), done.stderr
+
+
+def test_the_strings_of_a_binary_keep_their_places_without_the_builders_path():
+    prefix = b"/home/builder/conda"
+    before = b"\x7fELF\0-I/home/builder/conda/a -L/home/builder/conda/b\0next\0"
+
+    after = without_prefix(before, prefix)
+
+    assert after == b"\x7fELF\0-I/nonexistent/a -L/nonexistent/b" + 15 * b"\0" + b"next\0"
+    assert len(after) == len(before)
+
+
+def test_a_build_refuses_a_component_without_a_licence_file(tmp_path):
+    with pytest.raises(BuildFailed, match="mystery has no licence file"):
+        licenses.write(tmp_path, {"wheels": [licenses.Component("mystery", "1", "MIT", [])]})
+
+
+def test_a_build_names_the_tools_that_are_missing(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    with pytest.raises(BuildFailed, match="install micromamba, cc"):
+        require_tools()
