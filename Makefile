@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs protocol test-ansible demo-ansible test-typescript test-typescript-frameworks \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol test-ansible demo-ansible test-typescript test-typescript-frameworks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -332,6 +332,12 @@ protocol: $(DEV) ## write the schemas in protocol/, and the generated files of t
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
+
+bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, and the npm packages, in dist; needs micromamba, cc, binutils and Node
+	@$(BIN)/python -m bundle
+
+test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and its npm packages in a new project
+	@$(BIN)/python -m pytest -q tests/bundle/folder_checks.py tests/bundle/command_checks.py tests/bundle/npm_checks.py
 
 WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment

@@ -98,6 +98,13 @@ ROTATING = (
     Stage("python-3.13", 4.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
     Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
     Stage("ansible", 3.7, "make test-ansible", "ansible"),
+    Stage(
+        "bundle",
+        4.0,
+        "if command -v micromamba; then make test-bundle;"
+        " else echo 'not checked: there is no micromamba'; fi",
+        "bundle tests/bundle typescript/package.json typescript/src/host/command.ts",
+    ),
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
     Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
     Stage("loops-system", 5.5, f"{_SET_UP_LOOPS} && make test-loops-system", _LOOPS),
