@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import UnknownWorkflow
+from fusee.base.language import open_option
 from fusee.base.logging import logger
 from fusee.base.version_order import follows, in_order, newest_versions, unordered_text
 from fusee.record.kinds import QueueOptions, QueueRule
@@ -93,7 +94,7 @@ class Registry:
             known = ", ".join(sorted(self._by_name)) or "none"
             raise UnknownWorkflow(
                 f"no workflow {name!r} is registered (registered: {known}): pass it to "
-                "Engine.open(workflows=[...])"
+                + open_option("workflows")
             )
 
     def newest(self, name: str, passed: str | None = None) -> Workflow[Any, Any]:
