@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { cpSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
@@ -67,6 +68,13 @@ test("two copies of the package", async (t) => {
     assert.ok(cause instanceof AggregateError && cause.errors[0] instanceof TypeError);
     assert.deepEqual({ ...cause.errors[0] }, { code: "E1" });
   });
+});
+
+test("the ES module and the CommonJS build share their errors", () => {
+  const required: typeof fusee = createRequire(import.meta.url)("fusee");
+  assert.notEqual(required.StepTimeout, fusee.StepTimeout);
+  assert.ok(new required.StepTimeout() instanceof fusee.StepError);
+  assert.ok(new (loadErrors(fusee))() instanceof loadErrors(required));
 });
 
 test("registerError tells a reloaded class from another one", (t) => {
