@@ -25,6 +25,7 @@ from fusee.base.logging import logger
 from fusee.host.messages import outgoing
 from fusee.host.messages.incoming import AnyMessage, Commands
 from fusee.host.messages.terms import Error
+from fusee.web.values import has_half_pair
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,12 +39,19 @@ _UNSENT_BYTES_ENOUGH = MIB
 _READ_BYTES = 64 * 1024
 _LAST_WORDS_S = 1.0
 _BLOCKED = (
-    "the program's event loop has been blocked for %g s, and no run can go on meanwhile; move long"
+    "the program has been blocked in a turn for %g s, and no run can go on meanwhile; move long"
     " computations to another thread or process"
 )
 
 _encode = msgspec.json.Encoder().encode
 _decode: Callable[[bytes], AnyMessage] = msgspec.json.Decoder(AnyMessage).decode
+
+
+def fault_in(line: bytes, error: Exception) -> str:
+    """Return what is wrong with a line that cannot be decoded."""
+    if isinstance(error, RecursionError):
+        return "it is nested too deeply"
+    return "a string has half of a surrogate pair" if has_half_pair(line) else str(error)
 
 
 class Pipe:
@@ -194,10 +202,11 @@ class Pipe:
 
     def _parse(self) -> None:
         while self._unread:
+            line = self._unread.popleft()
             try:
-                message = _decode(self._unread.popleft())
+                message = _decode(line)
             except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-                self.refuse(f"a malformed message ({error})")
+                self.refuse(f"a malformed message ({fault_in(line, error)})")
             if type(message) is not Commands:
                 self._messages.append(message)
             elif message.early:

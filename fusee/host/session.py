@@ -23,7 +23,7 @@ from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
-from fusee.host.pipe import Pipe
+from fusee.host.pipe import Pipe, fault_in
 from fusee.host.time_skipping import SkippingClock
 from fusee.host.values import limit_of, queue_of
 from fusee.host.workflows import define
@@ -97,7 +97,7 @@ def _read_open(pipe: Pipe) -> incoming.Open:
             )
         opening = msgspec.json.decode(line, type=incoming.Open)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        pipe.refuse(f"a first message that is no valid `open` ({error})")
+        pipe.refuse(f"a first message that is no valid `open` ({fault_in(line, error)})")
     if unknown := [name for name in opening.features if name not in terms.FEATURES]:
         pipe.refuse(f"an `open` with the feature {unknown[0]!r}, which `hello` does not offer")
     return opening
@@ -264,9 +264,9 @@ class Session:
             case incoming.Abort():
                 self._calls.abort(message.id)
             case incoming.Stray():
-                runtime = self._opened_runtime()
-                runtime.pump.guarded(partial(self._runs.hold_stray, runtime.core, message))
-                runtime.pump.wake()
+                if (runtime := self._runtime()) is not None:  # Otherwise no run is loaded.
+                    runtime.pump.guarded(partial(self._runs.hold_stray, runtime.core, message))
+                    runtime.pump.wake()
             case incoming.Skip():
                 self._start(self._skip(message))
             case incoming.Close():

@@ -369,5 +369,5 @@ def test_a_blocked_program_is_logged_and_holds_no_run_and_spans_are_exported(
     assert program.call("GET", "/runs/s")["status"] == "completed"
     assert program.close() == 0
     log, trace = capfd.readouterr().err, program.attempts[1].message["trace"]["traceparent"]
-    assert "event loop has been blocked" in log
+    assert "has been blocked in a turn" in log
     assert trace.split("-")[2] in log  # The program gets the span of its attempt.
