@@ -80,6 +80,8 @@ class LoggedDisk(MemberDisk):
         """Whether it ever had more damage than a scan is meant to bridge; see `RepairableDisk`."""
         self.littered_ops: set[int] = set()
         """Those that it came to doubt by old damage where its log ended, and by no new fault."""
+        self._torn_op = 0
+        """The op of a write that was cut off, until another batch is written over its remains."""
         self.platters = platters or Disk()
         if platters is None:
             new = new_member(BootstrapPoint(GROUP), member_table(members), slot)
@@ -163,6 +165,8 @@ class LoggedDisk(MemberDisk):
     def _do(self, duty: Duty) -> None:
         done: list[BaseException | None] = []
         self._log.submit(duty, done.append)
+        if isinstance(duty, Write):
+            self._torn_op = 0
         if done != [None]:
             raise Violation(f"the log answers {done} to a {type(duty).__name__}")
 
@@ -206,6 +210,8 @@ class LoggedDisk(MemberDisk):
             self._do(duty)
         except PowerLost:
             self._take(self._possible(duty, is_garbage=device.garbage > 0))
+            if isinstance(duty, Write):
+                self._torn_op = len(self.frames) + 1
         else:
             device.no_more_faults()
             super().apply(duty)
@@ -299,6 +305,10 @@ class LoggedDisk(MemberDisk):
             ops = range(op, min(doubt.last_op + 1, op + len(litter)))
             self.littered_ops.update(one for one in ops if not booted.doubts(one))
             booted.doubt(op, ops.stop - 1)
+        # The first block of a torn frame comes before the first never-written one (S-20).
+        torn_op = self._torn_op
+        if doubt is not None and doubt.last_op == torn_op and booted.doubts(torn_op - 1):
+            booted.doubt(op, torn_op)
         return held_by(booted, base_op) == found
 
     @property

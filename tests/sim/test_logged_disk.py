@@ -121,3 +121,21 @@ def test_power_cuts_leave_what_the_model_allows(seed, boots):
 @given(st.integers(0, 2**32), st.integers(1, 8))
 def test_garbage_and_rot_cost_single_batches(seed, boots):
     live(seed, boots, garbage=0.5)
+
+
+def test_a_torn_frame_after_a_damaged_one_may_be_in_doubt_too():
+    doubts = set()
+    for seed in range(40):
+        random = Random(seed)
+        disk = LoggedDisk(1, 3, 1_000, random, upkeep=0)
+        disk.boot()
+        first, torn = Duties(disk, random).batches(NOTHING, 2)
+        disk.apply(Write((first,), 0, 0))
+        disk.land_within(Write((torn,), 0, 1), 0, random)
+        disk.boot()
+        if len(disk.frames) == 1:
+            disk.rot_end()
+            disk.boot()
+            doubts.add((disk.unknown.op, disk.unknown.last_op))
+
+    assert doubts == {(1, 1), (1, 2)}
