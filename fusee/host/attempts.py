@@ -133,7 +133,7 @@ class Attempts:
         task = attempt.task
         message = outgoing.Attempt(0, run, operation, task.name, task.key, task.attempt)
         if given is not ABSENT:
-            message.input = raw_of(given)
+            message.input = given if type(given) is Raw else raw_of(given)
         if task.details:
             message.details = Raw(self.codecs.report(task.details))
         if task.timeout_s:

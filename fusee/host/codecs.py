@@ -30,13 +30,18 @@ _NAMES_MAX = 1024
 _ANY = codec_for(Any, where="the value", limit=sys.maxsize)
 _DIGITS = bytes.maketrans(b"123456789E+", b"000000000e0")
 _LARGE_EXPONENT = re.compile(rb"e000+(?:[\s,\]}]|\Z)")
-_MANY_DIGITS = b"0" * 200
+_SMALL_BYTES = 200
+"""A shorter text can have neither too many digits nor too many levels."""
+_UNUSUAL = re.compile(rb"[$\x80-\xff]|[eE]\+?\d{3}")
+_MANY_DIGITS = b"0" * _SMALL_BYTES
 _BRACKETS = bytes.maketrans(b"{}", b"[]")
 _NO_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
 _SHALLOW = 32
 _SPACED = re.compile(rb"[,:] ")
 _SAMPLE_BYTES = 256
 """A program that writes white space does so from the start. Later spaces are stored."""
+_DOLLAR, _SPACE, _RETURN = b"$ \r"
+"""The search for a single byte is the fastest."""
 _TAG_KEY = re.compile(rb'"\$fusee"\s*:')
 _parse_with_digits = msgspec.json.Decoder(float_hook=Raw).decode
 
@@ -66,8 +71,6 @@ def _is_surely_readable(data: bytes) -> bool:
     digits = data.translate(_DIGITS)
     if _LARGE_EXPONENT.search(digits) or _MANY_DIGITS in digits:
         return False
-    if len(data) <= _SHALLOW:
-        return True
     brackets = data.translate(_BRACKETS, _NO_BRACKETS)
     for _ in range(_SHALLOW):
         if len(brackets) <= _SHALLOW:
@@ -123,7 +126,7 @@ class RawCodec(Codec):
 
     def _decode(self, payload: bytes | memoryview) -> Raw:
         data = bytes(payload)
-        if not has_tag_key(data):
+        if _DOLLAR not in data or not has_tag_key(data):
             return Raw(data) if data else NULL
         if self._is_plain:
             return Raw(without_tags(data))
@@ -133,9 +136,9 @@ class RawCodec(Codec):
         if type(value) is not Raw:
             return _ANY.encode(value)  # None, or the absent input, which it refuses.
         data = bytes(value)
-        if has_tag_key(data):
+        if _DOLLAR in data and has_tag_key(data):
             data = self._rewritten(data)
-        elif b"\r" in data or _SPACED.search(data, 0, _SAMPLE_BYTES):
+        elif _RETURN in data or (_SPACE in data and _SPACED.search(data, 0, _SAMPLE_BYTES)):
             data = msgspec.json.format(data, indent=-1)
         if len(data) > self._limit:
             raise too_large(len(data), self._limit, self.where)
@@ -151,7 +154,9 @@ class RawCodec(Codec):
 
     def _roundtrip(self, value: Any) -> tuple[bytes, Raw]:
         payload = self._encode(value)
-        return payload, self._decode(payload)
+        return payload, Raw(payload) if payload and _DOLLAR not in payload else self._decode(
+            payload
+        )
 
     def _snapshot(self, value: Any) -> tuple[bytes, Raw] | None:
         if type(value) is not Raw:
@@ -184,6 +189,8 @@ class Codecs:
         The engine's reports could not read `1e400`, a tag that is none, or very deep nesting.
         """
         data = bytes(value)
+        if len(data) < _SMALL_BYTES and not _UNUSUAL.search(data):
+            return value
         if may_have_tag(data) or not _is_surely_readable(data):
             # No decoder looks for a tag in a text without this mark.
             _ANY.encode(_ANY.decode(data.replace(MARK, b'""') if self.is_plain else data))

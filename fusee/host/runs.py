@@ -461,7 +461,8 @@ class HostedRun:
             self._site = command.site
             if self._is_stopped():
                 return
-            self._effects.note(command)
+            if type(command) is not commands.Step:
+                self._effects.note(command)
             if isinstance(command, commands.Operation):
                 self._call(command)
             elif not (continues and type(command) is commands.OnSignal):

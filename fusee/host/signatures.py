@@ -10,6 +10,7 @@ from fusee.base.errors import DecodeError, PayloadMismatch
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.values import ABSENT, arguments_of
 from fusee.record.codec.members import read_members
+from fusee.record.codec.payload import too_large
 from fusee.record.codec.signature import CallSignature
 
 if TYPE_CHECKING:
@@ -50,7 +51,13 @@ class StepSignature(_RawSignature):
         self, args: tuple[Any, ...], kwargs: dict[str, Any], is_retried: bool = False
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
         """See `CallSignature.snapshot_call`. Nothing can change the input."""
-        return super().snapshot_call(args, kwargs)
+        if not args:
+            return b"", args, kwargs
+        payload, value = self._params[0].codec.roundtrip(args[0])
+        data = b'{"input":%b}' % (payload or b"null")
+        if len(data) > self._limit:
+            raise too_large(len(data), self._limit, "the step's input")
+        return data, (value,), kwargs
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
