@@ -24,7 +24,7 @@ export function writeNow({ begin }: Execution, level: Level, text: string): void
   const now = new Date();
   const local = new Date(now.getTime() - now.getTimezoneOffset() * 60_000).toISOString();
   const time = local.slice(0, -1).replace("T", " ").replace(".", ",");
-  const line = `${begin.id}/${begin.ordinal} ${text}`.replaceAll("\n", "\n  ");
+  const line = `${begin.id}/${begin.ordinal} ${text}`.replace(/\n(?! )/g, "\n  ");
   process.stderr.write(`${time} ${level.toUpperCase()} fusee.workflow: ${line}\n`);
 }
 

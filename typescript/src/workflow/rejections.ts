@@ -65,21 +65,25 @@ export function isolated<T>(
 ): Promise<T> {
   const unhandled: unknown[] = [];
   return new Promise((resolve, reject) => {
+    let hasEnded = false;
     let running: Promise<void>;
+    const close = () => {
+      guard.report = undefined;
+      try {
+        resolve(after(unhandled));
+      } catch (error) {
+        reject(error);
+      }
+    };
     // Node runs these two with no other callback between them.
     setImmediate(() => {
       wrapEmit();
       guard.report = (reason) => void unhandled.push(reason);
-      running = code().catch(reject);
+      running = code().then(() => {
+        hasEnded = true;
+      }, reject);
     });
     // An uncaught exception puts off the rest of the code until after this callback.
-    setImmediate(() =>
-      running
-        .then(() => {
-          guard.report = undefined;
-          resolve(after(unhandled));
-        })
-        .catch(reject),
-    );
+    setImmediate(() => (hasEnded ? close() : running.then(close)));
   });
 }
