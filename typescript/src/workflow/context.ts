@@ -12,7 +12,7 @@ import {
   type Update,
   type WorkflowRef,
 } from "../definitions.js";
-import { CancelledError, CodeError } from "../errors.js";
+import { CodeError } from "../errors.js";
 import type { Command, Operation } from "../host/protocol.js";
 import {
   checkOptions,
@@ -30,10 +30,14 @@ import {
 import type { StepContext } from "../steps/attempt.js";
 import { callStep } from "../steps/threads/pool.js";
 import { encode, type Json } from "../values.js";
+import { inputOf, mapped, nothing, textOf } from "./calls.js";
 import { Continuation } from "./continuation.js";
 import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
 import type { Message } from "./handlers.js";
 import { type Level, warnOnce } from "./log.js";
+import { type Child, type ExternalRun, externalRun, startChild } from "./other-runs.js";
+
+export type { Child, ExternalRun };
 
 /** Cancels one operation, such as the loser of a race. Abort the signal from workflow code only. */
 export interface Cancellable {
@@ -60,21 +64,6 @@ export interface Completion {
   url: string | null;
 }
 
-/** Another run, as workflow code sees it. */
-export interface ExternalRun {
-  readonly id: string;
-  signal<Value>(signal: Signal<Value>, ...rest: Arguments<NoInfer<Value>, never>): Promise<void>;
-  cancel(reason?: string): Promise<void>;
-}
-
-/** The result of a child, together with the calls that reach it. */
-export interface Child<Output> extends Promise<Output>, Omit<ExternalRun, "cancel"> {
-  /** Resolves when the child's start is durable. */
-  started(): Promise<void>;
-  /** Cancels the child. Its promise rejects with `CancelledError`. */
-  cancel(reason?: string): void;
-}
-
 export interface UpdateHandlers<Input, Output> {
   /** Throws to reject the update, which then leaves no trace. It must not change anything. */
   validate?: (input: Input) => void;
@@ -92,30 +81,11 @@ type Untyped = any;
 
 type Log = Record<"debug" | "info" | "warn" | "error", (...parts: unknown[]) => void>;
 
-/** Returns the JSON of an input. A call without one records none. */
-function inputOf(value: unknown, name: string): Json | undefined {
-  return value === undefined ? undefined : encode(value, `the input of ${name}`);
-}
-
-function textOf(value: unknown, what: string): string {
-  if (typeof value === "string") return value.toWellFormed();
-  throw new TypeError(`${what} must be a string, not ${value}`);
-}
-
 function messageOf(given: string | (Message & { kind: string }), kind: string): Message {
   if (typeof given !== "string") return { name: nameOf(given, kind), schema: given.schema };
   if (given === "") throw new TypeError(`the name of the ${kind} must not be empty`);
   return { name: given.toWellFormed(), isPlain: true };
 }
-
-/** Like `then`. As for an operation, a rejection that nobody awaits is not reported. */
-function mapped<T>(promise: Promise<unknown>, map: (value: unknown) => T): Promise<T> {
-  const result = promise.then(map);
-  result.catch(nothing);
-  return result;
-}
-
-function nothing(): void {}
 
 /** The patch that marks where a call has been refused for its options. */
 const OPTIONS_PATCH = "fusee-options";
@@ -456,62 +426,12 @@ export class Context<Input = never> {
     ...[given, all = {}]: Arguments<NoInfer<ChildInput>, ChildOptions>
   ): Child<Output> {
     this.#checkOptions("ctx.child", all);
-    const { signal, ...options } = all;
-    const name = nameOf(workflow, "workflow");
-    const { schema, version } = workflow;
-    const known = (options.version ?? version) === version ? schema : undefined;
-    const input = this.#execution.schemas.sent(known, given, `the input of ${name}`);
-    const wait = this.#execution.operation(
-      {
-        type: "child",
-        workflow: name,
-        version,
-        workflow_id: textOf(id, "an ID"),
-        input: inputOf(input, name),
-        options: wireOptions(options),
-      },
-      signal,
-    );
-    // A child that was refused has no operation, and its calls fail as it has.
-    const perform = (command: Operation) =>
-      wait.id === undefined ? mapped(wait.promise, nothing) : this.#perform(command);
-    const child = { child: wait.id as number };
-    return Object.assign(wait.promise as Promise<Output>, {
-      id,
-      started: () => perform({ type: "child_started", ...child }),
-      signal: this.#signalTo((send) => perform({ ...send, ...child })),
-      cancel: (reason?: string) => {
-        const error = new CancelledError(reason ?? "the child was cancelled");
-        wait.cancel(error, reason === undefined ? undefined : error.message);
-      },
-    });
+    return startChild(this.#execution, workflow, id, given, all);
   }
 
   /** Returns the calls that reach the newest run of another ID. */
   external(id: string): ExternalRun {
-    const target = { workflow_id: textOf(id, "an ID") };
-    return {
-      id,
-      signal: this.#signalTo((send) => this.#perform({ ...send, ...target })),
-      cancel: (reason) =>
-        this.#perform({ type: "cancel_run", ...target, ...wireOptions({ reason }) }),
-    };
-  }
-
-  #signalTo(
-    perform: (send: Extract<Operation, { type: "send" }>) => Promise<void>,
-  ): ExternalRun["signal"] {
-    return (signal, ...rest) => {
-      const name = nameOf(signal, "signal");
-      const where = `the input of signal ${name}`;
-      const given = this.#execution.schemas.sent(signal.schema, rest[0], where);
-      const value = rest.length === 0 && given === undefined ? null : encode(given, where);
-      return perform({ type: "send", name, value });
-    };
-  }
-
-  #perform(command: Operation): Promise<void> {
-    return mapped(this.#execution.operation(command).promise, nothing);
+    return externalRun(this.#execution, id);
   }
 
   /** Lets a function finish even if the run is cancelled meanwhile, and only then throws `CancelledError`. */
