@@ -80,8 +80,22 @@ const underFakes = (load: (name: string) => string) => `
 test("Jest runs workflows with its defaults and under its fake timers", async () => {
   const early = `jest.useFakeTimers(); ${underFakes((name) => `require("${name}")`)}`;
   project.write("jest/early.test.js", early);
+  project.write(
+    "jest/half.js",
+    `exports.half = require("fusee").step("half", (n) => ({ half: n / 2 }), { thread: __filename });`,
+  );
+  project.write(
+    "jest/thread.test.js",
+    `const { Engine, workflow } = require("fusee");
+    const job = workflow("job", (ctx) => ctx.step(require("./half.js").half, 8));
+    test("a step in a thread", async () => {
+      const engine = await Engine.open({ dir: ":memory:", workflows: [job] });
+      expect(await engine.run(job, "a")).toStrictEqual({ half: 4 });
+      await engine.close();
+    }, 60000);`,
+  );
   const output = await project.node(project.tool("jest/bin/jest.js"), "--runInBand", "build/jest/");
-  assert.match(output, /Tests: +2 passed/);
+  assert.match(output, /Tests: +3 passed/);
   assert.doesNotMatch(output, /did not exit/);
 });
 
