@@ -13,8 +13,6 @@ const UNSENT_CHARACTERS_MAX = 64 * 1024;
 /** A process that the host has started may keep its pipes open after the host has ended. */
 const PIPES_GRACE_MS = 500;
 
-export { settled } from "../timers.js";
-
 export class HostProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #ended = deferred<Error | undefined>();
