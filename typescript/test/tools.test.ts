@@ -63,15 +63,18 @@ test("the types are the same for import and require, under each module resolutio
 
 /** The tests of the manual load the package first. These install every fake before they do. */
 const underFakes = (load: (name: string) => string) => `
-  test("a run with heartbeats and a stream", async () => {
+  test("a run with heartbeats, a stream and an unhandled rejection", async () => {
     const { stream, workflow } = ${load("fusee")};
     const { TestEngine } = ${load("fusee/testing")};
     const lines = stream("lines");
-    const job = workflow("job", (ctx) => ctx.step("get", async (s) => {
-      s.heartbeat(1);
-      await s.write(lines, "one");
-      return { at: new Date(5) };
-    }));
+    const job = workflow("job", (ctx) => {
+      Promise.reject(new Error("left alone"));
+      return ctx.step("get", async (s) => {
+        s.heartbeat(1);
+        await s.write(lines, "one");
+        return { at: new Date(5) };
+      });
+    });
     const engine = await TestEngine.open({ workflows: [job] });
     expect((await engine.run(job, "a")).at.getTime()).toBe(5);
     await engine.close();
@@ -96,6 +99,7 @@ test("Jest runs workflows with its defaults and under its fake timers", async ()
   );
   const output = await project.node(project.tool("jest/bin/jest.js"), "--runInBand", "build/jest/");
   assert.match(output, /Tests: +3 passed/);
+  assert.match(output, /unhandled rejection, and goes on.*left alone/s);
   assert.doesNotMatch(output, /did not exit/);
 });
 
