@@ -55,9 +55,9 @@ def resolve_commit(commit: str) -> str:
     return _git(commit, "rev-parse", "--verify", "--end-of-options", name).decode().strip()
 
 
-def extract_commit(commit: str, directory: Path) -> Path:
-    """Unpack a commit's `fusee` package from git history into a directory, and return that."""
-    with tarfile.open(fileobj=io.BytesIO(_git(commit, "archive", commit, "fusee"))) as files:
+def extract_commit(commit: str, directory: Path, *more: str) -> Path:
+    """Unpack a commit's `fusee` package, and any further paths, into a directory. Return that."""
+    with tarfile.open(fileobj=io.BytesIO(_git(commit, "archive", commit, "fusee", *more))) as files:
         files.extractall(directory, filter="data")
     return directory
 

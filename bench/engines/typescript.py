@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.deployment import ROOT, BenchmarkError
+from bench.engines import host_gains
 from bench.engines.catalog import TYPESCRIPT_CONTENDERS, Contender
 from bench.engines.command import main
 from bench.engines.schedule import TRIAL_TIMEOUT_S, TrialRunner, rotated
@@ -25,6 +26,8 @@ from bench.tables import duration
 PYTHON, FUSEE, *RIVALS = TYPESCRIPT_CONTENDERS
 MEMORY = Contender("parked", "Fusee", FUSEE.durability)
 """Lets `--only` select the row of memory."""
+GAINS = Contender("host-gains", "Fusee", FUSEE.durability)
+"""Lets `--only` select the gains over the reference commit."""
 MEMORY_TIMEOUT_S = 300.0
 
 
@@ -138,12 +141,12 @@ def build_sdk() -> str:
 def measure(
     options: argparse.Namespace, engines: list[Contender], place: Path, facts: dict[str, Any]
 ) -> list[Row]:
-    """Return each engine's figures, Fusee's ratios to the others, and the row of memory."""
+    """Return each engine's figures, Fusee's ratios, the row of memory, and the host's gains."""
     facts["node"] = build_sdk()
     size, runner = QUICK if options.quick else FULL, TrialRunner(place, options.cache)
     command = [sys.executable, "-m", "bench.engines.typescript_trial", options.cache]
     trials: dict[Contender, list[tuple[Speed, float]]] = {
-        engine: [] for engine in engines if engine is not MEMORY
+        engine: [] for engine in engines if engine not in (MEMORY, GAINS)
     }
     for number in range(size.trials):
         for engine in rotated(list(trials), number, size.trials):
@@ -159,8 +162,12 @@ def measure(
         with progress(MEMORY.name):
             memory, _, _ = runner.run([*command, "memory", *size.parked], Memory, MEMORY_TIMEOUT_S)
         rows.append(memory_row(memory, *size.parked))
+    if GAINS in engines:
+        rows += host_gains.measure(place, is_quick=options.quick)
     return rows
 
 
 if __name__ == "__main__":
-    sys.exit(main("bench.engines.typescript", __doc__, [*TYPESCRIPT_CONTENDERS, MEMORY], measure))
+    sys.exit(
+        main("bench.engines.typescript", __doc__, [*TYPESCRIPT_CONTENDERS, MEMORY, GAINS], measure)
+    )

@@ -16,6 +16,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 from itertools import count, pairwise
+from pathlib import Path
 from time import perf_counter
 from typing import Any
 
@@ -35,7 +36,7 @@ from bench.engines.servers import (
 from bench.engines.step import recording
 from bench.engines.trial import run_trial, settle
 
-PROGRAM = ROOT / "typescript" / "bench" / "trial.js"
+PROGRAM = Path("typescript", "bench", "trial.js")
 _LINE_BYTES_MAX = 2**24
 
 Ask = Callable[..., Awaitable[Any]]
@@ -75,11 +76,11 @@ class Memory:
 
 
 @asynccontextmanager
-async def node(driver: str, **settings: object) -> AsyncGenerator[Ask, None]:
-    """Run Node with one of the drivers in `typescript/bench/`."""
+async def node(driver: str, tree: Path, **settings: object) -> AsyncGenerator[Ask, None]:
+    """Run Node with one of the drivers in a tree's `typescript/bench/`."""
     pipe, given = asyncio.subprocess.PIPE, json.dumps(settings, default=str)
     process = await asyncio.create_subprocess_exec(
-        "node", PROGRAM, driver, given, stdin=pipe, stdout=pipe, limit=_LINE_BYTES_MAX
+        "node", tree / PROGRAM, driver, given, stdin=pipe, stdout=pipe, limit=_LINE_BYTES_MAX
     )
     requests, answers = process.stdin, process.stdout
     assert requests is not None
@@ -133,7 +134,7 @@ async def speed(name: str, window_s: float, size: int, servers: Servers) -> Spee
             "admin": f"http://{HOST}:{restate.admin_port}",
             "ingress": f"http://{HOST}:{restate.ingress_port}",
         }
-    async with node(driver, **given) as ask:
+    async with node(driver, ROOT, **given) as ask:
 
         async def burst(runs: int, steps: int) -> Burst:
             return Burst(**await ask("burst", runs, steps))
@@ -172,7 +173,7 @@ async def repeat(burst: RunBurst, runs: int, steps: int, seconds: float) -> list
 async def memory(sizes: list[int], servers: Servers) -> Memory:
     """Start runs that wait for a signal, and read Node's memory whenever all are parked."""
     found = Memory([], [])
-    async with node("fusee", **_hosted(servers)) as ask:
+    async with node("fusee", ROOT, **_hosted(servers)) as ask:
         for size in sizes:
             if (counted := await ask("fill", size)) != size:
                 raise ServerError(f"the engine has {counted} runs instead of {size}")

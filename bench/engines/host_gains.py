@@ -1,0 +1,105 @@
+"""The gains of the host and the TypeScript SDK over the reference commit.
+
+Each side is the SDK and the host of one tree, with this checkout's driver. Both sides stay open,
+and take turns for each load, so that a change in the machine's speed reaches both.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import subprocess
+import sys
+import time
+from contextlib import AsyncExitStack
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit
+from bench.engines.typescript_trial import Ask, node
+from bench.gains import CPU_FLOOR, REFERENCE, Gain
+from bench.rows import Row, progress
+from bench.stats import p50
+
+
+class Load(NamedTuple):
+    """What `typescript/bench/host.js` runs in one round."""
+
+    gain: Gain
+    method: str
+    runs: int
+    steps: int
+
+
+def _load(name: str, title: str, bound: float, aim: float, *work: Any) -> Load:
+    return Load(Gain(f"host_{name}", f"The host's CPU for {title}", bound, aim), *work)
+
+
+LOADS = (
+    _load("one_step", "a run of one step", 1.3, 2, "count", 1_000, 1),
+    _load("large", "a step with 10 KB each way", 2.5, 4, "edit", 100, 10),
+    _load("replay", "a step of a replay of 5,000", 2, 5, "replay", 1, 5_000),
+    _load("chain", "a step of a chain", CPU_FLOOR, 1.5, "count", 1, 1_000),
+    _load("ten_steps", "a step in runs of ten", CPU_FLOOR, 1.5, "count", 1_000, 10),
+)
+ROUNDS, QUICK_ROUNDS = 7, 1
+QUICK_SIZE = 20
+"""The most runs, and steps of a run, in a smoke test."""
+
+
+def build_reference(directory: Path) -> Path:
+    """Unpack the reference commit, compile its SDK, and give it this checkout's drivers."""
+    package = extract_commit(REFERENCE, directory, "typescript") / "typescript"
+    (package / "node_modules").symlink_to(ROOT / "typescript" / "node_modules")
+    shutil.copytree(ROOT / "typescript" / "bench", package / "bench", dirs_exist_ok=True)
+    done = subprocess.run(["npm", "run", "build"], cwd=package, capture_output=True, check=False)
+    if done.returncode:
+        raise BenchmarkError(f"cannot build the SDK of {REFERENCE}: {done.stdout.decode()}")
+    return directory
+
+
+def _cpu_us(pid: int) -> float:
+    """Return the CPU time of a process, with that of its threads that have ended."""
+    return time.clock_gettime_ns((~pid << 3) | 2) / 1000  # Linux's clock ID of a process.
+
+
+async def _round(ask: Ask, load: Load) -> float:
+    """Return the host's CPU time for one step, in µs."""
+    pid = await ask("prepare", load.method, load.steps)
+    before_us = _cpu_us(pid)
+    steps = await ask(load.method, load.runs, load.steps)
+    spent_us = _cpu_us(pid) - before_us
+    if steps != load.runs * load.steps:
+        raise BenchmarkError(f"of {load.runs * load.steps} steps, {steps} were reported")
+    return spent_us / (load.runs * load.steps)
+
+
+async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> list[float]:
+    async with AsyncExitStack() as stack:
+        sides: list[Ask] = []
+        for number, tree in enumerate(trees):
+            command = ["env", f"PYTHONPATH={tree}", sys.executable, "-P", "-m", "fusee.cli"]
+            data = place / f"{load.gain.name}-{number}"
+            sides.append(
+                await stack.enter_async_context(node("host", tree, dir=data, command=command))
+            )
+        found: list[list[float]] = [[] for _ in sides]
+        for number in range(rounds + 1):
+            for side in (0, 1) if number % 2 else (1, 0):
+                found[side].append(await _round(sides[side], load))
+    return [p50(figures[1:]) for figures in found]  # The first round warms up.
+
+
+def measure(place: Path, *, is_quick: bool) -> list[Row]:
+    """Return the gain of each load. The SDK of this checkout must be built."""
+    trees = [ROOT, build_reference(place / "reference")]
+    for tree in trees:
+        compile_tree(tree)
+    rows: list[Row] = []
+    for full in LOADS:
+        short = full._replace(runs=min(full.runs, QUICK_SIZE), steps=min(full.steps, QUICK_SIZE))
+        load, rounds = (short, QUICK_ROUNDS) if is_quick else (full, ROUNDS)
+        with progress(load.gain.name):
+            current, baseline = asyncio.run(_compare(trees, place, load, rounds))
+        rows.append(load.gain.row(current, baseline, is_reference=True))
+    return rows
