@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol test-ansible demo-ansible test-typescript test-typescript-frameworks \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -328,6 +328,9 @@ test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.pac
 
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
+
+fuzz-host: $(DEV) ## send bad lines to real hosts: fresh seeds, and each extreme value in each field
+	@$(BIN)/python -m tests.protocol.fuzz seeds $(ARGS) && $(BIN)/python -m tests.protocol.fuzz sweep
 
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
