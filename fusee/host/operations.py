@@ -14,6 +14,7 @@ from fusee.host.attempts import OPERATION, hosted_start, hosted_step
 from fusee.host.checks import checked_signal
 from fusee.host.codecs import NULL, rounded
 from fusee.host.messages import commands, terms
+from fusee.host.messages.terms import NO_VALUE
 from fusee.host.signatures import StepSignature
 from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes
 from fusee.sdk.queues import with_queue
@@ -64,6 +65,8 @@ class Operations:
         self._activation = activation
         self._closures = closures
         self._codecs = closures.attempts.codecs
+        self.delivered = NO_VALUE
+        """The result of this turn. It needs no check if the code passes it on."""
         self._rounds = activation.format_level < FormatLevel.MOVED_INPUTS
         self._workflow_named = workflow_named
         self._children: dict[int, Child[Any]] = {}
@@ -76,7 +79,8 @@ class Operations:
         An older host may have recorded a run below format level 6, and has rounded its numbers.
         Raises `DecodeError`.
         """
-        self._codecs.checked(value)
+        if value != self.delivered:
+            self._codecs.checked(value)
         return rounded(value) if self._rounds and value else value
 
     def signal_of(self, command: commands.Wait | commands.OnSignal) -> Signal[Any]:

@@ -26,6 +26,7 @@ from fusee.host.codecs import NULL
 from fusee.host.first_turns import FirstTurns
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.messages import commands, events, incoming, outgoing, terms
+from fusee.host.messages.terms import NO_VALUE
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
 from fusee.host.schema_effects import SchemaEffects
@@ -503,7 +504,10 @@ class HostedRun:
             event.value = raw_of(value)
             if op.kind is OpKind.WAIT:
                 event.number = cast("WaitOp[Any]", op).signal_number
-        self._turn(event)
+        if (operations := self._operations) is not None:
+            operations.delivered = event.value
+            self._turn(event)
+            operations.delivered = NO_VALUE
 
     def _apply(self, command: commands.AnyCommand) -> None:
         """Apply a command that gets no result."""
