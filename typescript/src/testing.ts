@@ -24,7 +24,7 @@ export class TestEngine extends Engine {
 
   /** Moves the clock ahead, and fires the timers on the way. */
   async skip(duration: Duration): Promise<void> {
-    const message = { type: "skip", duration: durationOf(duration, "the duration") };
+    const message = { type: "skip" as const, duration: durationOf(duration, "the duration") };
     const reply = await this.#session.calls.ask(message);
     if (reply.status >= 300) jsonOf(reply);
   }

@@ -9,7 +9,7 @@ import { verdictOf } from "../steps/verdict.js";
 import { now } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
-import type { AttemptMessage, AttemptNews, Outgoing } from "./protocol.js";
+import type { AttemptMessage, AttemptNews, ProgramMessage } from "./protocol.js";
 
 interface Running {
   attempt: Attempt;
@@ -24,12 +24,12 @@ export type TakeEarly = (value: Json, now: number, finish: () => void) => void;
 const EARLY_MS_MAX = 100;
 
 export class Attempts {
-  readonly #send: (message: Outgoing) => void;
+  readonly #send: (message: ProgramMessage) => void;
   readonly #running = new Map<number, Running>();
   readonly #threads: ThreadPool;
   #error: Error | undefined;
 
-  constructor(send: (message: Outgoing) => void, threads?: number) {
+  constructor(send: (message: ProgramMessage) => void, threads?: number) {
     this.#send = send;
     this.#threads = new ThreadPool(threads);
   }
@@ -84,7 +84,7 @@ export class Attempts {
   }
 
   #heartbeat(token: number, details: unknown): void {
-    this.#send({ type: "heartbeat", token, details });
+    this.#send({ type: "heartbeat", token, details: details as Json });
   }
 
   receive(news: AttemptNews): void {

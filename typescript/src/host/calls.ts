@@ -3,7 +3,7 @@
 import type { Request, Response, Transport } from "../client/transport.js";
 import { type Deferred, deferred } from "../deferred.js";
 import type { Json } from "../values.js";
-import type { CallNews, Outgoing, Question } from "./protocol.js";
+import type { CallNews, ProgramMessage, Question } from "./protocol.js";
 
 interface OpenCall {
   reply: Deferred<Response & { more: boolean }>;
@@ -22,12 +22,12 @@ export class Calls implements Transport {
   isInterrupted = false;
   /** Whether the host has the messages `start` and `result`, which cost it less than a `call`. */
   hasRunCalls = false;
-  readonly #send: (message: Outgoing) => void;
+  readonly #send: (message: ProgramMessage) => void;
   readonly #open = new Map<number, OpenCall>();
   #lastId = 0;
   #error: Error | undefined;
 
-  constructor(send: (message: Outgoing) => void) {
+  constructor(send: (message: ProgramMessage) => void) {
     this.#send = send;
   }
 
@@ -37,7 +37,7 @@ export class Calls implements Transport {
   }
 
   /** Sends a message that the host answers with one `reply`. */
-  async ask(message: Outgoing, signal?: AbortSignal): Promise<Response> {
+  async ask(message: Question, signal?: AbortSignal): Promise<Response> {
     const { call, end } = this.#begin(message, signal);
     try {
       return await call.reply.promise;
@@ -67,7 +67,7 @@ export class Calls implements Transport {
     return { status, body: chunks() };
   }
 
-  #begin(message: Outgoing, signal?: AbortSignal): { call: OpenCall; end: () => void } {
+  #begin(message: Question, signal?: AbortSignal): { call: OpenCall; end: () => void } {
     signal?.throwIfAborted();
     if (this.#error) throw this.#error;
     const id = ++this.#lastId;

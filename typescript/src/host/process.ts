@@ -6,7 +6,7 @@ import { EngineStopped, PayloadTooLarge } from "../errors.js";
 import { setTimeout, whenSettled } from "../timers.js";
 import { parseJson } from "../values.js";
 import { cannotStart, hostCommand } from "./command.js";
-import { type Incoming, MESSAGE_BYTES_MAX, type Outgoing } from "./protocol.js";
+import { type Incoming, MESSAGE_BYTES_MAX, type ProgramMessage } from "./protocol.js";
 
 const LAST_WORDS_MAX = 2000;
 const UNSENT_CHARACTERS_MAX = 64 * 1024;
@@ -53,7 +53,7 @@ export class HostProcess {
   }
 
   /** Queues a message, so that one write carries many. Throws `PayloadTooLarge`. */
-  send(message: Outgoing): void {
+  send(message: ProgramMessage): void {
     const line = `${JSON.stringify(message)}\n`;
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");

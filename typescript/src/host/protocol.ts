@@ -29,9 +29,3 @@ export type Operation = Unnumbered<Exclude<messages.Command, messages.CancelComm
 
 /** A message that gets a reply. */
 export type Question = Unnumbered<Exclude<messages.ProgramMessage, messages.AbortMessage>>;
-
-/** A message to the host, or a command in one, whose fields the compiler does not check. */
-export interface Outgoing {
-  type: string;
-  [field: string]: unknown;
-}
