@@ -40,7 +40,7 @@ def count_holds(search: Search, read: Callable[[], RollupReader]) -> Counter[str
         return None
     groups: Counter[str | None] = Counter()
     for key, count in read().open_runs().items():
-        run = dict(zip(_FIELDS, key, strict=True))
+        run: dict[str, str | None] = dict(zip(_FIELDS, key, strict=True))
         if all(run[name] == value for name, value in wanted) and (run["held"] or not is_held):
             groups[run[search.group.name]] += count
     return groups
