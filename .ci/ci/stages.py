@@ -30,10 +30,10 @@ SHARE_MINUTES = 7.0
 SETUP = Stage("setup", 1.5, ".ci/setup")
 
 ALWAYS = (
-    Stage("test", 10.3, "make test"),
+    Stage("test", 12.3, "make test"),
     Stage("compat", 3.0, "make test-compat"),
-    Stage("fixed-seeds", 2.2, "make sim-quick"),
-    Stage("typescript", 2.2, "make test-typescript"),
+    Stage("fixed-seeds", 3.1, "make sim-quick"),
+    Stage("typescript", 4.2, "make test-typescript"),
     Stage("demo", 0.3, "make demo"),
 )
 
@@ -81,7 +81,7 @@ ROTATING = (
     ),
     Stage(
         "node-frameworks",
-        2.0,
+        1.4,
         "make test-typescript-frameworks",
         "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
     ),
