@@ -28,7 +28,7 @@ WARN_AFTER_S = 10.0
 PERIOD_S_MIN, PERIOD_S_MAX = 0.05, 1.0
 
 
-class Job(Protocol):
+class Watched(Protocol):
     """What is watched of an attempt."""
 
     has_ended: bool
@@ -58,14 +58,14 @@ class HungFunctions:
     def __init__(self, slots: int, kill_after_s: float) -> None:
         self._slots = slots
         self.kill_after_s = kill_after_s
-        self._stops: dict[Job, _Stop] = {}
+        self._stops: dict[Watched, _Stop] = {}
         self._pause_s = kill_after_s
         self._pause_until_s = 0.0
-        self._outlasting: set[Job] | None = None
+        self._outlasting: set[Watched] | None = None
         """The functions that have outlasted the last pause and still run. None until it is over."""
         self.period_s = min(max(kill_after_s / 4, PERIOD_S_MIN), PERIOD_S_MAX)
         """How often to call `check` while `is_watching`."""
-        self.jobs: set[Job] = set()
+        self.jobs: set[Watched] = set()
         """The hung ones."""
         self.is_pausing = False
 
@@ -74,7 +74,7 @@ class HungFunctions:
         """Whether a function may still run that was asked to stop."""
         return bool(self._stops)
 
-    def watch(self, job: Job, now_s: float, *, is_refused: bool) -> bool:
+    def watch(self, job: Watched, now_s: float, *, is_refused: bool) -> bool:
         """Note a request to stop, which may be repeated. Return whether it is the only one."""
         is_first = not self._stops
         stop = self._stops.setdefault(job, _Stop(now_s))
@@ -82,9 +82,9 @@ class HungFunctions:
             stop.refused_s = now_s
         return is_first
 
-    def check(self, now_s: float, running: Iterable[Job]) -> None:
+    def check(self, now_s: float, running: Iterable[Watched]) -> None:
         """Log what is new, and update `jobs` and `is_pausing`. A restart waits for `running`."""
-        news: dict[Job, str] = {}
+        news: dict[Watched, str] = {}
         for job, stop in list(self._stops.items()):
             if job.has_ended:
                 del self._stops[job]
@@ -113,7 +113,7 @@ class HungFunctions:
         self._pause_s, self._pause_until_s, self._outlasting = pause_s, now_s + pause_s, None
 
 
-def _report(job: Job, waited_s: float, consequence: str) -> None:
+def _report(job: Watched, waited_s: float, consequence: str) -> None:
     site = application_site(_stack_of(job.runs_in))
     text = "step '%s' (%s) still runs%s, %.0f s after it was asked to stop; %s"
     LOGGER.warning(text, job.name, job.key, site and f" at {site}", waited_s, consequence)

@@ -33,7 +33,7 @@ THREADS_PER_SLOT = min(32, (os.cpu_count() or 1) + 4)
 
 @dataclass(slots=True, eq=False)
 class ThreadCall:
-    """A call that an async function makes in a thread. It is a `hung.Job`."""
+    """A call that an async function makes in a thread. It is a `hung.Watched`."""
 
     step: object
     key: str

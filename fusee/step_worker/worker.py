@@ -23,20 +23,13 @@ from contextlib import contextmanager, suppress
 from contextvars import Context
 from functools import partial
 from queue import SimpleQueue
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 import msgspec
-from msgspec import Raw
-from msgspec.structs import replace
 
 from fusee.api.step_documents import (
-    ABSENT,
     GIVEN_BACK,
-    NULL,
     StepCall,
-    StepFailure,
-    StepResult,
     decrypted,
     encrypted,
 )
@@ -48,135 +41,33 @@ from fusee.base.errors import (
     PayloadError,
     StepCancelled,
 )
-from fusee.base.exceptions import add_note
-from fusee.base.limits import MIB
 from fusee.base.logging import logger
-from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
-from fusee.record.codec.payload import too_large
 from fusee.record.codec.undefined import without_undefined
 from fusee.record.encryption.cipher import key_id_of
-from fusee.record.failure.encode import describe_failure, encode_failure
-from fusee.sdk.current import CURRENT, decode_details, encode_details
+from fusee.sdk.current import CURRENT
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
 from fusee.step_worker.hung import KILL_AFTER_S, HungFunctions
-from fusee.step_worker.items import ItemSender, check_nesting
+from fusee.step_worker.items import ItemSender
+from fusee.step_worker.job import Job, outcome_of, returned, unrecorded, with_items
 from fusee.step_worker.shared_loop import SharedLoop
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+    from collections.abc import Awaitable, Callable, Generator, Iterable
 
-    from fusee.api.step_documents import Kind
-    from fusee.executor.item_buffer import ItemBuffer
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
     from fusee.step_worker.connection import Answer, GivenAttempt, StepApi
-    from fusee.step_worker.hung import Job
-
-    _Encrypt = Callable[[Kind, str, bytes], bytes]
+    from fusee.step_worker.hung import Watched
 
 LOGGER = logger("fusee.work")
 BEAT_INTERVAL_S_MAX = 1.0
 DECLINED_S = 10.0
 UNWIND_S = 1.0
 """How long a closing step worker waits for functions that it has cut off, and then for the API."""
-ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
-"""The base64 of a larger result does not fit into a request."""
-_read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 _read_call = msgspec.json.Decoder(StepCall).decode
-
-
-class _Job(ObservedStep):
-    """One attempt on this step worker, and what `current_step()` returns to its function."""
-
-    def __init__(
-        self, token: str, call: StepCall, encrypt: _Encrypt | None, on_beat: Callable[[], None]
-    ) -> None:
-        self.token = token
-        self.call = call
-        self.encrypt = encrypt
-        """Set if the call was encrypted. The answers are then encrypted too."""
-        self.attempt = call.attempt
-        self.deadline = time.monotonic() + call.timeout if call.timeout else None
-        self.sent_details = b""
-        """The newest details whose earlier items are all recorded."""
-        self.has_beaten = self.has_ended = False
-        self.beat_at_s = 0.0
-        """From when the next heartbeat may be sent."""
-        self.interrupt: Callable[[], object] | None = None
-        """Cancels the task of an async function, from any thread."""
-        self.runs_in: int | Awaitable[Any] | None = None
-        """The ID of the thread that has called the function, or what that call has returned."""
-        self.items: ItemSender
-        """Set before the function is called."""
-        self._on_beat = on_beat
-
-    @property
-    def key(self) -> str:
-        """See `StepContext.key`."""
-        return self.call.key
-
-    @property
-    def name(self) -> str:
-        """See `StepContext.name`."""
-        return self.call.step
-
-    @property
-    def headers(self) -> Mapping[str, str]:
-        """See `StepContext.headers`."""
-        return MappingProxyType(self.call.headers)
-
-    @property
-    def details(self) -> Any:
-        """See `StepContext.details`."""
-        return decode_details(bytes(self.call.details))
-
-    @property
-    def is_on_loop(self) -> bool:
-        """Whether the function needs the event loop to end."""
-        return not self.has_ended and inspect.isawaitable(self.runs_in)
-
-    def heartbeat(self, details: object = None) -> None:
-        """See `StepContext.heartbeat`."""
-        if encoded := encode_details(details):
-            self.items.add_details(encoded)
-        self._request_beat()
-
-    def send_details(self, details: bytes) -> None:
-        """Have details sent with a heartbeat, and with the outcome."""
-        self.sent_details = details
-        self._request_beat()
-
-    def _request_beat(self) -> None:
-        if not self.has_beaten:
-            self.has_beaten = True
-            self._on_beat()
-
-    def write_item(self, name: str, payload: bytes) -> ItemBuffer | None:
-        """See `RunningStep.write_item`."""
-        if self.encrypt is None:
-            check_nesting(name, payload)
-        buffer = self.items.buffer
-        if not self.items.add(name, payload):
-            raise refused_write(self, name)
-        return buffer if buffer.is_full else None
-
-    def request_stop(self) -> None:
-        """Ask the function to stop, once: a second cancellation would interrupt its cleanup."""
-        if not self.is_stop_requested:
-            self.is_stop_requested = True
-            if self.interrupt is not None:
-                self.interrupt()
-
-    def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
-        """Return the part of a request that has a document."""
-        if self.encrypt is None:
-            if kind == "items":  # Its fields are those of the request.
-                return {"token": self.token, **_read_fields(document)}
-            return {"token": self.token, kind: Raw(document or b"null")}
-        return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
 
 
 class StepWorker:
@@ -223,8 +114,8 @@ class StepWorker:
         self._has_jobs = threading.Condition(self._lock)
         self._has_stops = threading.Condition(self._lock)
         self._has_beats = threading.Event()
-        self._jobs: dict[str, _Job] = {}
-        self._queue: SimpleQueue[_Job | None] = SimpleQueue()
+        self._jobs: dict[str, Job] = {}
+        self._queue: SimpleQueue[Job | None] = SimpleQueue()
         self._threads: dict[threading.Thread, Connection] = {}
         self._shared = SharedLoop(slots)
         self._loop = self._shared.loop
@@ -286,7 +177,7 @@ class StepWorker:
         with self._lock:
             return self._has_room.wait_for(lambda: not self._live_jobs(), timeout_s)
 
-    def _live_jobs(self) -> list[_Job]:
+    def _live_jobs(self) -> list[Job]:
         """Return the attempts that are not hung, and not on a loop that a hung one blocks."""
         with self._lock:
             return [
@@ -302,7 +193,7 @@ class StepWorker:
                 if not job.has_ended:
                     job.saw_stop = True
                     stopped = StepCancelled(f"step {job.key} was cut off: its step worker closed")
-                    outcome = job.field("outcome", _outcome_of(job, error=stopped))
+                    outcome = job.field("outcome", outcome_of(job, error=stopped))
                     connection.post("finish", {"worker": self._name, **outcome})
 
     @contextmanager
@@ -392,13 +283,13 @@ class StepWorker:
         while (job := self._queue.get()) is not None:
             while job is not None:
                 job.items = ItemSender(partial(self._write, connection, job), job.send_details)
-                outcome = _with_items(job, Context().run(self._run, job))
+                outcome = with_items(job, Context().run(self._run, job))
                 job = self._finish(connection, job, outcome)
             with self._lock:
                 self._free += 1
                 self._has_room.notify_all()
 
-    def _take(self, answer: Answer | None) -> list[_Job]:
+    def _take(self, answer: Answer | None) -> list[Job]:
         """Stop the attempts that an answer names, and register its new ones."""
         if answer is None:
             return []
@@ -412,34 +303,34 @@ class StepWorker:
                     self._stop(self._jobs[token], is_refused=token in answer.ended)
         return jobs
 
-    def _stop(self, job: _Job, *, is_refused: bool = False) -> None:
+    def _stop(self, job: Job, *, is_refused: bool = False) -> None:
         """Ask a function to stop, and watch it. With `is_refused`, its outcome cannot count."""
         with self._lock:
             job.request_stop()
             self._expect_end(job, is_refused=is_refused)
 
-    def _expect_end(self, job: Job, *, is_refused: bool) -> None:
+    def _expect_end(self, job: Watched, *, is_refused: bool) -> None:
         with self._lock:
             if self._hung.watch(job, time.monotonic(), is_refused=is_refused):
                 self._has_stops.notify()
 
-    def _job_of(self, given: GivenAttempt) -> _Job:
+    def _job_of(self, given: GivenAttempt) -> Job:
         token, on_beat = given.token, self._has_beats.set
         if not given.encrypted:
-            return _Job(token, _read_call(given.call), None, on_beat)
+            return Job(token, _read_call(given.call), None, on_beat)
         try:
             document = decrypted(self._cipher, "call", token, given.encrypted)
         except KeyMissing as error:  # Give it back: a lapsed lease would count against the step.
             self._is_closing = True
             self._on_failure(error)
-            return _Job(token, StepCall("", "", token, 0), None, on_beat)
+            return Job(token, StepCall("", "", token, 0), None, on_beat)
         # During a rotation, the run's owner may not have this step worker's first key.
         encrypt = partial(encrypted, self._cipher, key_id=key_id_of(given.encrypted))
-        return _Job(token, _read_call(document), encrypt, on_beat)
+        return Job(token, _read_call(document), encrypt, on_beat)
 
     # ------------------------------------------------------------ one attempt
 
-    def _run(self, job: _Job) -> bytes:
+    def _run(self, job: Job) -> bytes:
         """Call the function of an attempt, and return its outcome."""
         if self._is_closing or job.is_stop_requested:
             return GIVEN_BACK
@@ -465,17 +356,13 @@ class StepWorker:
                 ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
                 value, error = ending.result()
                 if error is not None:
-                    return _outcome_of(job, error=error)
+                    return outcome_of(job, error=error)
         except BaseException as error:
-            return _outcome_of(job, error=error)
+            return outcome_of(job, error=error)
         try:
-            payload = spec.result.encode(value)
-            if job.encrypt and len(payload) > ENCRYPTED_RESULT_BYTES_MAX:
-                where = f"the encrypted result of step '{call.step}'"
-                raise too_large(len(payload), ENCRYPTED_RESULT_BYTES_MAX, where)
-            return _outcome_of(job, payload)
+            return returned(job, spec.result.encode(value))
         except PayloadError as error:
-            return _unrecorded(job, error)
+            return unrecorded(job, error)
 
     def _decline(self, call: StepCall) -> bytes:
         """Give back a step that is in another pool here. A poll lists pools and names apart."""
@@ -495,9 +382,7 @@ class StepWorker:
             wants["steps"] = sorted(names) or wants["steps"]  # An empty list would mean all.
         return wants
 
-    async def _await(
-        self, job: _Job, awaitable: Awaitable[Any]
-    ) -> tuple[Any, BaseException | None]:
+    async def _await(self, job: Job, awaitable: Awaitable[Any]) -> tuple[Any, BaseException | None]:
         task = asyncio.current_task()
         assert task is not None
 
@@ -519,7 +404,7 @@ class StepWorker:
             for call in self._shared.abandon_threads(job) if job.is_stop_requested else ():
                 self._expect_end(call, is_refused=True)
 
-    def _write(self, connection: Connection, job: _Job, document: bytes) -> bool:
+    def _write(self, connection: Connection, job: Job, document: bytes) -> bool:
         """Send a write until it is decided, and return whether it is recorded."""
         body = {"worker": self._name, **job.field("items", document)}
         try:
@@ -534,7 +419,7 @@ class StepWorker:
         self._stop(job)
         return False
 
-    def _finish(self, connection: Connection, job: _Job, outcome: bytes) -> _Job | None:
+    def _finish(self, connection: Connection, job: Job, outcome: bytes) -> Job | None:
         """Send an outcome until it is decided, and return the next attempt for this slot."""
         job.has_ended = True
         while True:
@@ -542,7 +427,7 @@ class StepWorker:
             try:
                 answer = connection.post("finish", {**wants, **job.field("outcome", outcome)})
             except EncodeError as error:  # It is too large, or nested too deeply.
-                if outcome == (outcome := _unrecorded(job, error)):
+                if outcome == (outcome := unrecorded(job, error)):
                     raise
                 continue
             following = self._take(answer)
@@ -561,35 +446,3 @@ def _arguments_of(spec: StepSpec, call: StepCall) -> bytes:
         first = next(iter(inspect.signature(spec.fn).parameters), None)
         arguments = msgspec.json.encode({first: call.input} if first else {})
     return without_undefined(arguments) if call.hosted else arguments
-
-
-def _outcome_of(job: _Job, payload: bytes = b"", *, error: BaseException | None = None) -> bytes:
-    failure = None
-    if error is not None:
-        recorded = encode_failure(error)
-        kind, text = describe_failure(recorded)
-        failure = StepFailure(text, kind, exception=Raw(recorded))
-    details = Raw(job.sent_details) if job.sent_details else ABSENT
-    value = Raw(payload) if payload else NULL
-    return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))
-
-
-def _with_items(job: _Job, outcome: bytes) -> bytes:
-    """Wait until the items of a function that has ended are decided, and complete its outcome."""
-    items = job.items
-    if not items.close():
-        return outcome
-    if items.error is not None:
-        job.saw_stop = False
-        outcome = _outcome_of(job, error=items.error)
-    result = msgspec.json.decode(outcome, type=StepResult)
-    if job.sent_details:
-        result = replace(result, details=Raw(job.sent_details))
-    is_partial = result.partial or items.is_refused
-    return msgspec.json.encode(replace(result, partial=is_partial, written=items.written))
-
-
-def _unrecorded(job: _Job, error: Exception) -> bytes:
-    note = f"step '{job.call.step}' ran and its effects happened; only its result could not be"
-    add_note(error, f"{note} recorded, so it is not run again")
-    return _outcome_of(job, error=error.with_traceback(None))

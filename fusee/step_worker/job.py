@@ -1,0 +1,172 @@
+"""One attempt on a step worker, and the document that says how it has ended."""
+
+from __future__ import annotations
+
+import inspect
+import time
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec import Raw
+from msgspec.structs import replace
+
+from fusee.api.step_documents import (
+    ABSENT,
+    NULL,
+    StepCall,
+    StepFailure,
+    StepResult,
+)
+from fusee.base.exceptions import add_note
+from fusee.base.limits import MIB
+from fusee.executor.attempt import ObservedStep, refused_write
+from fusee.record.codec.payload import too_large
+from fusee.record.failure.encode import describe_failure, encode_failure
+from fusee.sdk.current import decode_details, encode_details
+from fusee.step_worker.items import ItemSender, check_nesting
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Mapping
+
+    from fusee.api.step_documents import Kind
+    from fusee.executor.item_buffer import ItemBuffer
+
+    _Encrypt = Callable[[Kind, str, bytes], bytes]
+
+ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
+"""The base64 of a larger result does not fit into a request."""
+_read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
+
+
+class Job(ObservedStep):
+    """One attempt on this step worker, and what `current_step()` returns to its function."""
+
+    def __init__(
+        self, token: str, call: StepCall, encrypt: _Encrypt | None, on_beat: Callable[[], None]
+    ) -> None:
+        self.token = token
+        self.call = call
+        self.encrypt = encrypt
+        """Set if the call was encrypted. The answers are then encrypted too."""
+        self.attempt = call.attempt
+        self.deadline = time.monotonic() + call.timeout if call.timeout else None
+        self.sent_details = b""
+        """The newest details whose earlier items are all recorded."""
+        self.has_beaten = self.has_ended = False
+        self.beat_at_s = 0.0
+        """From when the next heartbeat may be sent."""
+        self.interrupt: Callable[[], object] | None = None
+        """Cancels the task of an async function, from any thread."""
+        self.runs_in: int | Awaitable[Any] | None = None
+        """The ID of the thread that has called the function, or what that call has returned."""
+        self.items: ItemSender
+        """Set before the function is called."""
+        self._on_beat = on_beat
+
+    @property
+    def key(self) -> str:
+        """See `StepContext.key`."""
+        return self.call.key
+
+    @property
+    def name(self) -> str:
+        """See `StepContext.name`."""
+        return self.call.step
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        """See `StepContext.headers`."""
+        return MappingProxyType(self.call.headers)
+
+    @property
+    def details(self) -> Any:
+        """See `StepContext.details`."""
+        return decode_details(bytes(self.call.details))
+
+    @property
+    def is_on_loop(self) -> bool:
+        """Whether the function needs the event loop to end."""
+        return not self.has_ended and inspect.isawaitable(self.runs_in)
+
+    def heartbeat(self, details: object = None) -> None:
+        """See `StepContext.heartbeat`."""
+        if encoded := encode_details(details):
+            self.items.add_details(encoded)
+        self._request_beat()
+
+    def send_details(self, details: bytes) -> None:
+        """Have details sent with a heartbeat, and with the outcome."""
+        self.sent_details = details
+        self._request_beat()
+
+    def _request_beat(self) -> None:
+        if not self.has_beaten:
+            self.has_beaten = True
+            self._on_beat()
+
+    def write_item(self, name: str, payload: bytes) -> ItemBuffer | None:
+        """See `RunningStep.write_item`."""
+        if self.encrypt is None:
+            check_nesting(name, payload)
+        buffer = self.items.buffer
+        if not self.items.add(name, payload):
+            raise refused_write(self, name)
+        return buffer if buffer.is_full else None
+
+    def request_stop(self) -> None:
+        """Ask the function to stop, once: a second cancellation would interrupt its cleanup."""
+        if not self.is_stop_requested:
+            self.is_stop_requested = True
+            if self.interrupt is not None:
+                self.interrupt()
+
+    def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
+        """Return the part of a request that has a document."""
+        if self.encrypt is None:
+            if kind == "items":  # Its fields are those of the request.
+                return {"token": self.token, **_read_fields(document)}
+            return {"token": self.token, kind: Raw(document or b"null")}
+        return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
+
+
+def outcome_of(job: Job, payload: bytes = b"", *, error: BaseException | None = None) -> bytes:
+    """Return the outcome of a function that has returned a payload or raised an error."""
+    failure = None
+    if error is not None:
+        recorded = encode_failure(error)
+        kind, text = describe_failure(recorded)
+        failure = StepFailure(text, kind, exception=Raw(recorded))
+    details = Raw(job.sent_details) if job.sent_details else ABSENT
+    value = Raw(payload) if payload else NULL
+    return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))
+
+
+def returned(job: Job, payload: bytes) -> bytes:
+    """Return the outcome of a function that has returned. Raises `PayloadTooLarge`."""
+    if job.encrypt and len(payload) > ENCRYPTED_RESULT_BYTES_MAX:
+        where = f"the encrypted result of step '{job.name}'"
+        raise too_large(len(payload), ENCRYPTED_RESULT_BYTES_MAX, where)
+    return outcome_of(job, payload)
+
+
+def with_items(job: Job, outcome: bytes) -> bytes:
+    """Wait until the items of a function that has ended are decided, and complete its outcome."""
+    items = job.items
+    if not items.close():
+        return outcome
+    if items.error is not None:
+        job.saw_stop = False
+        outcome = outcome_of(job, error=items.error)
+    result = msgspec.json.decode(outcome, type=StepResult)
+    if job.sent_details:
+        result = replace(result, details=Raw(job.sent_details))
+    is_partial = result.partial or items.is_refused
+    return msgspec.json.encode(replace(result, partial=is_partial, written=items.written))
+
+
+def unrecorded(job: Job, error: Exception) -> bytes:
+    """Return the outcome of a function whose result cannot be recorded."""
+    note = f"step '{job.call.step}' ran and its effects happened; only its result could not be"
+    add_note(error, f"{note} recorded, so it is not run again")
+    return outcome_of(job, error=error.with_traceback(None))
