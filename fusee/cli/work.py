@@ -6,7 +6,6 @@ import asyncio
 import logging
 import os
 import signal
-import ssl
 import sys
 import threading
 from contextlib import suppress
@@ -31,9 +30,9 @@ from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
-from fusee.step_worker.connection import StepApi
+from fusee.step_worker.connection import StepApi, tls_context
 from fusee.step_worker.hung import KILL_AFTER_S
-from fusee.step_worker.worker import StepWorker
+from fusee.step_worker.worker import DRAIN_S, StepWorker
 from fusee.telemetry.export import exporting
 
 if TYPE_CHECKING:
@@ -88,7 +87,7 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 @key_option
 @click.option(
     "--drain",
-    default="10s",
+    default=f"{DRAIN_S:g}s",
     show_default=True,
     metavar="DURATION",
     help="How long running steps may go on after SIGTERM.",
@@ -134,7 +133,7 @@ def work(
     if ready_file is not None:
         ready_file = ready_file.absolute()  # The application may change the working directory.
         _remove_ready_file(ready_file)
-    api = StepApi(urls, _token_in(token_file), _tls_of(ca_file, cert_file))
+    api = StepApi(urls, _token_in(token_file), tls_context(ca_file, cert_file))
     steps, chain = _steps_of(modules, pools), chain_of(load_interceptors(interceptors))
     logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
     ends: SimpleQueue[Exception | Literal["hung"] | None] = SimpleQueue()
@@ -268,18 +267,3 @@ def _token_in(path: Path | None) -> str:
     if has_control_characters(tokens[0]):
         raise ConfigError(f"--token-file {path} has control characters; write the token again")
     return tokens[0]
-
-
-def _tls_of(ca_file: Path | None, cert_file: Path | None) -> ssl.SSLContext | None:
-    if ca_file is None and cert_file is None:
-        return None
-    try:
-        context = ssl.create_default_context(cafile=ca_file)
-        if cert_file is not None:
-            context.load_cert_chain(cert_file, password="")
-    except OSError as error:
-        raise ConfigError(
-            f"cannot load --ca-file or --cert-file ({error}); use PEM files, and put a key without"
-            " a password behind the certificate"
-        ) from None
-    return context

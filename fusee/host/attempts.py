@@ -7,6 +7,7 @@ real function (LM-1).
 from __future__ import annotations
 
 import asyncio
+import threading
 import time
 from collections import deque
 from contextvars import ContextVar
@@ -27,7 +28,7 @@ from fusee.host.values import ABSENT, error_of, exception_of, raw_of
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Awaitable, Callable
 
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
     from fusee.host.pipe import Pipe
     from fusee.runtime.lifecycle import Runtime
     from fusee.sdk.current import FullBuffer
+    from fusee.step_worker.job import Job
 
 WRITES_MAX = 100
 """How many writes of one attempt may wait for their answer."""
@@ -68,9 +70,9 @@ async def hosted_start(completion: Any) -> None:
 class _Running:
     """An attempt that the program has got."""
 
-    def __init__(self, attempt: Attempt, task: CallbackTask) -> None:
+    def __init__(self, attempt: Attempt | Job, on_finish: Callable[[], object]) -> None:
         self.attempt = attempt
-        self.task = task
+        self.on_finish = on_finish
         self.finish: Finish | None = None
         self.refusal: FuseeError | None = None
         """Why a heartbeat was refused. It fails the attempt, as it would in Python."""
@@ -90,6 +92,7 @@ class Attempts:
     def __init__(self, pipe: Pipe, clock_ms: float, codecs: Codecs) -> None:
         self.codecs = codecs
         self._pipe = pipe
+        self._thread = threading.get_ident()
         self._tokens = count(1)
         self._running: dict[int, _Running] = {}
         self._offset_ms = clock_ms - time.monotonic() * 1e3
@@ -115,19 +118,27 @@ class Attempts:
                 if left_ms <= 0:
                     raise MayNotAct
                 message.until = time.monotonic() * 1e3 + self._offset_ms + left_ms
-            finish = await self._finish_of(_Running(attempt, task), message)
+            finish = await self._finish_of(_Running(attempt, task.resume), message, task)
             if finish.stopped or (finish.expired and attempt.is_stop_requested):
                 attempt.saw_stop = attempt.is_stop_requested or attempt.is_closing
                 raise asyncio.CancelledError
             if not finish.expired:
                 attempt.saw_stop |= finish.partial
-                value = _outcome_of(finish, self.codecs)
+                value = value_of(finish, self.codecs)
                 if offer is not None:
                     offer.counts = not (attempt.saw_stop or is_lost(attempt.task))
                 return value
             message.early = None  # A turn may have withdrawn the offer meanwhile.
             if finish.clock is not None:
                 self._offset_ms = max(self._offset_ms, finish.clock - time.monotonic() * 1e3)
+
+    async def run_remote(self, job: Job, message: outgoing.Attempt) -> Finish | None:
+        """Send a step worker's attempt to the program. Return None if it need not begin."""
+        job.interrupt = partial(self._tell, outgoing.Stop, message)
+        if job.is_stop_requested or job.is_closing:
+            return None
+        ended = asyncio.Event()
+        return await self._finish_of(_Running(job, ended.set), message, ended.wait())
 
     def _message(self, attempt: Attempt, run: int, operation: int, given: Any) -> outgoing.Attempt:
         task = attempt.task
@@ -147,9 +158,20 @@ class Attempts:
     def _tell(
         self, news: type[outgoing.Stop | outgoing.Closing], message: outgoing.Attempt
     ) -> None:
-        self._pipe.send(news(message.token))
+        """Send news of an attempt, unless it has ended. Any thread may call this."""
 
-    async def _finish_of(self, running: _Running, message: outgoing.Attempt) -> Finish:
+        def send() -> None:
+            if message.token in self._running:
+                self._pipe.send(news(message.token))
+
+        if threading.get_ident() == self._thread:
+            send()
+        else:
+            self._pipe.loop.call_soon_threadsafe(send)
+
+    async def _finish_of(
+        self, running: _Running, message: outgoing.Attempt, end: Awaitable[object]
+    ) -> Finish:
         token = message.token = next(self._tokens)
         # Others would share its write, but a lone attempt has nothing to wait for.
         (self._pipe.send if self._running else self._pipe.send_now)(message)
@@ -157,7 +179,7 @@ class Attempts:
         waiters = running.attempt._closing_waiters()  # pyright: ignore[reportPrivateUsage]
         waiters.append(partial(self._tell, outgoing.Closing, message))
         try:
-            await running.task
+            await end
         finally:
             del self._running[token]
             waiters.pop()
@@ -169,10 +191,10 @@ class Attempts:
     def finish(self, message: Finish) -> None:
         """Take the end of an attempt."""
         running = self._running.get(message.token)
-        if running is None:
+        if running is None or running.finish is not None:
             self._pipe.refuse(f"the end of attempt {message.token}, which is not running")
         running.finish = message
-        running.task.resume()
+        running.on_finish()
 
     def heartbeat(self, message: Heartbeat) -> None:
         """Take a heartbeat. One that comes after its attempt's end means nothing."""
@@ -221,7 +243,8 @@ class Attempts:
             self._pipe.send(running.answers.popleft())
 
 
-def _outcome_of(finish: Finish, codecs: Codecs) -> Any:
+def value_of(finish: Finish, codecs: Codecs) -> Any:
+    """Return the value with which a function has ended, or raise its error."""
     if finish.error is None:
         return codecs.checked(finish.value)
     error = exception_of(finish.error)

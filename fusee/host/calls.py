@@ -11,9 +11,9 @@ import msgspec
 from msgspec import Raw
 
 from fusee.base.logging import logger
-from fusee.host.messages.incoming import AwaitResult, Call, Start
+from fusee.host.messages.incoming import AwaitResult, Call, Read, Start
 from fusee.host.messages.outgoing import Chunk, Reply
-from fusee.host.run_calls import await_result, start_run
+from fusee.host.run_calls import await_result, read_entries, start_run
 from fusee.record.failure.recorded import text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.app import create_api, with_field_names
@@ -65,7 +65,7 @@ class Calls:
         self._api = create_api(target, cast("AccessPolicy", _OwnProgram()))
         self.open: dict[int, asyncio.Task[None]] = {}
 
-    def start(self, call: Call | Start | AwaitResult) -> None:
+    def start(self, call: Call | Start | AwaitResult | Read) -> None:
         """Begin to answer a call."""
         if call.id in self.open:
             self._pipe.refuse(f"two calls with the ID {call.id}")
@@ -118,10 +118,13 @@ class Calls:
         if reply.more:
             pipe.send(Chunk(call.id, done=True))
 
-    async def _answer_directly(self, call: Start | AwaitResult) -> None:
+    async def _answer_directly(self, call: Start | AwaitResult | Read) -> None:
         answer: msgspec.Struct
         try:
             await self._until_open()
+            if isinstance(call, Read):
+                self._pipe.send(await read_entries(self._target, call, self._codecs))
+                return
             if isinstance(call, Start):
                 answer = await start_run(self._target, call)
             else:

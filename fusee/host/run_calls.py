@@ -1,22 +1,27 @@
-"""Answer the two calls that each run needs, its start and its result, without the web layer."""
+"""Answer starts, and the long waits for results and for items, without the web layer."""
 
 from __future__ import annotations
 
 import os
 from typing import TYPE_CHECKING
 
-from fusee.api.requests import ResultRequest, StartRequest
+from fusee.api.requests import OFFSET_MAX, ReadItemsRequest, ResultRequest, StartRequest
 from fusee.base.checksum import hash128
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id, check_name
+from fusee.engine.reports.describe import status_word
 from fusee.host.codecs import Codecs
+from fusee.host.messages.outgoing import Page, StreamEntry
+from fusee.record.kinds import Status
 from fusee.telemetry.incoming import continuing_trace, trace_context_of
 from fusee.web.api.route import GENERATED_KEY_PREFIX
 from fusee.web.api.routes.runs import result_of
 from fusee.web.api.routes.starts import StartResponse
+from fusee.web.stream_events import read_page
 
 if TYPE_CHECKING:
-    from fusee.host.messages.incoming import AwaitResult, Start
+    from fusee.engine.reports.page_types import ItemEntry
+    from fusee.host.messages.incoming import AwaitResult, Read, Start
     from fusee.web.api.schemas import ResultResponse
     from fusee.web.target import WebTarget
 
@@ -50,7 +55,36 @@ async def start_run(target: WebTarget, start: Start) -> StartResponse:
 
 async def await_result(target: WebTarget, wanted: AwaitResult) -> ResultResponse:
     """Do what `GET /runs/{id}/result` does, but wait without a time limit."""
+    return result_of((await target.call(ResultRequest(*_run_of(wanted))))[1])
+
+
+async def read_entries(target: WebTarget, wanted: Read, codecs: Codecs) -> Page:
+    """Wait without a time limit until a stream has further entries, or has ended."""
+    if not 0 <= wanted.after <= OFFSET_MAX:
+        raise ValueError(f"an offset must be from 0 to {OFFSET_MAX}, not {wanted.after}")
+    name = check_name(wanted.stream, what="stream name")
+    request = ReadItemsRequest(
+        *_run_of(wanted), name, wanted.after, all_restarts=wanted.all_restarts
+    )
+    while True:
+        page = await read_page(target, request, None)
+        if page.entries or page.status:
+            entries = [_entry_of(entry, codecs) for entry in page.entries]
+            status = status_word(Status(page.status)) if page.status else ""
+            return Page(wanted.id, entries, page.ordinal, page.after, status)
+        request = request.after_page(page)
+
+
+def _run_of(wanted: AwaitResult | Read) -> tuple[str, int | None]:
     if wanted.ordinal is not None and not 1 <= wanted.ordinal <= ORDINAL_MAX:
         raise ValueError(f"a run's ordinal must be from 1 to {ORDINAL_MAX}, not {wanted.ordinal}")
-    workflow_id = check_id(wanted.workflow_id, what="workflow ID")
-    return result_of((await target.call(ResultRequest(workflow_id, wanted.ordinal)))[1])
+    return check_id(wanted.workflow_id, what="workflow ID"), wanted.ordinal
+
+
+def _entry_of(entry: ItemEntry, codecs: Codecs) -> StreamEntry:
+    place = entry.offset, entry.position, entry.attempt, entry.ordinal
+    if entry.value is not None:
+        return StreamEntry(*place, codecs.item.decode(entry.value))
+    return StreamEntry(
+        *place, restart=True, void_after=entry.void_after, code_void_after=entry.code_void_after
+    )

@@ -73,9 +73,13 @@ async def _serve(input_fd: int, output_fd: int) -> None:
         attempts = Attempts(
             pipe, opening.clock, Codecs(is_plain="plain_values" in opening.features)
         )
-        if opening.replay is None:
+        last: outgoing.AnyMessage = outgoing.Closed()
+        if opening.work is not None:
+            from fusee.host.step_worker import HostedStepWorker  # An engine needs none of it.
+
+            await HostedStepWorker(pipe, attempts, opening.work).run()
+        elif opening.replay is None:
             await Session(pipe, attempts, opening).run()
-            last: outgoing.AnyMessage = outgoing.Closed()
         else:
             _, workflows = define(pipe, attempts, opening)
             last = _replay(Path(opening.replay), workflows, _config_of(opening))
@@ -255,7 +259,7 @@ class Session:
         match message:
             case incoming.Finish():
                 self._finish(message)
-            case incoming.Start() | incoming.AwaitResult() | incoming.Call():
+            case incoming.Start() | incoming.AwaitResult() | incoming.Call() | incoming.Read():
                 self._calls.start(message)
             case incoming.Write():
                 self._attempts.write(message)

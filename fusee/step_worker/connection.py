@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import socket
+import ssl
 import threading
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
@@ -16,11 +17,12 @@ from msgspec import Raw
 
 from fusee.api.step_documents import ABSENT
 from fusee.base.errors import ConfigError, EncodeError
+from fusee.base.language import worded
 from fusee.base.logging import logger
 
 if TYPE_CHECKING:
-    import ssl
     from collections.abc import Sequence
+    from pathlib import Path
 
 LOGGER = logger("fusee.work")
 PAUSE_S_MIN, PAUSE_S_MAX = 0.05, 1.0
@@ -32,7 +34,6 @@ _BAD_BODY = (400, 413, 422)
 _TRANSIENT = (408, 409, 429)
 _DENIED = (401, 403)
 _NOT_FUSEE = "this is not the HTTP API of Fusee; is the setting api on?"
-_NO_TOKEN = "a valid token is needed: give --token-file a file that has only the token"
 _PLAIN_HEAD = re.compile(
     rb"HTTP/1\.1 200 [^\r]*\r\n"
     rb"(?:content-length: (\d{1,9})\r\n|(?!transfer-encoding|connection: *close)[^\r]+\r\n)+\r\n",
@@ -84,7 +85,7 @@ class StepApi:
         self.addresses = [_address_of(url) for url in urls]
         self.tls = tls
         if "\r" in token or "\n" in token:
-            raise ConfigError(_NO_TOKEN)
+            raise ConfigError(_no_token())
         self.headers = "Accept-Encoding: identity\r\nContent-Type: application/json\r\n"
         if token:
             self.headers += f"Authorization: Bearer {token}\r\n"
@@ -176,7 +177,7 @@ class Connection:
             if api.has_answered and status not in _DENIED and not _message_in(text):
                 # During a deploy, a proxy may lack its route or show a maintenance page.
                 raise HTTPException(f"status {status}: {_NOT_FUSEE}") from None
-            reason = _NO_TOKEN if status == 401 else _message_in(text) or _NOT_FUSEE
+            reason = _no_token() if status == 401 else _message_in(text) or _NOT_FUSEE
             raise ConfigError(f"{address.url} answers with status {status}: {reason}") from None
         api.has_answered = True
         if api.trouble:
@@ -218,6 +219,29 @@ class Connection:
         if self._is_ended.is_set():
             raise ConnectionAbortedError
         return http
+
+
+def tls_context(ca_file: Path | str | None, cert_file: Path | str | None) -> ssl.SSLContext | None:
+    """Return the context for an authority and a client certificate. Raises `ConfigError`."""
+    if ca_file is None and cert_file is None:
+        return None
+    try:
+        context = ssl.create_default_context(cafile=ca_file)
+        if cert_file is not None:
+            context.load_cert_chain(cert_file, password="")
+    except OSError as error:
+        files = worded("--ca-file or --cert-file", "the CA file or the certificate file")
+        raise ConfigError(
+            f"cannot load {files} ({error}); use PEM files, and put a key without"
+            " a password behind the certificate"
+        ) from None
+    return context
+
+
+def _no_token() -> str:
+    return "a valid token is needed: " + worded(
+        "give --token-file a file that has only the token", "give one that has the role work"
+    )
 
 
 def _address_of(url: str) -> _Address:

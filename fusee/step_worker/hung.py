@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, Protocol
 
+from fusee.base.language import worded
 from fusee.base.logging import logger
 from fusee.sdk.source import application_site
 
@@ -94,7 +95,8 @@ class HungFunctions:
             elif stop.refused_s is not None and now_s >= stop.refused_s + self.kill_after_s:
                 self._pause(now_s, self._pause_s if self.jobs else self.kill_after_s)
                 self.jobs.add(job)
-                news[job] = "it is hung, so the step worker restarts once its other steps end"
+                does = worded("restarts", "stops")
+                news[job] = f"it is hung, so the step worker {does} once its other steps end"
             elif not stop.is_reported and now_s >= stop.asked_s + WARN_AFTER_S:
                 stop.is_reported = True
                 news[job] = "it keeps its slot until it returns"

@@ -91,8 +91,12 @@ class Job(ObservedStep):
 
     def heartbeat(self, details: object = None) -> None:
         """See `StepContext.heartbeat`."""
-        if encoded := encode_details(details):
-            self.items.add_details(encoded)
+        self.take_heartbeat(encode_details(details))
+
+    def take_heartbeat(self, payload: bytes) -> None:
+        """Note a heartbeat with its encoded details, which may be empty."""
+        if payload:
+            self.items.add_details(payload)
         self._request_beat()
 
     def send_details(self, details: bytes) -> None:
@@ -130,13 +134,15 @@ class Job(ObservedStep):
         return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
 
 
-def outcome_of(job: Job, payload: bytes = b"", *, error: BaseException | None = None) -> bytes:
+def outcome_of(
+    job: Job, payload: bytes = b"", *, error: BaseException | None = None, is_final: bool = False
+) -> bytes:
     """Return the outcome of a function that has returned a payload or raised an error."""
     failure = None
     if error is not None:
         recorded = encode_failure(error)
         kind, text = describe_failure(recorded)
-        failure = StepFailure(text, kind, exception=Raw(recorded))
+        failure = StepFailure(text, kind, non_retryable=is_final or None, exception=Raw(recorded))
     details = Raw(job.sent_details) if job.sent_details else ABSENT
     value = Raw(payload) if payload else NULL
     return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))

@@ -23,7 +23,7 @@ from contextlib import contextmanager, suppress
 from contextvars import Context
 from functools import partial
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
@@ -65,9 +65,19 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee.work")
 BEAT_INTERVAL_S_MAX = 1.0
 DECLINED_S = 10.0
+DRAIN_S = 10.0
 UNWIND_S = 1.0
 """How long a closing step worker waits for functions that it has cut off, and then for the API."""
 _read_call = msgspec.json.Decoder(StepCall).decode
+
+
+class ForeignStep(NamedTuple):
+    """A step whose function is in another process."""
+
+    pool: str
+    name: str
+    run: Callable[[Job], bytes]
+    """Blocks until the function has ended, and returns the outcome."""
 
 
 class StepWorker:
@@ -80,7 +90,7 @@ class StepWorker:
 
     def __init__(
         self,
-        steps: Iterable[StepSpec],
+        steps: Iterable[StepSpec | ForeignStep],
         api: StepApi,
         *,
         slots: int,
@@ -337,6 +347,8 @@ class StepWorker:
         call = job.call
         if (spec := self._steps.get((call.pool, call.step))) is None:
             return self._decline(call)
+        if isinstance(spec, ForeignStep):
+            return spec.run(job)
         CURRENT.set(job)
         if self._is_traced and call.trace:
             from opentelemetry import context, propagate

@@ -148,9 +148,11 @@ class StreamEvents:
         return [entry for entry in page.entries if self.restarts or entry.value is not None]
 
 
-async def read_page(caller: Caller, request: ReadItemsRequest, wait_s: float = 0) -> ItemPage:
+async def read_page(
+    caller: Caller, request: ReadItemsRequest, wait_s: float | None = 0
+) -> ItemPage:
     """Return a page, after at most `wait_s`. Raises an error if its values cannot be decrypted."""
-    wait_ms = max(0, math.ceil(wait_s * 1000))
+    wait_ms = None if wait_s is None else max(0, math.ceil(wait_s * 1000))
     page = await read_with_bounds(caller, replace(request, wait_ms=wait_ms))
     if page.is_damaged:
         raise key_error(f"{request.workflow_id}/{page.ordinal}", page.unreadable, is_damaged=True)

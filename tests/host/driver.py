@@ -214,7 +214,8 @@ class Program:
 
     arguments = ("-m", "fusee.cli", "host")
 
-    def __init__(self, workflows, keeps_digits=False, **fields):
+    def __init__(self, workflows, keeps_digits=False, steps=(), **fields):
+        self.steps = {step.__name__: step for step in steps}
         self._parse_float = Number if keeps_digits else float
         self.workflows = {workflow.__name__: workflow for workflow in workflows or ()}
         self.runs, self.attempts, self.received = {}, {}, []
@@ -274,13 +275,16 @@ class Program:
             del self.runs[message["run"]]
         elif kind == "attempt":
             attempt = self.attempts[message["token"]] = Attempt(self, message)
-            function = self.runs[message["run"]].functions[message["id"]]
+            if "pool" in message:
+                function = self.steps[message["name"]]
+            else:
+                function = self.runs[message["run"]].functions[message["id"]]
             threading.Thread(target=attempt.run, args=(function,), daemon=True).start()
         elif kind in ("stop", "closing"):
             getattr(self.attempts[message["token"]], kind).set()
         elif kind == "written":
             self.attempts[message["token"]].written.put(message)
-        elif kind in ("reply", "chunk"):
+        elif kind in ("reply", "chunk", "page"):
             self._replies[message["id"]].put(message)
         else:
             self.news.put(message)
@@ -290,6 +294,8 @@ class Program:
         replies = self._replies[number := next(self._ids)]
         self.send(kind, id=number, **fields)
         reply = replies.get(timeout=HANG_S)
+        if reply.get("type") == "page":
+            return 200, reply
         if not reply.get("more"):
             return reply["status"], reply["body"]
         text = ""

@@ -1,8 +1,8 @@
-"""The messages `start` and `result` answer as their routes do, and `loaded_max` parks runs."""
+"""The messages `start`, `result` and `read`, and the parking of runs above `loaded_max`."""
 
 import pytest
 
-from tests.host.driver import Continue, Failure, Program
+from tests.host.driver import HANG_S, Continue, Failure, Program
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
@@ -19,9 +19,14 @@ async def waits(ctx):
     return await ctx.op("wait", name="end")
 
 
+async def writes(ctx, left):
+    ctx.do("write", stream="out", value=await ctx.op("wait", name="item"))
+    return Continue(left - 1) if left else None
+
+
 @pytest.fixture(scope="module")
 def program():
-    opened = Program([echo], dir=":memory:", features=["run_calls"])
+    opened = Program([echo, writes], dir=":memory:", features=["run_calls", "read"])
     yield opened
     opened.kill()
 
@@ -62,10 +67,29 @@ def test_a_start_is_repeated_by_its_key_also_through_the_route(program):
         ("start", {"workflow": "echo", "workflow_id": "a", "input": "x" * 2**22}, 413),
         ("result", {"workflow_id": "unknown"}, 404),
         ("result", {"workflow_id": "a", "ordinal": 0}, 400),
+        ("read", {"workflow_id": "unknown", "stream": "out"}, 404),
+        ("read", {"workflow_id": "a", "stream": ""}, 400),
+        ("read", {"workflow_id": "a", "stream": "out", "after": -1}, 400),
     ],
 )
 def test_a_bad_call_fails_alone(program, kind, fields, status):
     assert program.ask(kind, **fields)[0] == status
+
+
+def test_each_read_waits_for_the_next_item_along_the_chain(program):
+    program.start(writes, "chain", 2)
+    place, values = {"workflow_id": "chain", "stream": "out"}, []
+    replies = program._replies[0]
+    for item in ("a", None, "c"):
+        program.send("read", id=0, **place)
+        program.call("POST", "/runs/chain/signals/item", item)
+        page = replies.get(timeout=HANG_S)
+        place |= {"ordinal": page["ordinal"], "after": page["after"]}
+        values.append([(entry["ordinal"], entry["value"]) for entry in page["entries"]])
+    _, last = program.ask("read", **place)
+
+    assert values == [[(1, "a")], [(2, None)], [(3, "c")]]
+    assert (last["entries"], last["status"]) == ([], "completed")
 
 
 def test_a_feature_that_the_host_lacks_ends_it(open_host):

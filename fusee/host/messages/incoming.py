@@ -14,6 +14,7 @@ from fusee.host.messages.terms import (
     Error,
     LimitFields,
     QueueFields,
+    WorkFields,
     WorkflowFields,
 )
 
@@ -40,6 +41,8 @@ class Open(Message, tag="open"):
     """With more runs loaded than this, the host parks those that only wait."""
     schemas: list[CallSchemas] = []
     """They describe the workflows and messages, and check nothing."""
+    work: WorkFields | None = None
+    """With this, the host opens no engine, and is a step worker."""
     skip_time: bool = False
     replay: str | None = None
 
@@ -130,6 +133,17 @@ class AwaitResult(Message, tag="result"):
     ordinal: int | None = None
 
 
+class Read(Message, tag="read"):
+    """Waits for the next entries of a stream. It gets a `page`, or a `reply` with an error."""
+
+    id: int
+    workflow_id: str
+    stream: str
+    ordinal: int | None = None
+    after: int = 0
+    all_restarts: bool = False
+
+
 class Abort(Message, tag="abort"):
     """Ends a call."""
 
@@ -144,5 +158,5 @@ class Skip(Message, tag="skip"):
 
 
 AnyMessage = (Open | Close | Commands | Stray | Heartbeat | Write | Finish) | (
-    Call | Start | AwaitResult | Abort | Skip
+    Call | Start | AwaitResult | Read | Abort | Skip
 )

@@ -86,6 +86,8 @@ class Attempt(Message, tag="attempt"):
     """The end of the engine's right to act, in milliseconds on the program's clock."""
     early: Time | None = None
     """The time of the attempt's start, if the program may take the turn of its result early."""
+    pool: str = ""
+    """Set on a step worker, where `run` and `id` are 0."""
 
 
 class Stop(Message, tag="stop"):
@@ -125,6 +127,31 @@ class Chunk(Message, tag="chunk"):
     done: bool = False
 
 
+class StreamEntry(msgspec.Struct, omit_defaults=True):
+    """An item of a stream, or a restart, which says that earlier items are void."""
+
+    offset: int
+    position: int
+    """That of the step, or 0 for an item that workflow code has written."""
+    attempt: int
+    ordinal: int
+    value: Raw = NO_VALUE
+    restart: bool = False
+    void_after: int = 0
+    code_void_after: int | None = None
+
+
+class Page(Message, tag="page"):
+    """Answers a `read`. The next `read` passes on its `ordinal` and its `after`."""
+
+    id: int
+    entries: list[StreamEntry]
+    ordinal: int
+    after: int
+    status: str = ""
+    """That of the chain's last run, once it has ended and no entry follows."""
+
+
 AnyMessage = (Hello | Opened | Closed | Fatal | Replayed | Turn | Evict) | (
-    Attempt | Stop | Closing | Written | Reply | Chunk
+    Attempt | Stop | Closing | Written | Reply | Chunk | Page
 )

@@ -10,7 +10,7 @@ from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.step_task import OnCancel
 
 PROTOCOL = 1
-FEATURES = ("batches", "loaded_max", "plain_values", "run_calls")
+FEATURES = ("batches", "loaded_max", "plain_values", "read", "run_calls", "work")
 """The additions to this version that the host offers in `hello`."""
 NO_VALUE = Raw()
 """The default of a value that is left out."""
@@ -86,6 +86,26 @@ class WorkflowFields(Fields):
     version: str = "1"
     retention: Duration | UnsetType | None = UNSET
     queue: QueueFields | None = None
+
+
+class PoolStepFields(Fields):
+    """A step that a step worker has."""
+
+    pool: str
+    name: str
+
+
+class WorkFields(Fields):
+    """The options of `fusee work`."""
+
+    urls: list[str]
+    steps: list[PoolStepFields]
+    slots: int = 1
+    token: str = ""
+    ca_file: str | None = None
+    cert_file: str | None = None
+    key_file: str | None = None
+    kill_after: Duration | None = None
 
 
 class ChildFields(Fields):

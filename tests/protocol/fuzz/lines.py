@@ -9,7 +9,7 @@ from protocol.files import ROOT
 
 SCHEMA = json.loads((ROOT / "protocol" / "host.schema.json").read_text())
 DEFINITIONS = SCHEMA["$defs"]
-PLACES = ("dir", "config", "settings", "replay")
+PLACES = ("dir", "config", "settings", "replay", "work")
 """These fields name files and addresses, so no bad line adds or changes one."""
 ENVELOPE = ("type", "run", "token", "id", "early", "more")
 """With one of these changed, a message may no longer answer what its original answers."""

@@ -19,7 +19,8 @@ export type HostMessage =
   | ClosingMessage
   | WrittenMessage
   | ReplyMessage
-  | ChunkMessage;
+  | ChunkMessage
+  | PageMessage;
 
 /** One line from the program. */
 export type ProgramMessage =
@@ -33,6 +34,7 @@ export type ProgramMessage =
   | CallMessage
   | StartMessage
   | ResultMessage
+  | ReadMessage
   | AbortMessage
   | SkipMessage;
 
@@ -113,6 +115,8 @@ export interface AttemptMessage {
   until?: number;
   /** The time of the attempt's start, if the program may take the turn of its result early. */
   early?: number;
+  /** Set on a step worker, where `run` and `id` are 0. */
+  pool?: string;
 }
 
 /** Asks the function of an attempt to stop. */
@@ -152,6 +156,17 @@ export interface ChunkMessage {
   done?: boolean;
 }
 
+/** Answers a `read`. The next `read` passes on its `ordinal` and its `after`. */
+export interface PageMessage {
+  type: "page";
+  id: number;
+  entries: StreamEntry[];
+  ordinal: number;
+  after: number;
+  /** That of the chain's last run, once it has ended and no entry follows. */
+  status?: string;
+}
+
 /** The program's first message. */
 export interface OpenMessage {
   type: "open";
@@ -170,6 +185,8 @@ export interface OpenMessage {
   loaded_max?: number;
   /** They describe the workflows and messages, and check nothing. */
   schemas?: CallSchemas[];
+  /** With this, the host opens no engine, and is a step worker. */
+  work?: WorkFields;
   skip_time?: boolean;
   replay?: string;
 }
@@ -260,6 +277,17 @@ export interface ResultMessage {
   ordinal?: number;
 }
 
+/** Waits for the next entries of a stream. It gets a `page`, or a `reply` with an error. */
+export interface ReadMessage {
+  type: "read";
+  id: number;
+  workflow_id: string;
+  stream: string;
+  ordinal?: number;
+  after?: number;
+  all_restarts?: boolean;
+}
+
 /** Ends a call. */
 export interface AbortMessage {
   type: "abort";
@@ -310,6 +338,19 @@ export interface ResultEvent {
   effect?: Effect;
 }
 
+/** An item of a stream, or a restart, which says that earlier items are void. */
+export interface StreamEntry {
+  offset: number;
+  /** That of the step, or 0 for an item that workflow code has written. */
+  position: number;
+  attempt: number;
+  ordinal: number;
+  value?: Json;
+  restart?: boolean;
+  void_after?: number;
+  code_void_after?: number;
+}
+
 /** The arguments of `fusee.workflow`. */
 export interface WorkflowFields {
   name: string;
@@ -352,6 +393,18 @@ export interface CallSchemas {
   optional?: boolean;
   /** What a workflow does. */
   description?: string;
+}
+
+/** The options of `fusee work`. */
+export interface WorkFields {
+  urls: string[];
+  steps: PoolStepFields[];
+  slots?: number;
+  token?: string;
+  ca_file?: string;
+  cert_file?: string;
+  key_file?: string;
+  kill_after?: string | number;
 }
 
 /** Something that the code has done in a turn. */
@@ -457,6 +510,12 @@ export interface CheckEvent {
   type: "check";
   schema: number;
   value?: Json;
+}
+
+/** A step that a step worker has. */
+export interface PoolStepFields {
+  pool: string;
+  name: string;
 }
 
 /** Calls a step. */

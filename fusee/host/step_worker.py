@@ -1,0 +1,135 @@
+"""A host as a step worker. It polls as `fusee work` does, and the program runs the functions."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from msgspec import Raw
+
+from fusee.api.step_documents import GIVEN_BACK
+from fusee.base.durations import seconds
+from fusee.base.errors import ConfigError, EngineStopped, FuseeError, PayloadError, StepCancelled
+from fusee.base.limits import STEP_SLOTS_MAX
+from fusee.base.names import check_name
+from fusee.host.attempts import value_of
+from fusee.host.messages import incoming, outgoing
+from fusee.host.messages.terms import NO_VALUE
+from fusee.io.encryption.keys import cipher_of, read_key_file
+from fusee.step_worker.connection import StepApi, tls_context
+from fusee.step_worker.hung import KILL_AFTER_S
+from fusee.step_worker.job import outcome_of, returned, unrecorded
+from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
+
+if TYPE_CHECKING:
+    from fusee.host.attempts import Attempts
+    from fusee.host.messages.terms import WorkFields
+    from fusee.host.pipe import Pipe
+    from fusee.step_worker.job import Job
+
+_HUNG = (
+    "a step's function goes on long after it was asked to stop, and the log names it; restart the"
+    " program, and make that function end when it is cancelled"
+)
+
+
+class HostedStepWorker:
+    """One step worker, and the program that has its functions."""
+
+    def __init__(self, pipe: Pipe, attempts: Attempts, work: WorkFields) -> None:
+        if not (work.urls and work.steps):
+            raise ConfigError("give the step worker at least one URL and one step")
+        if not 1 <= work.slots <= STEP_SLOTS_MAX:
+            raise ConfigError(f"slots must be from 1 to {STEP_SLOTS_MAX}, not {work.slots}")
+        self._pipe = pipe
+        self._attempts = attempts
+        self._ending: asyncio.Future[float | Exception] = pipe.loop.create_future()
+        """It gets the seconds to drain for, or why the step worker cannot go on."""
+        steps = [
+            ForeignStep(
+                check_name(one.pool, "pool name"), check_name(one.name, "step name"), self._run
+            )
+            for one in work.steps
+        ]
+        self._worker = StepWorker(
+            steps,
+            StepApi(work.urls, work.token.strip(), tls_context(work.ca_file, work.cert_file)),
+            slots=work.slots,
+            cipher=cipher_of(read_key_file(Path(work.key_file))) if work.key_file else None,
+            on_failure=self._fail,
+            on_ready=self._on_ready,
+            on_hung=partial(self._fail, EngineStopped(_HUNG)),
+            kill_after_s=KILL_AFTER_S if work.kill_after is None else seconds(work.kill_after),
+        )
+
+    async def run(self) -> None:
+        """Serve the pools until the program closes the step worker, or raise why it cannot."""
+        self._pipe.listen(self._on_message)
+        self._worker.start()
+        end = await self._ending
+        await asyncio.to_thread(self._worker.close, DRAIN_S if isinstance(end, Exception) else end)
+        if isinstance(end, Exception):
+            raise end
+
+    def _on_message(self, message: incoming.AnyMessage) -> None:
+        match message:
+            case incoming.Finish():
+                self._attempts.finish(message)
+            case incoming.Write():
+                self._attempts.write(message)
+            case incoming.Heartbeat():
+                self._attempts.heartbeat(message)
+            case incoming.Close():
+                try:
+                    self._end(DRAIN_S if message.drain is None else seconds(message.drain))
+                except ValueError as error:
+                    self._end(error)
+            case _:
+                self._pipe.refuse(f"`{message.__struct_config__.tag}` to a step worker")
+
+    def _end(self, end: float | Exception) -> None:
+        if not self._ending.done():
+            self._ending.set_result(end)
+
+    # ------------------------------------------------------------ in the step worker's threads
+
+    def _on_ready(self) -> None:
+        self._pipe.loop.call_soon_threadsafe(self._pipe.send, outgoing.Opened())
+
+    def _fail(self, error: Exception) -> None:
+        self._pipe.loop.call_soon_threadsafe(self._end, error)
+
+    def _run(self, job: Job) -> bytes:
+        try:
+            running = self._attempts.run_remote(job, self._message_of(job))
+            finish = asyncio.run_coroutine_threadsafe(running, self._pipe.loop).result()
+        except FuseeError as error:  # Its input cannot be read, or a heartbeat was refused.
+            return outcome_of(job, error=error)
+        if finish is None or finish.expired:
+            return GIVEN_BACK
+        if finish.stopped:
+            job.saw_stop = job.is_stop_requested or job.is_closing
+            text = f"step '{job.name}' was cancelled while it ran"
+            return outcome_of(job, error=StepCancelled(text, not job.saw_stop))
+        job.saw_stop |= finish.partial
+        codecs = self._attempts.codecs
+        try:
+            return returned(job, codecs.value.encode(value_of(finish, codecs)))
+        except PayloadError as error:
+            return unrecorded(job, error)
+        except Exception as error:
+            return outcome_of(job, error=error.with_traceback(None), is_final=finish.non_retryable)
+
+    def _message_of(self, job: Job) -> outgoing.Attempt:
+        call, codecs = job.call, self._attempts.codecs
+        return outgoing.Attempt(
+            *(0, 0, 0, call.step, call.key, call.attempt),
+            input=codecs.value.decode(bytes(call.arguments or call.input)),
+            details=Raw(codecs.report(bytes(call.details))) if call.details else NO_VALUE,
+            timeout=call.timeout,
+            headers=call.headers,
+            trace=call.trace,
+            pool=call.pool,
+        )
