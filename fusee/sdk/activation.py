@@ -521,9 +521,12 @@ class Activation:
         return describe(task for task in self.loop.tasks if not (task.done() or task is self._main))
 
     def take_cancelled(self) -> Sequence[PendingOp]:
-        """Return the cancelled operations, and clear the list."""
+        """Return the cancelled operations in the order of their calls, and clear the list.
+
+        The order of their outcomes thus does not depend on how a language schedules its tasks.
+        """
         cancelled, self.cancelled = self.cancelled, ()
-        return cancelled
+        return sorted(cancelled, key=lambda op: op.position)
 
     def say(self, level: int, text: str) -> None:
         """Add a line that the engine logs once the current turn is durable."""
