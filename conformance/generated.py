@@ -8,8 +8,8 @@ leaves every decision to a call:
 - Every instruction has a rank, because languages order their ready tasks differently.
 - Every task belongs to a `group`, because a cancellation reaches loose tasks differently.
 
-Deploys, limits and heartbeats are left out, and so are children and tokens beside other work.
-Written scenarios cover those.
+Deploys, limits and heartbeats are left out, and so are children beside other work. Written
+scenarios cover those.
 """
 
 from __future__ import annotations
@@ -43,7 +43,6 @@ class Translator:
         self._workflow = "main"
         self._is_alone = True
         """Whether no other part of the run executes beside the present instruction."""
-        self._is_in_handler = False
         self._handler: Program = []
 
     def translate(self, program: Program, handler: Program) -> Workflows:
@@ -75,10 +74,7 @@ class Translator:
 
     def _in_handler(self, program: Program) -> Program:
         """Return a body that begins with a step, and so with an operation in both languages."""
-        self._is_in_handler = True
-        body = [self._barrier(), *self._beside_others(program)]
-        self._is_in_handler = False
-        return body
+        return [self._barrier(), *self._beside_others(program)]
 
     def _new(self, name: str, /, **fields: Any) -> Json:
         return {"do": name, "rank": next(self._ranks), **fields}
@@ -92,10 +88,6 @@ class Translator:
 
     def _together(self, until: str, *parts: Program) -> Program:
         return [self._new("group", until=until, parts=list(parts))]
-
-    def _shielded(self, body: Program) -> Program:
-        """In TypeScript, a handler's shield also delays the cancellation of other handlers."""
-        return body if self._is_in_handler else [self._new("shield", body=body)]
 
     # ------------------------------------------------------------ instructions
 
@@ -119,7 +111,7 @@ class Translator:
         return self._together("first", self._step(it), [self._barrier()] if it["us"] else [])
 
     def _shielded_step(self, it: Json) -> Program:
-        return self._shielded(self._step(it))
+        return [self._new("shield", body=self._step(it))]
 
     def _sleep(self, it: Json) -> Program:
         return self._between_barriers("sleep", duration="1ms")
@@ -133,8 +125,6 @@ class Translator:
         return [self._new("condition", more=it["more"], timeout=_NEVER)]
 
     def _completion(self, it: Json) -> Program:
-        if not self._is_alone:  # Each SDK revokes several tokens in an order of its own.
-            return [self._barrier()]
         name = f"completion {it['n']}"
         return [self._barrier(), self._new("completion", name=name, options={"timeout": _NEVER})]
 
@@ -200,7 +190,7 @@ class Translator:
         return self._together("first", self._beside_others(it["body"]), [self._barrier()])
 
     def _shield(self, it: Json) -> Program:
-        return self._shielded(self._block(it["body"]))
+        return [self._new("shield", body=self._block(it["body"]))]
 
     def _try(self, it: Json) -> Program:
         body, cleanup = self._block(it["body"]), self._block(it["cleanup"])

@@ -49,7 +49,7 @@ test("the suite catches a replay that draws new values", async (t) => {
 });
 
 test("the suite catches a shield that lets a cancellation through", async (t) => {
-  const shield = /new Scope\(this\.#execution, undefined, true\)/;
+  const shield = /new Scope\(this\.#execution, undefined, true, outer\.owner\)/;
   const folder = plant(t, "workflow/scopes.js", shield, "this.current");
 
   const words = await check(folder, "--only", "a shield finishes its steps");

@@ -66,6 +66,8 @@ export class Execution {
   continuation: Continuation | undefined;
   /** How many operations the code has called or received, which is the same on each replay. */
   journalSize = 0;
+  /** Whether the host has been told of the workflow's end. */
+  hasEnded = false;
 
   readonly workflow: AnyWorkflow;
   readonly #stray: (site: string) => void;
@@ -133,7 +135,9 @@ export class Execution {
       this.continuation?.end();
       commands.push(this.#end);
       this.#end = undefined;
+      this.hasEnded = true;
     } else {
+      if (this.hasEnded) this.handlers.reportDelayedEnds();
       this.continuation?.rest();
     }
     this.#commands = undefined;
@@ -145,7 +149,7 @@ export class Execution {
   }
 
   #mayEnd(): boolean {
-    return !!this.#end && this.scopes.shields === 0 && !this.#awaitsCleanup(this.#end);
+    return !!this.#end && !this.scopes.shieldsWorkflow() && !this.#awaitsCleanup(this.#end);
   }
 
   /** `Promise.all` rejects with its first branch, while the others may still be cleaning up. */

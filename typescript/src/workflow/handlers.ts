@@ -9,6 +9,11 @@ import type { Execution } from "./execution.js";
 import { warnOnce } from "./log.js";
 import { Scope } from "./scopes.js";
 
+/** The patch that marks a run whose handlers keep the order of a workflow without `stopOnCancel`. */
+const ORDER_PATCH = "fusee-handlers";
+/** Every run below this format level has that order. */
+const ORDER_LEVEL = 6;
+
 type Handler = (value: unknown) => unknown;
 type Kind = "signal" | "update";
 
@@ -26,6 +31,11 @@ export class Handlers {
   /** By kind and name. */
   readonly #codes = new Map<string, (scope: Scope, value: unknown) => unknown>();
   readonly #scopes = new Map<number, Scope>();
+  /** The kind of each running handler, oldest first. */
+  readonly #kinds = new Map<Scope, Kind>();
+  /** The ends that wait for a shield, because nothing else would keep the run open for it. */
+  readonly #delayedEnds = new Map<Scope, Command>();
+  #hasOrderPatch = false;
 
   constructor(execution: Execution) {
     this.#execution = execution;
@@ -71,6 +81,7 @@ export class Handlers {
   async run({ type, name, value, handler }: Extract<Event, { handler: number; name: string }>) {
     const scope = new Scope(this.#execution);
     this.#scopes.set(handler, scope);
+    this.#kinds.set(scope, type);
     this.running[type]++;
     let outcome: object;
     try {
@@ -81,17 +92,66 @@ export class Handlers {
     }
     this.running[type]--;
     this.#scopes.delete(handler);
+    this.#kinds.delete(scope);
     const end: Command = { type: "handled", handler, ...outcome };
-    this.#execution.add(end, `the end of the handler of ${name}`);
+    const execution = this.#execution;
+    if (execution.hasEnded && execution.scopes.shieldsHandler(scope) && this.followProtocol()) {
+      this.#delayedEnds.set(scope, end);
+    } else {
+      execution.add(end, `the end of the handler of ${name}`);
+    }
+  }
+
+  /** Reports the end of each handler whose last shield has finished. */
+  reportDelayedEnds(): void {
+    for (const [scope, end] of this.#delayedEnds) {
+      if (this.#execution.scopes.shieldsHandler(scope)) continue;
+      this.#delayedEnds.delete(scope);
+      this.#execution.add(end, "the end of a handler");
+    }
+  }
+
+  /** Returns whether a scope is that of a running handler. */
+  isRunning(scope: Scope): boolean {
+    return this.#kinds.has(scope);
   }
 
   /** Whether the caller is a handler, outside any race, map or shield. */
   get isCaller(): boolean {
-    return [...this.#scopes.values()].includes(this.#execution.scopes.current);
+    return this.isRunning(this.#execution.scopes.current);
   }
 
+  /** Cancels a handler and the others of its kind, so that none goes on because another has ended. */
   cancel(handler: number, reason: string | undefined): void {
-    this.#scopes.get(handler)?.cancel(reason);
+    const scope = this.#scopes.get(handler);
+    const kind = scope && this.#kinds.get(scope);
+    if (!kind) return;
+    if (scope.cancellation && this.followProtocol()) return;
+    if (this.running[kind] === 1 || !this.followProtocol()) {
+      scope.cancel(reason);
+      return;
+    }
+    for (const [other, otherKind] of this.#kinds) {
+      if (otherKind === kind && !other.cancellation) other.cancel(reason);
+    }
+  }
+
+  /**
+   * Returns whether the handlers end in the order of docs/host-protocol.md, which is Python's.
+   *
+   * A workflow without `stopOnCancel` may rely on another order: a handler's shield delays its end,
+   * and handlers are cancelled one by one. Its run records that where it first matters, and so
+   * replays as it ran after a deploy has added the option.
+   */
+  followProtocol(): boolean {
+    const execution = this.#execution;
+    const { begin, turn, workflow } = execution;
+    if (this.#hasOrderPatch || (begin.format_level ?? 0) < ORDER_LEVEL) return false;
+    const hasOption = workflow.options.stopOnCancel !== undefined;
+    if (hasOption && !turn.patches?.includes(ORDER_PATCH)) return true;
+    this.#hasOrderPatch = execution.patched(ORDER_PATCH);
+    if (this.#hasOrderPatch) execution.now(); // A replay lists a patch only if a call follows it.
+    return false;
   }
 
   /** Returns the answer of a query's handler, or null if a validator accepts its update. */

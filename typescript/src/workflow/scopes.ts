@@ -38,13 +38,18 @@ export function idleWait(error?: CancelledError): Wait {
  */
 export class Scope implements Place {
   readonly waits = new Set<Wait>();
+  /** The scope of the workflow or the handler whose code this is. */
+  readonly owner: Scope;
   #cancellation: CancelledError | undefined;
 
   constructor(
     readonly execution: Execution,
     readonly parent?: Scope,
     readonly isShielded: boolean = parent?.isShielded ?? false,
-  ) {}
+    owner: Scope | undefined = parent?.owner,
+  ) {
+    this.owner = owner ?? this;
+  }
 
   get cancellation(): CancelledError | undefined {
     return this.#cancellation ?? this.parent?.cancellation;
@@ -83,9 +88,9 @@ export class Scope implements Place {
  */
 export class Scopes {
   readonly main: Scope;
-  /** How many functions of `shield` are running. */
-  shields = 0;
   readonly #execution: Execution;
+  /** The scopes of the running functions of `shield`. */
+  readonly #shields = new Set<Scope>();
   /** The turn of the newest refusal, its answer about the patch, and how many calls it has refused. */
   #stop: { turn: object; applies: boolean; count: number } | undefined;
 
@@ -98,6 +103,19 @@ export class Scopes {
   get current(): Scope {
     const place = places.getStore();
     return place instanceof Scope && place.execution === this.#execution ? place : this.main;
+  }
+
+  /** Returns whether a shield delays the workflow's end. */
+  shieldsWorkflow(): boolean {
+    if (this.#shields.size === 0) return false;
+    const { handlers } = this.#execution;
+    for (const { owner } of this.#shields) if (!handlers.isRunning(owner)) return true;
+    return !handlers.followProtocol();
+  }
+
+  /** Returns whether a handler has a running shield. */
+  shieldsHandler(handler: Scope): boolean {
+    return [...this.#shields].some(({ owner }) => owner === handler);
   }
 
   /** Returns the cancellation for which `stopOnCancel` refuses the caller's next call, if any. */
@@ -164,14 +182,15 @@ export class Scopes {
     if (!this.#execution.mayAct()) return result.promise;
     const outer = this.current;
     const earlier = outer.cancellation;
-    this.shields++;
+    const scope = new Scope(this.#execution, undefined, true, outer.owner);
+    this.#shields.add(scope);
     places
-      .run(new Scope(this.#execution, undefined, true), async () => code())
+      .run(scope, async () => code())
       .then((value) => {
         if (outer.cancellation === earlier) return value;
         throw outer.cancellation;
       })
-      .finally(() => this.shields--)
+      .finally(() => this.#shields.delete(scope))
       .then(result.resolve, result.reject);
     return result.promise;
   }

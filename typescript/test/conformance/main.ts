@@ -18,7 +18,7 @@ async function open({ dir, code }: Fields): Promise<void> {
         const program = code[ctx.id.split("-")[0] as string][key];
         return new Interpreter(ctx, workflows).main(program, input);
       },
-      { version, holdOn: [Bug] },
+      { version, holdOn: [Bug], stopOnCancel: false },
     );
     workflows.set(key, defined);
   }
