@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Raw
 
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
-from fusee.record.codec.exact import KEY, MARK, may_have_tag
+from fusee.record.codec.exact import KEY, MARK, escaped, may_have_tag, parse_with_digits
 from fusee.record.codec.payload import Codec, codec_for, encode_error, too_large
 from fusee.record.codec.tags import ANY
 from fusee.sdk.messages import Query, Signal, Update
@@ -43,7 +43,6 @@ _SAMPLE_BYTES = 256
 _DOLLAR, _SPACE, _RETURN = b"$ \r"
 """The search for a single byte is the fastest."""
 _TAG_KEY = re.compile(rb'"\$fusee"\s*:')
-_parse_with_digits = msgspec.json.Decoder(float_hook=Raw).decode
 
 
 def has_tag_key(data: bytes) -> bool:
@@ -53,12 +52,7 @@ def has_tag_key(data: bytes) -> bool:
 
 def without_tags(data: bytes) -> bytes:
     """Return a JSON text in which each of Fusee's tags is replaced by its plain form."""
-    return msgspec.json.encode(_plain(_parse_with_digits(data))) if has_tag_key(data) else data
-
-
-def rounded(value: Raw) -> Raw:
-    """Return a checked value as Python writes it after reading it."""
-    return Raw(msgspec.json.encode(msgspec.json.decode(value)))
+    return msgspec.json.encode(_plain(parse_with_digits(data))) if has_tag_key(data) else data
 
 
 def _is_surely_readable(data: bytes) -> bool:
@@ -96,15 +90,6 @@ def _plain(tree: Any) -> Any:
         case _:
             pass
     return {key: _plain(item) for key, item in members.items()}
-
-
-def _escaped(tree: Any) -> Any:
-    if type(tree) is list:
-        return [_escaped(item) for item in cast("list[Any]", tree)]
-    if type(tree) is not dict:
-        return tree
-    members = {key: _escaped(item) for key, item in cast("dict[str, Any]", tree).items()}
-    return {KEY: ("dict", members)} if KEY in members else members
 
 
 class RawCodec(Codec):
@@ -148,7 +133,7 @@ class RawCodec(Codec):
         if not self._is_plain:
             return _ANY.encode(_ANY.decode(data))
         try:
-            return msgspec.json.encode(_escaped(_parse_with_digits(data)))
+            return msgspec.json.encode(escaped(parse_with_digits(data)))
         except RecursionError as error:
             raise encode_error(error, self.where) from None
 

@@ -12,11 +12,12 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_name
 from fusee.host.attempts import OPERATION, hosted_start, hosted_step
 from fusee.host.checks import checked_signal
-from fusee.host.codecs import NULL, rounded
+from fusee.host.codecs import NULL
 from fusee.host.messages import commands, terms
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.signatures import StepSignature
 from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes
+from fusee.record.codec.exact import rounded
 from fusee.sdk.queues import with_queue
 from fusee.sdk.step import NO_OPTIONS, StepSpec, make_options, remote_step, spec_of
 
@@ -81,7 +82,7 @@ class Operations:
         """
         if value != self.delivered:
             self._codecs.checked(value)
-        return rounded(value) if self._rounds and value else value
+        return msgspec.Raw(rounded(value)) if self._rounds and value else value
 
     def signal_of(self, command: commands.Wait | commands.OnSignal) -> Signal[Any]:
         """Return the signal of a reader. If that has a schema, it checks the signal's values."""

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import codecs
 import re
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, WEB_NESTING_MAX
-from fusee.record.codec.exact import KEY, may_have_tag
+from fusee.record.codec.exact import escaped, may_have_tag, parse_with_digits
 from fusee.record.codec.parsed_json import WIDE_BYTES_MIN, is_too_deep, parse
 from fusee.record.codec.payload import too_large
 from fusee.sdk.current import encode_details
@@ -19,7 +19,6 @@ _ESCAPE = re.compile(rb"\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)", re.IGNOREC
 """An escape in a string. The group is a surrogate without its other half."""
 _FRACTION = re.compile(rb"[.eE][-+]?\d+\s*(?:[,\]}]|\Z)")
 """The end of a number that is no integer, or of a text that looks like one."""
-_parse_with_digits = msgspec.json.Decoder(float_hook=msgspec.Raw).decode
 
 
 def parse_json(data: bytes) -> Any:
@@ -54,25 +53,15 @@ def with_digits(value: Any, data: bytes) -> Any:
     """
     if value is None or (len(data) >= WIDE_BYTES_MIN and not _FRACTION.search(data)):
         return value
-    return _parse_with_digits(data.removeprefix(codecs.BOM_UTF8))
+    return parse_with_digits(data.removeprefix(codecs.BOM_UTF8))
 
 
 def payload_of(value: Any) -> bytes:
     """Return the payload of a parsed JSON value: the same bytes as that value sent from Python."""
     data = b"" if value is None else msgspec.json.encode(value)
     if may_have_tag(data):
-        data = msgspec.json.encode(_escaped(value))
+        data = msgspec.json.encode(escaped(value))
     return _within(PAYLOAD_BYTES_MAX, data, _VALUE)
-
-
-def _escaped(value: Any) -> Any:
-    """Wrap each object that looks like a tag, as the codec does. The codec takes no `Raw`."""
-    if isinstance(value, list | tuple):
-        return [_escaped(item) for item in cast("list[Any]", value)]
-    if not isinstance(value, dict):
-        return value
-    members = {key: _escaped(item) for key, item in cast("dict[str, Any]", value).items()}
-    return {KEY: ("dict", members)} if KEY in members else members
 
 
 def completion_payload_of(value: Any) -> bytes:

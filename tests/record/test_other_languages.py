@@ -49,3 +49,9 @@ def test_python_gets_undefined_as_json_would_have_it(given, expected):
     assert without_undefined(payload) == (
         given.replace(b"U", b"null") if expected is None else expected
     )
+
+
+def test_a_number_beside_undefined_keeps_its_digits():
+    payload = b'{"price":1.234567890123456789,"note":{"$js":["undefined"]}}'
+
+    assert without_undefined(payload) == b'{"price":1.234567890123456789}'

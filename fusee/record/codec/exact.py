@@ -26,11 +26,23 @@ _DOLLAR = ord("$")
 _EXACT_LEVEL = int(FormatLevel.EXACT_PAYLOADS)
 
 Details = dict[str, Any]
+parse_with_digits = msgspec.json.Decoder(float_hook=msgspec.Raw).decode
+"""Parses JSON, but leaves each number that is no integer as the `Raw` of its digits."""
 
 
 def may_have_tag(payload: bytes) -> bool:
     """Return whether a payload contains `MARK`. The search for one byte is much faster."""
     return _DOLLAR in payload and MARK in payload
+
+
+def escaped(value: Any) -> Any:
+    """Wrap each object of parsed JSON that looks like a tag, as the codec does for a value."""
+    if isinstance(value, list | tuple):
+        return [escaped(item) for item in cast("list[Any]", value)]
+    if not isinstance(value, dict):
+        return value
+    members = {key: escaped(item) for key, item in cast("dict[str, Any]", value).items()}
+    return {KEY: ("dict", members)} if KEY in members else members
 
 
 def writes_exactly() -> bool:
@@ -105,12 +117,13 @@ def is_same_json(one: bytes, other: bytes) -> bool:
     if one == other:
         return True
     try:
-        return _rewritten(one) == _rewritten(other)
+        return rounded(one) == rounded(other)
     except (ValueError, RecursionError):
         return False
 
 
-def _rewritten(payload: bytes) -> bytes:
+def rounded(payload: bytes | msgspec.Raw) -> bytes:
+    """Return JSON as Python writes it after reading it, with only the digits of a float."""
     return msgspec.json.encode(msgspec.json.decode(payload))
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from fusee.base.language import is_host
+from fusee.record.codec.exact import parse_with_digits
 
 UNDEFINED: Final = b'{"$js":["undefined"]}'
 """Callers on a hot path look for this themselves, which saves a call."""
@@ -23,7 +24,7 @@ def without_undefined(payload: bytes) -> bytes:
     if is_host() or UNDEFINED not in payload:
         return payload
     try:
-        value = _without(msgspec.json.decode(payload))
+        value = _without(parse_with_digits(payload))
     except (msgspec.DecodeError, RecursionError):
         return payload  # Its reader reports that.
     return b"" if value is None else msgspec.json.encode(value)
