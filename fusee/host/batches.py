@@ -15,12 +15,12 @@ from msgspec import Raw
 from fusee.base.limits import JOURNAL_BYTES_ENOUGH, MIB, OPERATIONS_ENOUGH
 from fusee.engine.program import OpResult
 from fusee.host.messages.events import Result
-from fusee.record.codec.exact import may_have_tag
 from fusee.record.kinds import OpKind, Outcome, Scheduled
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from fusee.host.codecs import RawCodec
     from fusee.host.messages.incoming import Commands
     from fusee.host.messages.outgoing import Turn
     from fusee.journal.history import History
@@ -50,7 +50,7 @@ class Batch:
 
 
 def next_results(
-    activation: Activation, ids: Mapping[int, int], last_id: int, count: int
+    activation: Activation, ids: Mapping[int, int], last_id: int, count: int, codec: RawCodec
 ) -> list[Result]:
     """Return at most `count` results that follow the present turn.
 
@@ -70,7 +70,11 @@ def next_results(
     for operation, outcome, called_bytes in islice(upcoming, count):
         payload = outcome.payload
         size_bytes += len(payload) + called_bytes
-        if outcome.outcome != Outcome.VALUE or size_bytes > room_bytes or may_have_tag(payload):
+        if (
+            outcome.outcome != Outcome.VALUE
+            or size_bytes > room_bytes
+            or codec.has_tag_key(payload)
+        ):
             break
         results.append(Result(operation, Raw(payload or b"null")))
     return results

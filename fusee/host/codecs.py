@@ -1,7 +1,7 @@
 """The codecs of the program's values, which stay JSON text, so that a number keeps its digits.
 
 In the host, such a value is a `Raw` in the form that the program reads and writes. Its payload is
-the same text, unless the value has the key of Fusee's tags.
+the same text, unless the value has the key of a tag.
 """
 
 from __future__ import annotations
@@ -9,13 +9,14 @@ from __future__ import annotations
 import re
 import sys
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Raw
 
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
-from fusee.record.codec.exact import KEY, MARK, escaped, may_have_tag, parse_with_digits
+from fusee.host.plain_values import TAG_KEYS, without_tags
+from fusee.record.codec.exact import MARK, escaped, may_have_tag, parse_with_digits
 from fusee.record.codec.payload import Codec, codec_for, encode_error, too_large
 from fusee.record.codec.tags import ANY
 from fusee.sdk.messages import Query, Signal, Update
@@ -43,16 +44,7 @@ _SAMPLE_BYTES = 256
 _DOLLAR, _SPACE, _RETURN = b"$ \r"
 """The search for a single byte is the fastest."""
 _TAG_KEY = re.compile(rb'"\$fusee"\s*:')
-
-
-def has_tag_key(data: bytes) -> bool:
-    """Return whether an object in a JSON text may have the key of Fusee's tags."""
-    return may_have_tag(data) and _TAG_KEY.search(data) is not None
-
-
-def without_tags(data: bytes) -> bytes:
-    """Return a JSON text in which each of Fusee's tags is replaced by its plain form."""
-    return msgspec.json.encode(_plain(parse_with_digits(data))) if has_tag_key(data) else data
+_ANY_TAG_KEY = re.compile(rb'"\$(?:fusee|js)"\s*:')
 
 
 def _is_surely_readable(data: bytes) -> bool:
@@ -73,37 +65,23 @@ def _is_surely_readable(data: bytes) -> bool:
     return False
 
 
-def _plain(tree: Any) -> Any:
-    if type(tree) is list:
-        return [_plain(item) for item in cast("list[Any]", tree)]
-    if type(tree) is not dict:
-        return tree
-    members = cast("dict[str, Any]", tree)
-    tag: Any = members.get(KEY) if len(members) == 1 else None
-    match tag:
-        case ["dict", dict()]:
-            members = tag[1]
-        case ["object", _, _]:
-            return _plain(tag[2])
-        case [str(), _] | ["exact", _, _]:
-            return _plain(tag[1])
-        case _:
-            pass
-    return {key: _plain(item) for key, item in members.items()}
-
-
 class RawCodec(Codec):
     """Converts between a payload and a value of the program's. It takes only checked values."""
 
     __slots__ = ("_is_plain", "_limit")
 
     def __init__(self, where: str, limit: int, *, is_plain: bool) -> None:
-        """With `is_plain`, the program neither reads nor writes Fusee's tags."""
+        """With `is_plain`, the program neither reads nor writes tags."""
         super().__init__(Any, ANY, where, limit)
         self._is_plain, self._limit = is_plain, limit
         self.encode, self.roundtrip = self._encode, self._roundtrip
         self.decode = self.decode_stored = self._decode
         self.snapshot = self.snapshot_argument = self._snapshot
+
+    def has_tag_key(self, data: bytes) -> bool:
+        """Return whether a payload and the program's value may differ."""
+        pattern = _ANY_TAG_KEY if self._is_plain else _TAG_KEY
+        return _DOLLAR in data and pattern.search(data) is not None
 
     def decode_from(self, source: JsonSource, data: bytes) -> Raw:
         """See `Codec.decode_from`. No source has further checks."""
@@ -111,7 +89,7 @@ class RawCodec(Codec):
 
     def _decode(self, payload: bytes | memoryview) -> Raw:
         data = bytes(payload)
-        if _DOLLAR not in data or not has_tag_key(data):
+        if _DOLLAR not in data or not self.has_tag_key(data):
             return Raw(data) if data else NULL
         if self._is_plain:
             return Raw(without_tags(data))
@@ -121,7 +99,7 @@ class RawCodec(Codec):
         if type(value) is not Raw:
             return _ANY.encode(value)  # None, or the absent input, which it refuses.
         data = bytes(value)
-        if _DOLLAR in data and has_tag_key(data):
+        if _DOLLAR in data and self.has_tag_key(data):
             data = self._rewritten(data)
         elif _RETURN in data or (_SPACE in data and _SPACED.search(data, 0, _SAMPLE_BYTES)):
             data = msgspec.json.format(data, indent=-1)
@@ -133,7 +111,7 @@ class RawCodec(Codec):
         if not self._is_plain:
             return _ANY.encode(_ANY.decode(data))
         try:
-            return msgspec.json.encode(escaped(parse_with_digits(data)))
+            return msgspec.json.encode(escaped(parse_with_digits(data), TAG_KEYS))
         except RecursionError as error:
             raise encode_error(error, self.where) from None
 
@@ -183,7 +161,7 @@ class Codecs:
 
     def report(self, data: bytes) -> bytes:
         """Return JSON that has payloads in it, as the program gets it."""
-        return without_tags(data) if self.is_plain else data
+        return without_tags(data) if self.is_plain and self.value.has_tag_key(data) else data
 
     def _signal(self, name: str) -> Signal[Any]:
         signal = Signal[Any](name)

@@ -13,7 +13,6 @@ from fusee.base.format_levels import FormatLevel
 from fusee.host.messages.events import Begin, Recorded
 from fusee.host.messages.outgoing import Evict, Turn
 from fusee.host.messages.terms import NO_VALUE
-from fusee.record.codec.exact import may_have_tag
 from fusee.record.codec.members import read_members
 from fusee.record.group import ONE_RECORD
 
@@ -22,6 +21,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
+    from fusee.host.codecs import RawCodec
     from fusee.host.messages.incoming import Commands
     from fusee.host.pipe import Pipe
     from fusee.sdk.activation import Activation
@@ -41,7 +41,8 @@ class FirstTurn(NamedTuple):
 class FirstTurns:
     """The first turns of the runs that the engine has not loaded yet."""
 
-    def __init__(self, pipe: Pipe, numbers: Iterator[int]) -> None:
+    def __init__(self, pipe: Pipe, numbers: Iterator[int], codec: RawCodec) -> None:
+        self._codec = codec
         self._pipe = pipe
         self._numbers = numbers
         self._sent: dict[RunState, FirstTurn] = {}
@@ -54,7 +55,7 @@ class FirstTurns:
             return
         started = run.facts()
         given, is_known = started.input, (started.workflow, started.version) in self.workflows
-        if not is_known or type(given) is not bytes or may_have_tag(given):
+        if not is_known or type(given) is not bytes or self._codec.has_tag_key(given):
             return
         if given and not given.startswith(b'{"input":'):
             return  # A workflow in Python has started it.

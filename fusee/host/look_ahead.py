@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import JOURNAL_BYTES_ENOUGH, PAYLOAD_BYTES_MAX
 from fusee.engine.program import OpResult
-from fusee.record.codec.exact import may_have_tag
 from fusee.record.kinds import OpKind, Outcome
 
 if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
+    from fusee.host.codecs import RawCodec
     from fusee.host.messages.incoming import Commands
     from fusee.record.kinds import Completed
     from fusee.sdk.activation import Activation
@@ -55,7 +55,7 @@ def awaits_only(activation: Activation, task: StepTask) -> bool:
     return not machine.has_enough and machine.size_bytes + PAYLOAD_BYTES_MAX < JOURNAL_BYTES_ENOUGH
 
 
-def next_step_result(activation: Activation) -> OpResult | Completed | None:
+def next_step_result(activation: Activation, codec: RawCodec) -> OpResult | Completed | None:
     """Return the value of a step if a run without handlers gets it in its next turn."""
     machine, inbox = activation.machine, activation.run_state.inbox
     upcoming: OpResult | Completed | str
@@ -70,7 +70,7 @@ def next_step_result(activation: Activation) -> OpResult | Completed | None:
     op = activation.pending.get(upcoming.position)
     if op is None or op.kind is not OpKind.STEP or upcoming.outcome != Outcome.VALUE:
         return None
-    if may_have_tag(upcoming.payload):
+    if codec.has_tag_key(upcoming.payload):
         return None  # Its codec may change or refuse it.
     is_enough = machine.size_bytes + len(upcoming.payload) >= JOURNAL_BYTES_ENOUGH
     return None if is_enough and not machine.has_enough else upcoming

@@ -12,35 +12,35 @@ from fusee.base.names import check_id, check_name
 from fusee.engine.reports.describe import status_word
 from fusee.host.codecs import Codecs
 from fusee.host.messages.outgoing import Page, StreamEntry
+from fusee.record.codec.exact import may_have_tag
 from fusee.record.kinds import Status
 from fusee.telemetry.incoming import continuing_trace, trace_context_of
 from fusee.web.api.route import GENERATED_KEY_PREFIX
 from fusee.web.api.routes.runs import result_of
 from fusee.web.api.routes.starts import StartResponse
 from fusee.web.stream_events import read_page
+from fusee.web.values import parse_json, payload_of, with_digits
 
 if TYPE_CHECKING:
+    from msgspec import Raw
+
     from fusee.engine.reports.page_types import ItemEntry
     from fusee.host.messages.incoming import AwaitResult, Read, Start
     from fusee.web.api.schemas import ResultResponse
     from fusee.web.target import WebTarget
 
-_PLAIN = Codecs(is_plain=True)
-"""The HTTP API takes plain JSON from every client."""
+_CODECS = Codecs(is_plain=False)
 
 
 async def start_run(target: WebTarget, start: Start) -> StartResponse:
     """Do what `POST /runs` does for a start without options."""
     key = GENERATED_KEY_PREFIX + os.urandom(16).hex() if start.key is None else start.key
     headers = [(name.lower().encode(), text.encode()) for name, text in start.trace.items()]
-    given = b""
-    if start.input:
-        given = b'{"input":%b}' % (_PLAIN.value.encode(_PLAIN.checked(start.input)) or b"null")
     request = StartRequest(
         check_id(start.workflow_id, what="workflow ID"),
         check_name(start.workflow, what="workflow's name"),
         check_name(start.version, what="workflow version") if start.version else "",
-        given,
+        b'{"input":%b}' % (_payload_of(start.input) or b"null") if start.input else b"",
         hash128(check_id(key, what="the key of a start").encode()),
         "fail",
         "allow_failed_only",
@@ -51,6 +51,13 @@ async def start_run(target: WebTarget, start: Start) -> StartResponse:
     with continuing_trace(headers):
         began = await target.call(request)
     return StartResponse(start.workflow_id, began.ordinal, began.started_by_me, began.input_differs)
+
+
+def _payload_of(value: Raw) -> bytes:
+    """Return what the HTTP API makes of a value. It takes plain JSON from every client."""
+    if may_have_tag(data := bytes(value)):
+        return payload_of(with_digits(parse_json(data), data))
+    return _CODECS.value.encode(_CODECS.checked(value))
 
 
 async def await_result(target: WebTarget, wanted: AwaitResult) -> ResultResponse:

@@ -80,7 +80,7 @@ class Runs:
         self.numbers = count(1)
         self.loaded: dict[int, HostedRun] = {}
         self.by_program: dict[object, HostedRun] = {}
-        self.first_turns = FirstTurns(pipe, self.numbers)
+        self.first_turns = FirstTurns(pipe, self.numbers, self.codecs.value)
         self.has_batches = has_batches
         self.unbatched: dict[str, None] = {}
         """The keys of the latest runs for which the engine has not confirmed a batch."""
@@ -353,7 +353,9 @@ class HostedRun:
             count = min(count, self._patches.turns_alike(history))
         elif self._has_handlers or not self.activation.run_state.inbox:
             return []  # A query must not see what the engine has not recorded.
-        return next_results(self.activation, self._ids, self._last_id, count)
+        return next_results(
+            self.activation, self._ids, self._last_id, count, self._runs.codecs.value
+        )
 
     def _batched_answer(self, batch: Batch, event: events.AnyEvent) -> incoming.Commands | None:
         """Return the next answer of a batch, or None if the program has got another turn."""
@@ -426,7 +428,7 @@ class HostedRun:
             return
         if self._offer is not None and (self._offer.place or not self._offer.counts):
             return  # The program has taken that turn early, or still may.
-        result = next_step_result(self.activation)
+        result = next_step_result(self.activation, self._runs.codecs.value)
         if result is not None and (operation := self._ids.get(result.position)) is not None:
             event = events.Result(operation, Raw(result.payload or b"null"))
             self._ahead = operation, self._pipe.ask(self._turn_of(event))

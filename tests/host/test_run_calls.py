@@ -31,7 +31,9 @@ def program():
     opened.kill()
 
 
-@pytest.mark.parametrize("given", [[], [None], [{"$fusee": 1}], ["fail"], ["continue"]])
+@pytest.mark.parametrize(
+    "given", [[], [None], [{"$fusee": 1}], [{"$js": 1}], ["fail"], ["continue"]]
+)
 def test_a_start_and_its_result_have_the_answers_of_the_routes(program, given):
     run_id, fields = f"direct-{given}", {"input": given[0]} if given else {}
     program.start(echo, "routed" + run_id.encode().hex(), *given)

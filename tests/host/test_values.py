@@ -151,6 +151,26 @@ def test_plain_values_have_no_tags_of_python(open_host, tmp_path):
     assert reader.result(run_id) == ["1.10", [1, {"$fusee": 2}]]
 
 
+@pytest.mark.parametrize(
+    ("tag", "expected"),
+    [
+        (["bigint", str(2**64 + 1)], 2**64 + 1),
+        (["date", "2030-01-01T00:00:00.000Z"], "2030-01-01T00:00:00.000Z"),
+        (["buffer", "AAE="], "AAE="),
+        (["set", [{"$js": ["undefined"]}, {"gone": {"$js": ["undefined"]}}]], [None, {}]),
+        (["map", [["a", 1]]], {"a": 1}),
+        (["map", [[1, "a"]]], [[1, "a"]]),
+        (["object", [["$js", 1]]], {"$js": 1}),
+        (["bigint", "no digits"], {"$js": ["bigint", "no digits"]}),
+    ],
+)
+def test_plain_values_have_no_tags_of_typescript_but_keep_the_programs_own(plain, tag, expected):
+    async def code(ctx, from_client):
+        return [from_client, await ctx.step("echo", echo, {"$js": tag})]
+
+    assert plain.result(start(plain, code, {"$js": tag})) == [expected, {"$js": tag}]
+
+
 def test_a_run_of_the_released_host_passes_the_inputs_that_it_has_recorded(open_host, tmp_path):
     """That host has rounded them, so the exact digits would count as changed inputs."""
     release, data = unpack_release(tmp_path / "release", TYPESCRIPT_RELEASE), str(tmp_path / "data")

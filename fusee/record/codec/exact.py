@@ -35,14 +35,14 @@ def may_have_tag(payload: bytes) -> bool:
     return _DOLLAR in payload and MARK in payload
 
 
-def escaped(value: Any) -> Any:
+def escaped(value: Any, keys: tuple[str, ...] = (KEY,)) -> Any:
     """Wrap each object of parsed JSON that looks like a tag, as the codec does for a value."""
     if isinstance(value, list | tuple):
-        return [escaped(item) for item in cast("list[Any]", value)]
+        return [escaped(item, keys) for item in cast("list[Any]", value)]
     if not isinstance(value, dict):
         return value
-    members = {key: escaped(item) for key, item in cast("dict[str, Any]", value).items()}
-    return {KEY: ("dict", members)} if KEY in members else members
+    members = {key: escaped(item, keys) for key, item in cast("dict[str, Any]", value).items()}
+    return members if members.keys().isdisjoint(keys) else {KEY: ("dict", members)}
 
 
 def writes_exactly() -> bool:

@@ -1,0 +1,68 @@
+"""Replace the tags of Python and of TypeScript by plain JSON, for a program that knows neither."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, cast
+
+import msgspec
+from msgspec import Raw
+
+from fusee.record.codec.exact import KEY, parse_with_digits
+
+_JS_KEY = "$js"
+TAG_KEYS = (KEY, _JS_KEY)
+_UNDEFINED = {_JS_KEY: ["undefined"]}
+_INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
+
+
+def without_tags(data: bytes) -> bytes:
+    """Return a JSON text in which each tag is replaced by its plain form."""
+    return msgspec.json.encode(_plain(parse_with_digits(data)))
+
+
+def _plain(tree: Any) -> Any:
+    if type(tree) is list:
+        return [_plain(item) for item in cast("list[Any]", tree)]
+    if type(tree) is not dict:
+        return tree
+    members = cast("dict[str, Any]", tree)
+    if len(members) != 1:
+        return _object_of(members)
+    tag: Any = members.get(KEY)
+    match tag:
+        case ["dict", dict()]:
+            return _object_of(tag[1])
+        case ["object", _, _]:
+            return _plain(tag[2])
+        case [str(), _] | ["exact", _, _]:
+            return _plain(tag[1])
+        case _:
+            return _from_typescript(members)
+
+
+def _from_typescript(members: dict[str, Any]) -> Any:
+    tag: Any = members.get(_JS_KEY)
+    match tag:
+        case ["undefined"]:
+            return None
+        case ["bigint" | "number", str() as digits] if _INTEGER.fullmatch(digits):
+            return Raw(digits)
+        case ["map" | "object", list()] if all(map(_is_member, tag[1])):
+            return _object_of(dict(tag[1]))
+        case ["date" | "bytes" | "buffer", str()] | ["set" | "map", list()]:
+            return _plain(tag[1])
+        case _:
+            return _object_of(members)
+
+
+def _is_member(entry: Any) -> bool:
+    match entry:
+        case [str(), _]:
+            return True
+        case _:
+            return False
+
+
+def _object_of(members: dict[str, Any]) -> dict[str, Any]:
+    return {key: _plain(item) for key, item in members.items() if item != _UNDEFINED}
