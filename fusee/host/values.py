@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -10,9 +9,14 @@ from msgspec import Raw
 
 from fusee.base.errors import RetriesExhausted, StepFailed
 from fusee.base.limits import ERROR_CHAIN_MAX
-from fusee.host.messages.terms import Error, RetryFields
-from fusee.record.failure.exact_fields import DATA_MARK, keep_fields, with_exact_fields
-from fusee.record.failure.recorded import STACK_MARK, TRACEBACK_MARK, text_of
+from fusee.host.messages.terms import NO_VALUE, Error, RetryFields
+from fusee.record.failure.exact_fields import (
+    DATA_MARK,
+    keep_fields,
+    stack_and_data,
+    with_exact_fields,
+)
+from fusee.record.failure.recorded import STACK_MARK, text_of
 from fusee.sdk.limits import Limit, RateLimit
 from fusee.sdk.ops.search import SearchKey
 from fusee.sdk.queues import Queue
@@ -63,15 +67,9 @@ def error_of(exception: BaseException, depth: int = 1) -> Error:
     """Return an exception as the program gets it."""
     is_foreign = isinstance(exception, StepFailed) and exception.type
     kind: str = vars(exception)["type"] if is_foreign else type(exception).__name__
-    error = Error(kind.rpartition(":")[2], text_of(exception))
-    for note in with_exact_fields(getattr(exception, "__notes__", ()), vars(exception)):
-        if note.startswith(STACK_MARK):
-            error.stack = note.removeprefix(STACK_MARK)
-        elif note.startswith(TRACEBACK_MARK) and "/fusee/host/" not in note:
-            error.stack = error.stack or note.removeprefix(TRACEBACK_MARK)  # Of a step worker.
-        elif note.startswith(DATA_MARK):
-            with suppress(msgspec.DecodeError):  # The record has cut it.
-                error.data = msgspec.json.decode(note.removeprefix(DATA_MARK), type=Raw)
+    notes = with_exact_fields(getattr(exception, "__notes__", ()), vars(exception))
+    stack, data = stack_and_data(notes)
+    error = Error(kind.rpartition(":")[2], text_of(exception), stack, data or NO_VALUE)
     if isinstance(exception, RetriesExhausted):
         error.data = raw_of({"attempts": exception.attempts})
     if exception.__cause__ is not None and depth < ERROR_CHAIN_MAX:

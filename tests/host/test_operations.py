@@ -150,6 +150,21 @@ def test_a_step_of_a_pool_goes_to_a_step_worker(host):
     assert host.result("remote") == {"n": 1}
 
 
+def test_the_fields_in_a_step_workers_traceback_arrive_as_data(host):
+    async def declined(ctx):
+        return await error_in(ctx.step("charge", None, 1, pool="node"))
+
+    start(host, declined)
+    poll = {"pools": ["node"], "worker": "node", "slots": 1}
+    (call,) = host.call("POST", "/steps/poll", poll)["attempts"]
+    failure = {"type": "Declined", "message": "no"}
+    outcome = {"failure": {**failure, "traceback": 'at app:1\nExact data\nData: {"left":1}'}}
+    finish = {"worker": "node", "token": call["token"], "outcome": outcome}
+    host.call("POST", "/steps/finish", finish)
+
+    assert host.result("declined") == {**failure, "stack": "at app:1", "data": {"left": 1}}
+
+
 def test_a_refused_operation_gets_an_error_and_another_refused_command_holds_the_run(host):
     async def refused(ctx):
         ops = [ctx.op("sleep", duration="soon"), ctx.step("s", None, retry={"tries": 2})]

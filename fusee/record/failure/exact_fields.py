@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.record.failure.credentials import Redactor
+from fusee.record.failure.recorded import STACK_MARK, TRACEBACK_MARK
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -43,6 +44,29 @@ def keep_fields_of_traceback(error: BaseException, traceback: str) -> None:
     stack, found, fields = traceback.rpartition(f"\n{DATA_MARK}")
     if found:
         keep_fields(error, fields, is_exact=stack.endswith(_EXACT_LINE))
+
+
+def stack_and_data(notes: Iterable[str]) -> tuple[str | None, msgspec.Raw | None]:
+    """Return the stack and the fields that a host's program or a step worker has given an error."""
+    stack, data = None, None
+    for note in notes:
+        if note.startswith(STACK_MARK):
+            stack = note.removeprefix(STACK_MARK)
+        elif note.startswith(DATA_MARK):
+            data = _json_in(note.removeprefix(DATA_MARK))
+        elif note.startswith(TRACEBACK_MARK) and not stack and "/fusee/host/" not in note:
+            stack = note.removeprefix(TRACEBACK_MARK)
+            before, found, fields = stack.rpartition(f"\n{DATA_MARK}")
+            if found and fields.startswith("{") and (given := _json_in(fields)):
+                stack, data = before.removesuffix(_EXACT_LINE), given
+    return stack, data
+
+
+def _json_in(text: str) -> msgspec.Raw | None:
+    try:
+        return msgspec.json.decode(text, type=msgspec.Raw)
+    except (ValueError, RecursionError):
+        return None  # The record has cut it, or Python code has added the note.
 
 
 def _masked(value: Any, redactor: Redactor) -> Any:
