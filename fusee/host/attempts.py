@@ -84,6 +84,8 @@ class _Running:
 class Attempts:
     """The attempts that the program runs."""
 
+    pools: dict[tuple[int, int], str] | None = None
+    """Set if the program runs remote steps too, as in its tests: their pools, by run and ID."""
     runtime_of: Callable[[], Runtime]
     """Set before the first attempt."""
     offer_turn: Callable[[int, int, StepTask], Offer | None]

@@ -136,6 +136,9 @@ class Operations:
             spec, args = _spec_of(self._codecs), arguments_of(value)
         else:
             spec, args = _spec_of(self._codecs, name, step.pool), (value or NULL,)
+            if (pools := self._closures.attempts.pools) is not None:
+                pools[self._closures.run, step.id] = step.pool
+                spec = _spec_of(self._codecs)
         return self._activation.call_step(spec, name, args, {}, options)
 
     def _completion(self, command: Any) -> Op[Any]:

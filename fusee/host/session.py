@@ -8,7 +8,7 @@ import signal
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import msgspec
 
@@ -25,8 +25,7 @@ from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe, fault_in
 from fusee.host.time_skipping import SkippingClock
-from fusee.host.values import limit_of, queue_of
-from fusee.host.workflows import define
+from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
 from fusee.io.host.environment import Environment
 from fusee.node.node_thread import new_loop
@@ -34,7 +33,6 @@ from fusee.record.failure.recorded import text_of
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import MEMORY
 from fusee.runtime.config_loader import load_config
-from fusee.sdk.registry import Registry
 from fusee.telemetry.export import exporting
 from fusee.web import is_installed
 
@@ -70,6 +68,8 @@ async def _serve(input_fd: int, output_fd: int) -> None:
     pipe = Pipe(input_fd, output_fd, asyncio.get_running_loop())
     opening = _read_open(pipe)
     try:
+        if opening.simulation is not None:
+            _simulate(pipe, opening)
         attempts = Attempts(
             pipe, opening.clock, Codecs(is_plain="plain_values" in opening.features)
         )
@@ -121,6 +121,27 @@ def _config_of(opening: incoming.Open) -> EngineConfig:
     return loaded.config
 
 
+def _require_web() -> None:
+    if not is_installed():
+        raise ConfigError(
+            "`fusee host` needs Fusee's extra `web`; in a clone of Fusee, run: pip install '.[web]'"
+        )
+
+
+def _simulate(greeted: Pipe, opening: incoming.Open) -> NoReturn:
+    _require_web()
+    from fusee.host.simulation.pipe import SimulationPipe  # Only tests simulate.
+    from fusee.host.simulation.session import simulate
+
+    pipe = SimulationPipe(greeted)
+    try:
+        simulate(pipe, opening, _config_of(opening))
+    except (FuseeError, OSError, ValueError, TypeError) as error:
+        pipe.fail(type(error).__name__, text_of(error))
+    pipe.send_last(outgoing.Closed())
+    os._exit(0)
+
+
 def _replay(
     directory: Path, workflows: list[Workflow[Any, Any]], config: EngineConfig
 ) -> outgoing.Replayed:
@@ -140,11 +161,7 @@ class Session:
     """One engine, and the program that has opened it."""
 
     def __init__(self, pipe: Pipe, attempts: Attempts, opening: incoming.Open) -> None:
-        if not is_installed():  # The modules below need it.
-            raise ConfigError(
-                "`fusee host` needs Fusee's extra `web`; in a clone of Fusee, run:"
-                " pip install '.[web]'"
-            )
+        _require_web()
         from fusee.host.calls import Calls
         from fusee.web.target import EngineTarget
 
@@ -166,12 +183,7 @@ class Session:
 
     def _create_engine(self, opening: incoming.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
         config, cluster = resolve_config(_config_of(opening), None)
-        limits, queues = map(limit_of, opening.limits), map(queue_of, opening.queues)
-        registry = Registry(workflows, list(limits), list(queues))
-        if opening.schemas:
-            from fusee.host.declared_types import declared_types  # Few programs need it.
-
-            registry.declared_types = declared_types(opening.schemas, registry)
+        registry = registry_of(opening, workflows)
         environment, cipher = Environment(is_host=True), resolve_cipher(None, config)
         if self._clock is not None:
             if os.fspath(config.dir) != MEMORY:
@@ -276,6 +288,8 @@ class Session:
             case incoming.Close():
                 if not self._close.done():
                     self._close.set_result(message)
+            case incoming.Waiting() | incoming.Crash() | incoming.Report() | incoming.Reseed():
+                self._pipe.refuse(f"`{message.__struct_config__.tag}` outside a simulation")
             case _:
                 self._pipe.refuse("a second `open`")
 

@@ -13,9 +13,10 @@ from fusee.host.messages.outgoing import Turn
 from fusee.host.messages.terms import WorkflowFields
 from fusee.host.runs import HostedRun, Runs
 from fusee.host.signatures import WorkflowSignature
-from fusee.host.values import ABSENT, queue_of
+from fusee.host.values import ABSENT, limit_of, queue_of
 from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
+from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -74,3 +75,14 @@ def define(pipe: Pipe, attempts: Attempts, opening: Open) -> tuple[Runs, list[Wo
     by_name = {workflow.name: workflow for workflow in workflows}
     runs.first_turns.workflows.update(by_version)
     return runs, workflows
+
+
+def registry_of(opening: Open, workflows: list[Workflow[Any, Any]]) -> Registry:
+    """Return the registry of all that the program has declared."""
+    limits, queues = map(limit_of, opening.limits), map(queue_of, opening.queues)
+    registry = Registry(workflows, list(limits), list(queues))
+    if opening.schemas:
+        from fusee.host.declared_types import declared_types  # Few programs need it.
+
+        registry.declared_types = declared_types(opening.schemas, registry)
+    return registry

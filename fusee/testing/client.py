@@ -207,15 +207,18 @@ class SimClient:
             request = request.for_first_attempt(world.random.randbytes).for_retry()
         return await self._ask(lambda: request)
 
+    def _send(self, engine: Engine, request: Request[T]) -> Awaitable[T]:
+        return engine.runtime.client.call(request)
+
     async def _ask(self, request: Callable[[], Request[T]]) -> T:
         newest: int | None = None
 
         def send(engine: Engine) -> Awaitable[T]:
             nonlocal newest
             if newest is not None:
-                return engine.runtime.client.call(_for_same_run(request(), newest))
+                return self._send(engine, _for_same_run(request(), newest))
             newest = _newest_run(engine, first := request())
-            return engine.runtime.client.call(first)
+            return self._send(engine, first)
 
         try:
             return await self._world.call(send)

@@ -102,7 +102,7 @@ class Simulator:
         chain = self._registry.interceptors
         self._cold = ColdImporter(workflows, chain) if self.faults.cold_process else None
         self._guard = Guard(lambda: self.world.is_unwinding)
-        self._idle = _IdleWatcher(self.faults.evict, seed)
+        self._idle = IdleWatcher(self.faults.evict, seed)
         self._calls = CallRecorder()
         self._stand_ins: dict[str, list[Workflow[Any, Any]]] = {}
         """What runs in place of each stubbed workflow: one definition for each version."""
@@ -396,7 +396,7 @@ class _ScenarioEnd:
     repeat: str
 
 
-class _IdleWatcher(WorldWatcher):
+class IdleWatcher(WorldWatcher):
     """Evicts runs when a process is idle, and wakes callers that wait for it to be idle.
 
     When a process ends, this class records its held runs, because the next process may happen to

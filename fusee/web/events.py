@@ -89,12 +89,13 @@ class EventResponse(Response):
 
     async def _send_body(self, scope: Scope, receive: Receive, send: Send) -> None:
         server = _uvicorn_server(scope)
+        poll_s = None if server is None else _POLL_S
         sender = asyncio.ensure_future(self._send_all(scope, send))
         watcher = asyncio.ensure_future(_until_disconnect(receive))
         try:
             while not (sender.done() or watcher.done() or getattr(server, "should_exit", False)):
                 await asyncio.wait(
-                    (sender, watcher), timeout=_POLL_S, return_when=asyncio.FIRST_COMPLETED
+                    (sender, watcher), timeout=poll_s, return_when=asyncio.FIRST_COMPLETED
                 )
             sender.cancel()
             await asyncio.wait((sender,))

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 from msgspec import inspect as types
 
-from fusee.host.messages import commands, events, incoming, outgoing, terms
+from fusee.host.messages import commands, events, incoming, outgoing, simulation, terms
 
 Schema = dict[str, Any]
 
@@ -86,6 +86,7 @@ class _Definitions:
         for name, (_, _, description) in _UNIONS.items():
             self.schemas[name] = {"description": description}
             self.schemas[name]["oneOf"] = [self._unnamed(one) for one in self._named[name]]
+        self._unnamed(types.type_info(simulation.SimulationReport))  # It is the body of a reply.
 
     def _schema_of(self, info: types.Type) -> Schema:
         if isinstance(info, types.Metadata):

@@ -192,6 +192,11 @@ class Attempt:
         self.send("write", stream=stream, value=value)
         return self.written.get(timeout=HANG_S).get("error")
 
+    def sleep(self, duration):
+        """Wait in the virtual time of a simulation."""
+        if self._program.ask("skip", duration=duration, token=self.message["token"])[0] != 200:
+            raise Stopped
+
     def run(self, function):
         if clock_ms() >= self.message.get("until", float("inf")):
             self.send("finish", expired=True, clock=clock_ms())
@@ -284,10 +289,15 @@ class Program:
             getattr(self.attempts[message["token"]], kind).set()
         elif kind == "written":
             self.attempts[message["token"]].written.put(message)
+        elif kind == "idle":
+            self.on_idle()
         elif kind in ("reply", "chunk", "page"):
             self._replies[message["id"]].put(message)
         else:
             self.news.put(message)
+
+    def on_idle(self):
+        self.send("waiting")
 
     def ask(self, kind, **fields):
         """Return the status and the body of a reply. The body of events is their text."""

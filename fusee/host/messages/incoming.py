@@ -7,6 +7,7 @@ from msgspec import Meta, Raw
 
 from fusee.host.messages.commands import AnyCommand
 from fusee.host.messages.schemas import CallSchemas
+from fusee.host.messages.simulation import Seed, SimulationFields
 from fusee.host.messages.terms import (
     NO_VALUE,
     Duration,
@@ -45,6 +46,8 @@ class Open(Message, tag="open"):
     """With this, the host opens no engine, and is a step worker."""
     skip_time: bool = False
     replay: str | None = None
+    simulation: SimulationFields | None = None
+    """Runs the engine on a simulated machine."""
 
 
 class Close(Message, tag="close"):
@@ -155,8 +158,35 @@ class Skip(Message, tag="skip"):
 
     id: int
     duration: Duration
+    token: int | None = None
+    """In a simulation: the attempt whose function waits for this duration."""
+
+
+class Waiting(Message, tag="waiting"):
+    """Answers `idle`, once the test does nothing but wait for its calls."""
+
+
+class Crash(Message, tag="crash"):
+    """Kills the process of a simulation."""
+
+    id: int
+
+
+class Report(Message, tag="report"):
+    """Asks for the `SimulationReport`."""
+
+    id: int
+    replays: Annotated[int, Meta(ge=0, le=1_000)] = 0
+    """How often the host first replays each run."""
+
+
+class Reseed(Message, tag="reseed"):
+    """Replaces a simulation by an empty one with another seed."""
+
+    id: int
+    seed: Seed
 
 
 AnyMessage = (Open | Close | Commands | Stray | Heartbeat | Write | Finish) | (
-    Call | Start | AwaitResult | Read | Abort | Skip
+    Call | Start | AwaitResult | Read | Abort | Skip | Waiting | Crash | Report | Reseed
 )

@@ -87,7 +87,7 @@ class Attempt(Message, tag="attempt"):
     early: Time | None = None
     """The time of the attempt's start, if the program may take the turn of its result early."""
     pool: str = ""
-    """Set on a step worker, where `run` and `id` are 0."""
+    """Set on a step worker, where `run` and `id` are 0, and for a simulation's remote step."""
 
 
 class Stop(Message, tag="stop"):
@@ -152,6 +152,10 @@ class Page(Message, tag="page"):
     """That of the chain's last run, once it has ended and no entry follows."""
 
 
+class Idle(Message, tag="idle"):
+    """A simulation wants to move its clock. The program answers with `waiting`."""
+
+
 AnyMessage = (Hello | Opened | Closed | Fatal | Replayed | Turn | Evict) | (
-    Attempt | Stop | Closing | Written | Reply | Chunk | Page
+    Attempt | Stop | Closing | Written | Reply | Chunk | Idle | Page
 )

@@ -141,6 +141,13 @@ class Replay:
         else:
             ordinals = range(1, table.last_ordinal(workflow_id) + 1)
             runs = [run for n in ordinals if (run := table.find(workflow_id, n)) is not None]
+        return self._with_hooks(runs)
+
+    def copies(self, runs: Iterable[RunState]) -> ReplayResult:
+        """Replay the runs of another table, without changing them."""
+        return self._with_hooks([view_of(self._core, run) for run in runs])
+
+    def _with_hooks(self, runs: list[RunState | FinishedRun]) -> ReplayResult:
         install_run_semantics()
         hooks = AsyncgenHooks()
         hooks.ensure()

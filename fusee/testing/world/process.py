@@ -110,15 +110,7 @@ class Process:
         self.engine = Engine(
             self._assemble,
             registry,
-            EngineConfig(
-                drain=world.settings.drain_s,
-                sync_threads=world.settings.sync_threads,
-                async_steps=world.settings.async_steps,
-                telemetry=False,  # Trace IDs are random, and would get into the journals.
-                step_processes=0,  # Such steps run like other sync steps here.
-                web=WebConfig(step_lease=STEP_LEASE_S),
-                memory_bytes=world.settings.memory_bytes,
-            ),
+            self._config(),
             has_admin=False,
             cipher=cipher,
             environment=self._environment(),
@@ -126,6 +118,18 @@ class Process:
         self._is_asked = False
         self._closing = self.loop.create_future()
         self.loop.create_task(self._main())
+
+    def _config(self) -> EngineConfig:
+        settings = self.world.settings
+        return EngineConfig(
+            drain=settings.drain_s,
+            sync_threads=settings.sync_threads,
+            async_steps=settings.async_steps,
+            telemetry=False,  # Trace IDs are random, and would get into the journals.
+            step_processes=0,  # Such steps run like other sync steps here.
+            web=WebConfig(step_lease=STEP_LEASE_S),
+            memory_bytes=settings.memory_bytes,
+        )
 
     def _make_timetable(self) -> Timetable:
         return self.world.scheduler

@@ -100,6 +100,13 @@ class Scheduler:
         self.now_us += time_us
         return True
 
+    def next_due_us(self) -> int | None:
+        """Return the time of the next event, or None if there is none."""
+        heap = self._heap
+        while heap and heap[0][3].happen is None:
+            heappop(heap)
+        return heap[0][0] if heap else None
+
     def run_next(self) -> bool:
         """Advance to the next event and run it. Return False if there is none."""
         if self._interrupt is not None:

@@ -144,15 +144,15 @@ class World:
         """The most recent log lines of all processes."""
         self.bugs: list[BaseException | str] = [] if beside is None else beside.bugs
         """Unexpected exceptions from Fusee or the simulator."""
-        if beside is None:
-            self.outside = OutsideLoop(self.scheduler, self._on_outside_error, self._run_until_done)
-        else:
-            self.outside = beside.outside
+        self.outside: OutsideLoop = self._make_outside() if beside is None else beside.outside
         self._make_registry = make_registry
         self._events_max = events_max
         self._waiting: list[asyncio.Future[Process]] = []
         self._awaiting_teardown: list[Process] = []
         self._is_shut = False
+
+    def _make_outside(self) -> OutsideLoop:
+        return OutsideLoop(self.scheduler, self._on_outside_error, self._run_until_done)
 
     # ------------------------------------------------------------ time
 
@@ -172,7 +172,7 @@ class World:
         task = self.outside.create_task(scenario)
         if self.process is None and not self._is_shut:
             self._boot()
-        with self._logged():
+        with self.logged():
             self._run_until_done(task)
         return task.result()
 
@@ -181,7 +181,7 @@ class World:
             self._step(task)
 
     @contextmanager
-    def _logged(self) -> Generator[None, None, None]:
+    def logged(self) -> Generator[None, None, None]:
         """Capture Fusee's log records in `self.log`, and keep them from the real handlers."""
 
         def keep(record: logging.LogRecord) -> bool:
@@ -285,7 +285,7 @@ class World:
         """Kill the process and tear everything down, without a clean close."""
         self._is_shut = True
         process = self.process
-        with self._logged():
+        with self.logged():
             if process is not None:
                 process.die()
             self._tear_down_ended()
@@ -307,7 +307,7 @@ class World:
     def shut(self) -> None:
         """Close the current process cleanly, and start no other."""
         self._is_shut = True
-        with self._logged():
+        with self.logged():
             self._discard_outside()  # First, because a client that retries would never stop.
             if self.process is not None and self.process.is_open:
                 self.process.close()

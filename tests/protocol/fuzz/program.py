@@ -66,6 +66,9 @@ class Program:
         if reply["id"] == self._awaited:
             self._on_opened(reply)
 
+    def _on_idle(self, _):
+        self.send({"type": "waiting"})
+
     def _on_turn(self, turn):
         events = deque([turn["event"], *turn.get("next", ())])
         while events:

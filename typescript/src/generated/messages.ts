@@ -20,6 +20,7 @@ export type HostMessage =
   | WrittenMessage
   | ReplyMessage
   | ChunkMessage
+  | IdleMessage
   | PageMessage;
 
 /** One line from the program. */
@@ -36,7 +37,11 @@ export type ProgramMessage =
   | ResultMessage
   | ReadMessage
   | AbortMessage
-  | SkipMessage;
+  | SkipMessage
+  | WaitingMessage
+  | CrashMessage
+  | ReportMessage
+  | ReseedMessage;
 
 /** The host's first message. */
 export interface HelloMessage {
@@ -115,7 +120,7 @@ export interface AttemptMessage {
   until?: number;
   /** The time of the attempt's start, if the program may take the turn of its result early. */
   early?: number;
-  /** Set on a step worker, where `run` and `id` are 0. */
+  /** Set on a step worker, where `run` and `id` are 0, and for a simulation's remote step. */
   pool?: string;
 }
 
@@ -156,6 +161,11 @@ export interface ChunkMessage {
   done?: boolean;
 }
 
+/** A simulation wants to move its clock. The program answers with `waiting`. */
+export interface IdleMessage {
+  type: "idle";
+}
+
 /** Answers a `read`. The next `read` passes on its `ordinal` and its `after`. */
 export interface PageMessage {
   type: "page";
@@ -189,6 +199,8 @@ export interface OpenMessage {
   work?: WorkFields;
   skip_time?: boolean;
   replay?: string;
+  /** Runs the engine on a simulated machine. */
+  simulation?: SimulationFields;
 }
 
 /** Closes the engine. */
@@ -299,6 +311,34 @@ export interface SkipMessage {
   type: "skip";
   id: number;
   duration: string | number;
+  /** In a simulation: the attempt whose function waits for this duration. */
+  token?: number;
+}
+
+/** Answers `idle`, once the test does nothing but wait for its calls. */
+export interface WaitingMessage {
+  type: "waiting";
+}
+
+/** Kills the process of a simulation. */
+export interface CrashMessage {
+  type: "crash";
+  id: number;
+}
+
+/** Asks for the `SimulationReport`. */
+export interface ReportMessage {
+  type: "report";
+  id: number;
+  /** How often the host first replays each run. */
+  replays?: number;
+}
+
+/** Replaces a simulation by an empty one with another seed. */
+export interface ReseedMessage {
+  type: "reseed";
+  id: number;
+  seed: number;
 }
 
 /** An error, in either direction. */
@@ -405,6 +445,13 @@ export interface WorkFields {
   cert_file?: string;
   key_file?: string;
   kill_after?: string | number;
+}
+
+/** The arguments of `fusee.testing.Simulator`. */
+export interface SimulationFields {
+  seed?: number;
+  faults?: FaultFields;
+  events_max?: number;
 }
 
 /** Something that the code has done in a turn. */
@@ -516,6 +563,14 @@ export interface CheckEvent {
 export interface PoolStepFields {
   pool: string;
   name: string;
+}
+
+/** The arguments of `fusee.testing.Faults`. */
+export interface FaultFields {
+  crash?: number;
+  flush_fail?: number;
+  evict?: number;
+  deaths_max?: number;
 }
 
 /** Calls a step. */

@@ -1,0 +1,246 @@
+"""The simulation of one seed: its machine, the program's open calls, and the checks."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.base.durations import LATEST_US, to_us
+from fusee.engine.run_table import RunTable
+from fusee.host.calls import CALLS_MAX, Calls
+from fusee.host.codecs import Codecs
+from fusee.host.loaded_limit import LoadedLimit
+from fusee.host.messages import incoming, outgoing
+from fusee.host.messages.simulation import SimulationReport
+from fusee.host.simulation.steps import Proxies, StepNews, Steps
+from fusee.host.simulation.world import HostWorld, WorldTarget
+from fusee.host.workflows import define, registry_of
+from fusee.io.encryption.keys import read_key_file
+from fusee.testing import report
+from fusee.testing.faults import Faults
+from fusee.testing.replay.worker import Replay
+from fusee.testing.simulator import SIZES, IdleWatcher
+from fusee.testing.world.seeds import stream
+from fusee.testing.world.world import Settings
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.run_state import RunState
+    from fusee.host.messages.simulation import SimulationFields
+    from fusee.host.simulation.pipe import SimulationPipe
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.testing.world.process import Process
+    from fusee.testing.world.scheduler import Event
+
+REST_US = 900
+"""The machine is at rest if no event is due within this time. A restart takes less."""
+
+
+class _Watcher(IdleWatcher):
+    after_end: Callable[[], None]
+
+    def on_end(self, process: Process) -> None:
+        super().on_end(process)
+        self.after_end()
+
+
+async def _at_once() -> None:
+    """Do not wait for an open engine, because each request does."""
+
+
+class Machine:
+    """An empty simulated machine that runs the program's workflows."""
+
+    def __init__(
+        self,
+        pipe: SimulationPipe,
+        opening: incoming.Open,
+        config: EngineConfig,
+        fields: SimulationFields,
+    ) -> None:
+        self._pipe, seed = pipe, fields.seed
+        faults = Faults(**msgspec.structs.asdict(fields.faults))
+        proxies = Proxies(pipe, Codecs(is_plain="plain_values" in opening.features))
+        self._runs, self._workflows = define(pipe, proxies, opening)
+        self._runs.numbers, self._runs.on_load = pipe.run_numbers, self._on_load
+        # A turn that is taken ahead would have a time that the seed has not decided.
+        self._runs.first_turns.workflows.clear()
+        proxies.offer_turn, proxies.runtime_of = lambda _run, _id, _task: None, self._runtime
+        registry, key_file = registry_of(opening, self._workflows), config.encryption_key_file
+        keys = tuple(read_key_file(key_file)) if key_file else ()
+        self._watcher = _Watcher(faults.evict, seed)
+        self._watcher.after_end = self._on_end
+        self.world = world = HostWorld(
+            seed,
+            lambda: registry,
+            plan=faults.plan(stream(seed, "faults")),
+            settings=Settings(sizes=SIZES, keys=keys, restart_us_max=REST_US),
+            watcher=self._watcher,
+        )
+        world.config = config
+        pipe.loop, pipe.hold, pipe.draws = world.outside, self._hold, stream(seed, "draws")
+        self.steps = Steps(pipe, proxies, world)
+        self.calls = Calls(pipe, proxies.codecs, WorldTarget(world), _at_once)
+        self.answers: list[outgoing.AnyMessage] = []
+        """The replies and chunks that wait until the machine is at rest."""
+        self.skips: dict[int, tuple[int | None, Event]] = {}
+        """For each open `skip`: the attempt that has sent it, if any, and its end."""
+        self.stuck = ""
+        """Why the simulation has given up, if it has."""
+        self._journals: dict[str, RunState] = {}
+        """The last load of each run. Retention may delete the run before the test ends."""
+        self._streams: set[int] = set()
+        self._loaded_max = opening.loaded_max
+        self._limit: LoadedLimit | None = None
+        self._is_checking = False
+        world.run(world.serving())
+
+    def _runtime(self) -> Runtime:
+        assert self.world.process is not None, "code runs only in a process"
+        return self.world.process.engine.runtime
+
+    def _on_load(self) -> None:
+        if self._is_checking:
+            return
+        loaded = self._runs.loaded
+        run = next(reversed(loaded.values())).activation.run_state
+        self._journals[run.key] = run
+        if self._loaded_max is not None:
+            self._limit = self._limit or LoadedLimit(self._loaded_max, loaded, self._runtime)
+            self._limit.check()
+
+    def _on_end(self) -> None:
+        self._limit = None
+        self._pipe.evict_all()
+        self.steps.cut_off()
+        self.end_unwanted_skips()
+
+    def _hold(self, message: outgoing.AnyMessage) -> None:
+        if isinstance(message, StepNews):
+            self.steps.hold(message)
+            if isinstance(message, outgoing.Stop):
+                self.end_unwanted_skips()
+            return
+        self.answers.append(message)
+        if isinstance(message, outgoing.Reply) and message.more:
+            self._streams.add(message.id)
+        elif isinstance(message, outgoing.Chunk) and message.done:
+            self._streams.discard(message.id)
+
+    # ------------------------------------------------------------ the program's messages
+
+    def reply(self, call_id: int, body: object) -> None:
+        """Answer a call when the machine is next at rest."""
+        self.answers.append(_reply_of(call_id, body))
+
+    def skip(self, message: incoming.Skip) -> None:
+        """Answer after a virtual duration."""
+        if message.id in self.skips or len(self.skips) >= CALLS_MAX:
+            self._pipe.refuse(f"two calls with the ID {message.id}, or too many of `skip`")
+        try:
+            due_us = self.world.now_us + to_us(message.duration)
+            if due_us > LATEST_US:
+                raise ValueError("that duration leads beyond the last time that Fusee can store")
+        except ValueError as error:
+            self.calls.refuse(message.id, 400, "ValueError", str(error))
+            return
+        end = self.world.scheduler.at(due_us, partial(self._end_skip, message.id))
+        self.skips[message.id] = message.token, end
+        self.end_unwanted_skips()
+
+    def _end_skip(self, call_id: int) -> None:
+        token, end = self.skips.pop(call_id)
+        end.cancel()
+        if token is None:
+            self.reply(call_id, self.world.now_us)
+        elif self.steps.is_wanted(token):
+            self.steps.wake(token, _reply_of(call_id, self.world.now_us))
+        else:
+            error = {"type": "StepCancelled", "message": "the engine has asked the step to stop"}
+            self.steps.wake(token, _reply_of(call_id, {"error": error}, 409))
+
+    def end_unwanted_skips(self) -> None:
+        """Fail the skips of the attempts that have ended or must stop."""
+        for call_id, (token, _) in list(self.skips.items()):
+            if token is not None and not self.steps.is_wanted(token):
+                self._end_skip(call_id)
+
+    def abort(self, call_id: int) -> None:
+        """Stop answering a call."""
+        self.calls.abort(call_id)
+        self._streams.discard(call_id)
+        if call_id in self.skips:
+            self.skips.pop(call_id)[1].cancel()
+
+    def hold_stray(self, message: incoming.Stray) -> None:
+        """Hold a run whose code has called its context outside a turn."""
+        if (process := self.world.process) is not None and process.is_open:
+            runtime = process.engine.runtime
+            hold = partial(self._runs.hold_stray, runtime.core, message)
+            process.loop.call_soon(runtime.pump.guarded, hold)
+            process.loop.call_soon(runtime.pump.wake)
+
+    # ------------------------------------------------------------ the end
+
+    def give_up(self, why: str) -> None:
+        """Fail the open calls, and say what the runs wait for."""
+        self.stuck = f"{why}; {report.describe_open_runs(self.world)}"
+        self._fail_calls(self.stuck)
+
+    def _fail_calls(self, text: str) -> None:
+        waiting = [call_id for call_id, task in self.calls.open.items() if not task.done()]
+        for call_id in [*waiting, *self.skips]:
+            if call_id in self._streams:
+                self.answers.append(outgoing.Chunk(call_id, done=True))
+            else:
+                self.calls.refuse(call_id, 409, "EngineStopped", text)
+            self.abort(call_id)
+
+    def discard(self) -> None:
+        """End the simulation, and tell the program's calls, attempts and runs."""
+        self.world.crash()
+        self._fail_calls("the simulation of this seed has ended")
+        for messages in (*self.steps.unsent.values(), self.answers):
+            for message in messages:
+                self._pipe.release(message)
+        self.world.abandon()
+        self.world.dismantle()
+        self._pipe.release_evictions(())
+
+    def report(self, replays: int) -> SimulationReport:
+        """Return what has happened, and what the checks find."""
+        world = self.world
+        problems = [f"Fusee failed: {bug!r}" for bug in world.bugs] + self.steps.inputs.broken[:1]
+        problems += self._watcher.held or report.held_runs(world.process)
+        if self.stuck:
+            problems.append(self.stuck)
+        trace = report.how_to_repeat(world)
+        problems = problems or self._differences(replays)
+        return SimulationReport(world.lives - 1, self.steps.calls, problems, trace)
+
+    def _differences(self, replays: int) -> list[str]:
+        """Replay copies of the journals, until a call or an input differs."""
+        runs = [run for run in self._journals.values() if run.held is None]
+        if not (runs and replays):
+            return []
+        table = RunTable(1)
+        table.codec = runs[0].codec
+        replay = Replay(self._workflows, table)
+        draws, self._pipe.draws, self._is_checking = self._pipe.draws, None, True
+        try:
+            for _ in range(replays):
+                found = replay.copies(runs)
+                self._pipe.release_evictions(self.steps.needed_runs())
+                if texts := found.different | found.changed_inputs:
+                    return [f"the replay of run {key} differs: {texts[key]}" for key in texts]
+        finally:
+            self._pipe.draws, self._is_checking = draws, False
+        return []
+
+
+def _reply_of(call_id: int, body: Any, status: int = 200) -> outgoing.Reply:
+    return outgoing.Reply(call_id, status, msgspec.Raw(msgspec.json.encode(body)))

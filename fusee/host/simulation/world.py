@@ -1,0 +1,111 @@
+"""The simulated machine with a host's settings, and the way from the program's calls to it."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from msgspec.structs import replace
+
+from fusee.api.requests import ResultRequest
+from fusee.client.actor import ACTOR, attributed
+from fusee.runtime.admin_target import OwnerTarget
+from fusee.testing.client import SimClient
+from fusee.testing.world.outside_loop import OutsideLoop
+from fusee.testing.world.process import Process
+from fusee.testing.world.world import World
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+    from contextvars import Context
+
+    from fusee.admin.messages import OwnerInfo
+    from fusee.api.requests import Request
+    from fusee.embed.engine import Engine
+    from fusee.loop.handles import TimerHandle
+    from fusee.runtime.config import EngineConfig
+    from fusee.sdk.registry import Registry
+
+T = TypeVar("T")
+
+LONG_WAIT_S = 10.0
+"""A call that would wait longer has no limit. Its caller would only ask again, for months."""
+
+
+class HostWorld(World):
+    """A machine whose engine has the settings of the program."""
+
+    config: EngineConfig
+
+    def _make_outside(self) -> OutsideLoop:
+        return _CallLoop(self.scheduler, self._on_outside_error, self._run_until_done)
+
+    def _make_process(self, registry: Registry) -> Process:
+        return _HostProcess(self, self.lives, registry)
+
+
+class _HostProcess(Process):
+    def _config(self) -> EngineConfig:
+        return dataclasses.replace(
+            cast("HostWorld", self.world).config,
+            dir=super()._config().dir,
+            drain=0,
+            on_stop="raise",
+            systemd_notify=False,
+            telemetry=False,
+            step_processes=0,
+        )
+
+
+class _CallLoop(OutsideLoop):
+    """The loop on which the routes of the HTTP API answer the program."""
+
+    def _start_timer(
+        self,
+        due_us: int,
+        callback: Callable[..., object],
+        args: tuple[Any, ...],
+        context: Context | None,
+    ) -> TimerHandle:
+        timer = super()._start_timer(due_us, callback, args, context)
+        if due_us - self._scheduler.now_us > LONG_WAIT_S * 1e6:
+            timer.cancel()
+        return timer
+
+    def call_soon_threadsafe(  # type: ignore[override]
+        self, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> None:
+        """Run a finalizer at once. As an event, it would let the garbage collector move time."""
+        callback(*args)
+
+
+class WorldTarget(SimClient):
+    """Sends each request to the current process until one answers. Implements `WebTarget`."""
+
+    def group(self) -> None:
+        """See `WebTarget.group`."""
+
+    def server_url(self) -> None:
+        """See `WebTarget.server_url`."""
+
+    def server_trouble(self) -> str:
+        """See `WebTarget.server_trouble`."""
+        return ""
+
+    async def info(self) -> OwnerInfo:
+        """See `WebTarget.info`."""
+
+        async def info(engine: Engine) -> OwnerInfo:
+            return OwnerTarget(engine.runtime).info()
+
+        return await self._world.call(info)
+
+    async def call(self, request: Request[T]) -> T:
+        """See `SimClient.call`."""
+        asked: object = request
+        if isinstance(asked, ResultRequest) and (asked.timeout_s or 0) > LONG_WAIT_S:
+            request = replace(request, timeout_s=None)
+        return await super().call(request if ACTOR.get() is None else attributed(request))
+
+    def _send(self, engine: Engine, request: Request[T]) -> Awaitable[T]:
+        return OwnerTarget(engine.runtime).call(request)
