@@ -20,7 +20,7 @@ SET_UP = {
     "fusee.embed.engine": (
         "open __aenter__ _open backend_opener frontend health _health_monitor _serve_health"
     ),
-    "fusee.host.session": "__init__ _create_engine _replay _simulate",
+    "fusee.host.session": "__init__ _create_engine _replay _serve _simulate",
     "fusee.host.workflows": "registry_of",
     "fusee.io.encryption.keys": "cipher_of",
     "fusee.runtime.service_list": "__init__ start _create_archive _create_metrics",
