@@ -88,7 +88,7 @@ class RawCodec(Codec):
         return self._decode(data)
 
     def _decode(self, payload: bytes | memoryview) -> Raw:
-        data = bytes(payload)
+        data = payload if type(payload) is bytes else bytes(payload)
         if _DOLLAR not in data or not self.has_tag_key(data):
             return Raw(data) if data else NULL
         if self._is_plain:
@@ -116,10 +116,12 @@ class RawCodec(Codec):
             raise encode_error(error, self.where) from None
 
     def _roundtrip(self, value: Any) -> tuple[bytes, Raw]:
+        if type(value) is Raw and 0 < len(value) < _SMALL_BYTES:
+            payload = bytes(value)
+            if not (_DOLLAR in payload or _SPACE in payload or _RETURN in payload):
+                return b"" if payload == b"null" else payload, Raw(payload)
         payload = self._encode(value)
-        return payload, Raw(payload) if payload and _DOLLAR not in payload else self._decode(
-            payload
-        )
+        return payload, self._decode(payload)
 
     def _snapshot(self, value: Any) -> tuple[bytes, Raw] | None:
         if type(value) is not Raw:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
 
 _NOT_GIVEN = (None,) * 6
+_step_name = lru_cache(maxsize=1024)(partial(check_name, what="step name"))
 
 
 @lru_cache(maxsize=1024)
@@ -66,6 +67,7 @@ class Operations:
         self._activation = activation
         self._closures = closures
         self._codecs = closures.attempts.codecs
+        self._own_spec = _spec_of(self._codecs)
         self.delivered = NO_VALUE
         """The result of this turn. It needs no check if the code passes it on."""
         self._rounds = activation.format_level < FormatLevel.MOVED_INPUTS
@@ -97,15 +99,14 @@ class Operations:
 
     def call(self, command: commands.Operation) -> Op[Any]:
         """Return the handle of an operation. Raises what the same call raises in Python."""
+        if (is_step := type(command) is commands.Step) or type(command) is commands.AwaitCompletion:
+            token = OPERATION.set((self._closures, command.id))
+            try:
+                return self._step(command) if is_step else self._completion(command)
+            finally:
+                OPERATION.reset(token)
         context = self._context
         match command:
-            case commands.Step() | commands.AwaitCompletion():
-                token = OPERATION.set((self._closures, command.id))
-                try:
-                    is_step = isinstance(command, commands.Step)
-                    return self._step(command) if is_step else self._completion(command)
-                finally:
-                    OPERATION.reset(token)
             case commands.Sleep() if command.until is not None:
                 return context.sleep_until(instant(command.until), name=command.name)
             case commands.Sleep():
@@ -120,20 +121,27 @@ class Operations:
                 return self._message(command)
 
     def _step(self, step: Any) -> Op[Any]:
-        name, options = check_name(step.name, what="step name"), NO_OPTIONS
-        given = step.retry, step.timeout, step.read_only, step.on_cancel
-        if (*given, step.heartbeat, step.limits) != _NOT_GIVEN:
+        name, options = _step_name(step.name), NO_OPTIONS
+        given = (
+            step.retry,
+            step.timeout,
+            step.read_only,
+            step.on_cancel,
+            step.heartbeat,
+            step.limits,
+        )
+        if given != _NOT_GIVEN:
             limits = msgspec.convert(step.limits or [], list[terms.LimitFields])
             options = make_options(
                 None,
                 retry_of(step.retry),
-                *given[1:],
+                *given[1:4],
                 heartbeat=step.heartbeat,
                 limit=[limit_of(one) for one in limits],
             )
         value = self.input_of(step.input)
         if step.pool is None:
-            spec, args = _spec_of(self._codecs), arguments_of(value)
+            spec, args = self._own_spec, (value,) if value else ()
         else:
             spec, args = _spec_of(self._codecs, name, step.pool), (value or NULL,)
             if (pools := self._closures.attempts.pools) is not None:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.sdk.activation import Activation
 
+_PATCH_LEVEL = FormatLevel.RESETS
 _RANDOM_BITS = 53
 _UNUSED_BITS = 64 - _RANDOM_BITS
 
@@ -76,13 +77,16 @@ class TurnPatches:
     def applied(self, activation: Activation) -> list[str] | None:
         """Return the patches that apply in the next turn, or None if all do."""
         machine = activation.machine
-        history, position = machine.history, machine.next_position
+        history = machine.history
         if history is not None and (self._ahead or self._reached):
+            position = machine.next_position
             turn = history.delivery_count - len(history.deliveries) + _buffered_next(history)
             while self._ahead and self._ahead[0][0] <= turn:
                 self._reached.append(self._ahead.popleft())
             self._reached = [marker for marker in self._reached if marker[1] >= position]
-        if is_past_journal(activation) and activation.services.group_level() >= FormatLevel.RESETS:
+        elif history is not None and history.deliveries:
+            return []
+        if is_past_journal(activation) and activation.services.group_level() >= _PATCH_LEVEL:
             return None
         return [name for _, _, name in self._reached]
 

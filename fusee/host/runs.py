@@ -59,6 +59,7 @@ if TYPE_CHECKING:
 _MAIN = 0
 """The number of the workflow's own function among its handlers."""
 _UNBATCHED_MAX = 1000
+_WAIT = OpKind.WAIT
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
 
 
@@ -298,7 +299,10 @@ class HostedRun:
     # ------------------------------------------------------------ turns
 
     def _exchange(self, event: events.AnyEvent) -> list[commands.AnyCommand]:
-        receipt = self._effects.prepare(event) if isinstance(event, events.Delivery) else None
+        receipt = None
+        has_no_reader = type(event) is events.Result and event.id == self._batched_id
+        if not has_no_reader and isinstance(event, events.Delivery):
+            receipt = self._effects.prepare(event)
         if self._batch is not None:
             answer = self._batched_answer(self._batch, event)
         elif self._first is not None:
@@ -458,17 +462,20 @@ class HostedRun:
             self._is_applying = False
 
     def _apply_all(self, given: list[commands.AnyCommand]) -> None:
-        # The next run's input is fixed already, so it must inherit the buffered signals (CN-6).
-        continues = any(type(command) is commands.Continue for command in given)
         for command in given:
             self._site = command.site
             if self._is_stopped():
                 return
-            if type(command) is not commands.Step:
-                self._effects.note(command)
+            if type(command) is commands.Step:
+                self._call(command)
+                continue
+            self._effects.note(command)
             if isinstance(command, commands.Operation):
                 self._call(command)
-            elif not (continues and type(command) is commands.OnSignal):
+            # The next run's input is fixed already, so it must inherit the buffered signals (CN-6).
+            elif type(command) is not commands.OnSignal or commands.Continue not in map(
+                type, given
+            ):
                 try:
                     self._apply(command)
                 except _REFUSALS as error:
@@ -503,8 +510,8 @@ class HostedRun:
         elif (value := op.result()) is ABSENT:
             event.timed_out = True
         else:
-            event.value = raw_of(value)
-            if op.kind is OpKind.WAIT:
+            event.value = value if type(value) is Raw else raw_of(value)
+            if op.kind is _WAIT:
                 event.number = cast("WaitOp[Any]", op).signal_number
         if (operations := self._operations) is not None:
             operations.delivered = event.value
