@@ -9,6 +9,7 @@ import msgspec
 from msgspec.inspect import Field, StructType, Type, multi_type_info
 
 from fusee.web.api import PREFIX
+from fusee.web.api.failures import RaisedError
 from fusee.web.api.openapi import openapi_document
 from fusee.web.api.routes import ROUTES
 
@@ -25,7 +26,7 @@ def api_document() -> dict[str, Any]:
     document = copy.deepcopy(openapi_document(PREFIX))
     document["info"]["version"] = PREFIX.rpartition("/")[2]  # A release alone changes nothing.
     answers = multi_type_info([route.response for route in ROUTES if route.response])
-    for struct in _structs_in(answers, set()):
+    for struct in _structs_in(answers, {RaisedError}):  # Its schema is that of `FailureInfo`.
         names = [field.encode_name for field in struct.fields if _has_default(field)]
         if names and not struct.cls.__struct_config__.omit_defaults:
             document["components"]["schemas"][struct.cls.__name__]["x-always-sent"] = names

@@ -10,6 +10,7 @@ import msgspec
 
 from fusee.base.version import __version__
 from fusee.web.api.generators import adapt_schema
+from fusee.web.api.released_names import keep_released_names
 from fusee.web.api.route import IDEMPOTENCY_HEADER
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.schemas import ErrorResponse
@@ -77,6 +78,7 @@ def _paths_and_schemas() -> tuple[Schema, Schema]:
     paths: Schema = {}
     for route in ROUTES:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schema_of)
+    keep_released_names(paths, schemas)
     return paths, schemas
 
 
