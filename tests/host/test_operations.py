@@ -310,6 +310,22 @@ def test_a_run_that_continues_at_once_leaves_its_buffered_signals_to_the_next(ho
     assert run(host, looping, 2, signal={"name": "note", "value": 7}) == [3, [7]]
 
 
+def test_the_next_run_inherits_a_signal_that_the_code_reports_as_unread(host):
+    async def inheriting(ctx, is_first):
+        wait = ctx.op("wait", name="note")
+        value = await wait
+        if is_first:
+            ctx.do("unread", number=wait.result["number"])
+            return Continue(False)
+        return ctx.begin["ordinal"], value
+
+    async def mistaken(ctx):
+        ctx.do("unread", number=9)
+
+    assert run(host, inheriting, True, signal={"name": "note", "value": 7}) == [2, 7]
+    assert "no signal with the number 9" in held(host, start(host, mistaken))
+
+
 def test_a_cancellation_stops_steps_and_waits_for_shielded_work_and_cleanup(host):
     began, done = threading.Event(), []
 
