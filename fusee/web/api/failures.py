@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Any
 
 import msgspec
 
-from fusee.record.failure.exact_fields import DATA_MARK
-from fusee.record.failure.recorded import STACK_MARK, FailureInfo, FrameInfo
+from fusee.record.failure.exact_fields import stack_and_data
+from fusee.record.failure.recorded import FailureInfo, FrameInfo
 from fusee.record.failure.report import FailureReader
 
 
@@ -43,10 +42,5 @@ def _with_fields(failure: FailureInfo) -> RaisedError:
     fields["cause"] = failure.cause and _with_fields(failure.cause)
     fields["context"] = failure.context and _with_fields(failure.context)
     fields["members"] = [_with_fields(one) for one in failure.members]
-    for note in failure.notes:
-        if note.startswith(STACK_MARK):
-            fields["stack"] = note.removeprefix(STACK_MARK)
-        elif note.startswith(DATA_MARK):
-            with suppress(ValueError, RecursionError):  # It was cut, or Python code has added it.
-                fields["data"] = msgspec.json.decode(note.removeprefix(DATA_MARK), type=msgspec.Raw)
+    fields["stack"], fields["data"] = stack_and_data(failure.notes)
     return RaisedError(**fields)
