@@ -12,7 +12,8 @@ From format version 4 on, it also holds the runs of `level_4_runs`: in a killed 
 encrypted one, and in the backup of the latter. From version 5 on, it holds the runs of
 `level_5_runs`: in a killed directory, in its backup, and in an encrypted one that was closed. It
 also holds a server's directory with stored calls. From version 6 on, it holds the runs of
-`level_6_runs`: in a killed directory, and in an encrypted one that was closed.
+`level_6_runs`: in a killed directory, and in an encrypted one that was closed. It also holds the
+run of `hosted_runs`.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ import msgspec
 
 from fusee import Cluster, Engine
 from fusee.server import Server
-from tests.compat import level_4_runs, level_5_runs, level_6_runs
+from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -56,7 +57,7 @@ STORED_LATE = {"waiting": "wait", "sleeping": "sleep", "retrying": "retry", "in-
 """These begin just before the end, so a kill leaves them in the log and not in the run store."""
 WORKFLOW_OF = {"mixed": app.mixed, "continued": app.counter, "chat": app.chat, "exact": app.exact}
 """The runs that are not of `checkout`. Fixtures have the last two from format version 3 on."""
-CLOSED = ("closed", "encrypted", "encrypted-5", "server-5", "encrypted-6")
+CLOSED = ("closed", "encrypted", "encrypted-5", "server-5", "encrypted-6", "hosted-6")
 KILLED = ("killed", "group", "level-4", "level-5", "level-6")
 PARKED_AFTER_S = 12
 UPLOADED_AFTER_S = 5
@@ -133,6 +134,9 @@ async def write_level_6(kind, place):
 
 async def write(kind, place):
     app.is_recording = True
+    if kind == "hosted-6":
+        await asyncio.to_thread(hosted_runs.record_run, place / kind)
+        return
     if kind in ("level-6", "encrypted-6"):
         await write_level_6(kind, place)
         return
@@ -187,7 +191,7 @@ def record(version, commit, replace):
         assert not target.exists(), f"{target} is released and must not change"
     with tempfile.TemporaryDirectory() as folder:
         code, place = unpack_release(Path(folder, "code"), commit), Path(folder, "fixture")
-        for part in ("compat", "support"):
+        for part in ("compat", "host", "support"):
             shutil.copytree(Path(__file__).parents[1] / part, code / "tests" / part)
         (code / "tests" / "__init__.py").touch()
         place.mkdir()
