@@ -118,3 +118,21 @@ def test_a_run_that_the_release_began_resumes_with_its_key_and_values(
     # Each of the finished steps would print "ran" if it ran again.
     seen, charging = re.findall(r"^(?:seen|charging) .*", before, re.MULTILINE)
     assert re.findall(r"^(?:seen|charging|ran) .*", after, re.MULTILINE) == [seen, charging]
+
+
+def test_mocks_and_readers_of_the_released_reports_still_compile(source, current):
+    released = (source / "typescript/src/client/reports.ts").read_text()
+    names = re.findall(r"^export (?:type|interface) (\w+)", released, re.MULTILINE)
+    lines = [
+        'import type * as now from "./dist/client/reports.js";',
+        released,
+        *(f"(mock: {name}): now.{name} => mock;" for name in names),
+        *(f"(report: now.{name}): {name} => report;" for name in names),
+        "// @ts-expect-error The check sees a new required field.",
+        "(mock: RunInfo): now.RunInfo & { added: 1 } => mock;",
+    ]
+    program = current.package / "mocks.ts"
+    program.write_text("\n".join(lines))
+    options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext"]
+
+    assert output_of([SDK / "node_modules/.bin/tsc", *options, program]) == ""
