@@ -9,7 +9,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from bundle import archives, licenses, npm, target, wheels
+from bundle import archives, crates, licenses, npm, target, wheels
 from bundle.conda import Environment
 from bundle.tools import ROOT, BuildFailed, require_tools, run
 
@@ -45,7 +45,9 @@ def _assemble(folder: Path, scratch: Path) -> None:
     installed = wheels.install(conda.python, folder, scratch)
     conda.copy_libraries(folder)
     shutil.copy(HERE / "sitecustomize.py", folder / target.SITE_PACKAGES)
-    licenses.write(folder / "licenses", {"conda-forge": conda.components(), "wheels": installed})
+    inside = crates.components(folder / target.SITE_PACKAGES, scratch)
+    components = {"conda-forge": conda.components(), "wheels": installed, "crates": inside}
+    licenses.write(folder / "licenses", components)
     # npm changes the times of files, which would invalidate bytecode of the usual kind.
     run(
         *(folder / target.INTERPRETER, "-I", "-B", "-m", "compileall", "-q", "-j", "0"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -10,12 +11,16 @@ from bundle.tools import BuildFailed
 if TYPE_CHECKING:
     from pathlib import Path
 
+LICENSE_FILE = re.compile("(un)?licen[sc]e|copying|copyright|notice|sboms", re.IGNORECASE)
 _PUBLIC_DOMAIN = "blessing"
 """How SPDX names the terms of SQLite, whose package has no licence file."""
 
 _INTRODUCTION = """\
 This folder has the licence files of each component, as its package ships them. A file named
-*.cyclonedx.json lists a package's Rust libraries, with their authors and licences.
+*.cyclonedx.json lists a package's Rust libraries, with their authors and licences. The folder
+crates has the licence files of those libraries. If a crate offers the Apache License 2.0, and has no
+such file or is not from Rust's registry, its folder has the standard text of that licence. The same
+holds for Rust's standard library.
 
 The binaries are stripped of symbols, and the path of their installation is replaced. Otherwise the
 components are unchanged. conda-forge's recipe of a package names its source code, and PyPI has the
@@ -31,6 +36,8 @@ class Component(NamedTuple):
     license: str
     texts: list[Path]
     """The files and folders that state its licence."""
+    root: Path | None = None
+    """If this is given, each copy keeps its path below this folder."""
 
 
 def write(folder: Path, components: dict[str, list[Component]]) -> None:
@@ -38,8 +45,10 @@ def write(folder: Path, components: dict[str, list[Component]]) -> None:
     lines = [_INTRODUCTION]
     for origin, group in components.items():
         lines += [f"{origin}:"]
-        for component in sorted(group, key=lambda component: component.name.lower()):
-            _copy_texts(component, folder / component.name)
+        for component in sorted(group, key=lambda one: (one.name.lower(), one.version)):
+            # One wheel may have several versions of a crate.
+            versioned = f"{origin}/{component.name}-{component.version}"
+            _copy_texts(component, folder / (versioned if origin == "crates" else component.name))
             lines += [f"  {component.name} {component.version}: {component.license}"]
         lines += [""]
     (folder / "README.txt").write_text("\n".join(lines))
@@ -49,8 +58,9 @@ def _copy_texts(component: Component, folder: Path) -> None:
     if not component.texts and component.license != _PUBLIC_DOMAIN:
         raise BuildFailed(f"{component.name} has no licence file, so the bundle cannot include it")
     for path in component.texts:
-        folder.mkdir(parents=True, exist_ok=True)
+        place = folder / path.parent.relative_to(component.root or path.parent)
+        place.mkdir(parents=True, exist_ok=True)
         if path.is_dir():
-            shutil.copytree(path, folder, dirs_exist_ok=True)
+            shutil.copytree(path, place, dirs_exist_ok=True)
         else:
-            shutil.copy(path, folder)
+            shutil.copy(path, place)

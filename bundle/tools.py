@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-REQUIRED = ("micromamba", "cc", "strip", "readelf", "npm")
+REQUIRED = ("micromamba", "cc", "strip", "readelf", "npm", "cargo")
 
 
 class BuildFailed(Exception):

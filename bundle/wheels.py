@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 import tomllib
 from importlib.metadata import PathDistribution
 from typing import TYPE_CHECKING
 
 from bundle import target
-from bundle.licenses import Component
+from bundle.licenses import LICENSE_FILE, Component
 from bundle.tools import ROOT, run
 
 if TYPE_CHECKING:
@@ -17,7 +16,6 @@ if TYPE_CHECKING:
 
 EXTRAS = "web,encryption,backup,server,otel"
 _TESTED_GROUPS = ("test", "cluster")
-_LICENSE_FILE = re.compile("licen[sc]e|copying|notice|sboms", re.IGNORECASE)
 
 
 def install(python: Path, folder: Path, scratch: Path) -> list[Component]:
@@ -54,5 +52,5 @@ def _component(info: Path) -> Component:
         *(text.partition("\n")[0] for text in metadata.get_all("License") or []),
         "see its files",
     ]
-    texts = [path for path in info.iterdir() if _LICENSE_FILE.match(path.name)]
+    texts = [path for path in info.iterdir() if LICENSE_FILE.match(path.name)]
     return Component(metadata["Name"], metadata["Version"], names[0], texts)

@@ -43,7 +43,7 @@ def test_no_binary_needs_a_newer_glibc_than_the_manual_says(unpacked):
 
 
 def test_each_component_is_listed_with_its_licence(unpacked):
-    index = (unpacked / "licenses/README.txt").read_text()
+    index = (unpacked / "licenses/README.txt").read_text().partition("\ncrates:")[0]
     listed = {name.lower() for name in re.findall(r"^  (\S+) \S+: \S", index, re.MULTILINE)}
     with_files = {path.parent.name.lower() for path in unpacked.glob("licenses/*/*")}
     wheels = (unpacked / target.SITE_PACKAGES).glob("*.dist-info")
@@ -54,6 +54,20 @@ def test_each_component_is_listed_with_its_licence(unpacked):
         assert {wheel, wheel.replace("_", "-")} & listed
     assert "GENERAL PUBLIC LICENSE" in (unpacked / "licenses/libgcc/COPYING").read_text()
     assert not list(unpacked.rglob("*readline*.so*"))
+
+
+def test_each_rust_library_inside_a_wheel_has_its_licence(unpacked):
+    crates = unpacked / "licenses/crates"
+    binaries = (unpacked / target.SITE_PACKAGES).rglob("*.so")
+    # The messages of panics name the source files of the crates that a binary really has.
+    source = re.compile(rb"/registry/src/[\w.-]+/([\w.+-]+)/")
+    linked = {name.decode() for path in binaries for name in source.findall(path.read_bytes())}
+
+    assert any(name.startswith("tokio-") for name in linked)
+    assert {name for name in linked if not list(crates.glob(f"{name}/*"))} == set()
+    [own] = (path.read_text() for path in crates.glob("obstore-*/*"))
+    assert "Apache License" in own
+    assert "Fusee" not in own
 
 
 def test_the_root_has_no_python_and_no_shell(machine):
