@@ -10,6 +10,7 @@
 
 import { realProcess, setImmediate } from "../timers.js";
 import { places, sharedInProcess } from "./async-context.js";
+import { beginWatch, endWatch } from "./unrecorded.js";
 
 type Emit = (this: unknown, name: string | symbol, ...given: unknown[]) => boolean;
 
@@ -69,6 +70,7 @@ export function isolated<T>(
     let running: Promise<void>;
     const close = () => {
       guard.report = undefined;
+      endWatch();
       try {
         resolve(after(unhandled));
       } catch (error) {
@@ -78,6 +80,7 @@ export function isolated<T>(
     // Node runs these two with no other callback between them.
     setImmediate(() => {
       wrapEmit();
+      beginWatch();
       guard.report = (reason) => void unhandled.push(reason);
       running = code().then(() => {
         hasEnded = true;
