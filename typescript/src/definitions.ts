@@ -1,6 +1,7 @@
 /** Definitions: the named and typed things that workflow code and its callers share. */
 
 import type { ErrorClass } from "./failures.js";
+import { declared } from "./json-schemas.js";
 import { checkOptions, type Duration, type Queue, type StepOptions } from "./options.js";
 import type { Schema } from "./schema.js";
 import type { StepContext } from "./steps/attempt.js";
@@ -145,7 +146,7 @@ export function remoteStep<Input = void, Output = void>(
 
 /** Defines a signal: a message to a run. */
 export function signal<Value = void>(name: string, options: Checked<Value> = {}): Signal<Value> {
-  return { ...named("signal", name), schema: schemaOf("signal", options) };
+  return declared({ ...named("signal", name), schema: schemaOf("signal", options) });
 }
 
 /** Defines a query, which reads the state of a run. */
@@ -153,7 +154,7 @@ export function query<Input, Output>(
   name: string,
   options: Checked<Input> = {},
 ): Query<Input, Output> {
-  return { ...named("query", name), schema: schemaOf("query", options) };
+  return declared({ ...named("query", name), schema: schemaOf("query", options) });
 }
 
 /** Defines an update, which changes a run and returns a result. */
@@ -161,7 +162,7 @@ export function update<Input, Output>(
   name: string,
   options: Checked<Input> = {},
 ): Update<Input, Output> {
-  return { ...named("update", name), schema: schemaOf("update", options) };
+  return declared({ ...named("update", name), schema: schemaOf("update", options) });
 }
 
 /** Defines a stream, which carries items from a run to its readers. */

@@ -4,6 +4,7 @@ import { Client } from "./client/client.js";
 import type { AnyWorkflow } from "./definitions.js";
 import { ConfigError } from "./errors.js";
 import { type HostOptions, Session } from "./host/session.js";
+import { schemasOf } from "./json-schemas.js";
 import {
   checkOptions,
   type Duration,
@@ -55,7 +56,8 @@ function checkOpen(options: EngineOptions): void {
 export async function openSession(options: EngineOptions, more: object = {}): Promise<Session> {
   checkOpen(options);
   const { dir, config, settings, queues, limits, workflows } = options;
-  const open = { dir, config, settings, ...wireOptions({ queues, limits }), ...more };
+  const schemas = workflows ? schemasOf(workflows) : undefined;
+  const open = { dir, config, settings, schemas, ...wireOptions({ queues, limits }), ...more };
   const session = new Session(options, workflows, open);
   await session.ready.promise;
   return session;

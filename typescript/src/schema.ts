@@ -127,7 +127,7 @@ function gives(schema: Schema<unknown>, value: unknown, result: unknown, path: P
   }
 }
 
-function accepts(schema: Schema<unknown> | undefined, value: unknown): boolean {
+export function accepts(schema: Schema<unknown> | undefined, value: unknown): boolean {
   try {
     check(schema, value, "");
     return true;
