@@ -18,9 +18,9 @@ _PUBLIC_DOMAIN = "blessing"
 _INTRODUCTION = """\
 This folder has the licence files of each component, as its package ships them. A file named
 *.cyclonedx.json lists a package's Rust libraries, with their authors and licences. The folder
-crates has the licence files of those libraries. If a crate offers the Apache License 2.0, and has no
-such file or is not from Rust's registry, its folder has the standard text of that licence. The same
-holds for Rust's standard library.
+crates has the licence files of those libraries. If a crate offers the Apache License 2.0, and has
+no such file or is not from Rust's registry, its folder has the standard text of that licence. The
+same holds for Rust's standard library.
 
 The binaries are stripped of symbols, and the path of their installation is replaced. Otherwise the
 components are unchanged. conda-forge's recipe of a package names its source code, and PyPI has the

@@ -47,7 +47,9 @@ _REQUIRED = {
         "name workflow when overlap isPaused nextAt running waiting started failedStarts"
         " lastStatus input upcoming runningIds recentIds startError"
     ),
-    "QueueInfo": "name concurrency concurrencyPerKey rate maxWaiting isPaused waiting running admitted",
+    "QueueInfo": (
+        "name concurrency concurrencyPerKey rate maxWaiting isPaused waiting running admitted"
+    ),
     "LimitInfo": "name kind size inUse waiting granted",
     "ChildInfo": "id ordinal",
     "Branch": "depth id ordinal run",
