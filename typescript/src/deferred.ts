@@ -11,8 +11,10 @@ export function deferred<T>(): Deferred<T> {
   const parts = {} as Deferred<T>;
   parts.promise = new Promise<T>((resolve, reject) => {
     parts.resolve = resolve;
-    parts.reject = reject;
+    parts.reject = (error) => {
+      parts.promise.catch(() => {});
+      reject(error);
+    };
   });
-  parts.promise.catch(() => {});
   return parts;
 }

@@ -53,8 +53,9 @@ export function traceHeaders(): Headers {
 
 /** Calls `code` with the trace context of the headers active, so that its spans become part of it. */
 export function inTrace<T>(headers: Readonly<Headers>, code: () => T): T {
+  if (Object.keys(headers).length === 0) return code();
   const { context, propagation } = registered();
-  if (!context || !propagation || Object.keys(headers).length === 0) return code();
+  if (!context || !propagation) return code();
   let parent: unknown;
   try {
     parent = propagation.extract(context.active(), headers, GETTER);

@@ -92,10 +92,11 @@ export class Attempt implements StepContext {
   /** The newest details whose earlier items the engine has all taken. */
   newestDetails: Json | undefined;
   isClosing = false;
+  /** An async context may outlive the attempt, so it refers only to this part. */
+  readonly life = { hasEnded: false };
 
   readonly #reporter: Reporter;
   #controller: AbortController | undefined;
-  #hasEnded = false;
   #isHeartbeatDue = false;
   #isBeating = false;
   #items: Item[] = [];
@@ -171,7 +172,7 @@ export class Attempt implements StepContext {
 
   /** Like `write`, for an item in its stored form. */
   takeItem(item: Item): Promise<void> {
-    if (this.#hasEnded) throw new StepCancelled(`the attempt of step ${this.key} has ended`);
+    if (this.life.hasEnded) throw new StepCancelled(`the attempt of step ${this.key} has ended`);
     if (this.#writeError) throw this.#writeError;
     checkBacklog(this.#items.length);
     this.#items.push(item);
@@ -190,7 +191,7 @@ export class Attempt implements StepContext {
   /** Sends the newest heartbeat after each short gap, so that a tight loop floods nothing. */
   async #beat(): Promise<void> {
     this.#isBeating = true;
-    while (this.#isHeartbeatDue && !this.#hasEnded) {
+    while (this.#isHeartbeatDue && !this.life.hasEnded) {
       this.#isHeartbeatDue = false;
       await this.#reporter.heartbeat(this.newestDetails);
       await new Promise((resolve) => setTimeout(resolve, HEARTBEAT_GAP_MS).unref());
@@ -231,7 +232,7 @@ export class Attempt implements StepContext {
     } catch (thrown) {
       outcome = { thrown };
     }
-    this.#hasEnded = true;
+    this.life.hasEnded = true;
     if (this.#writing) await this.#writing;
     // A step whose items are lost must not count as a success.
     return this.#writeError && "value" in outcome ? { thrown: this.#writeError } : outcome;

@@ -178,6 +178,7 @@ export class Context<Input = never> {
 
   /** Returns a step's options with those of a call. One that is `undefined` is not given. */
   #overridden(own: StepOptions, given: StepOptions): StepOptions {
+    if (own && Object.keys(given).length === 0) return own;
     const merged: Record<string, unknown> = { ...own, ...given };
     const erased = Object.entries(own ?? {}).filter(([name, value]) => {
       return value !== undefined && merged[name] === undefined;

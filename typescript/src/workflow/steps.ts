@@ -1,6 +1,6 @@
 /** The functions of a run's steps, and what `ctx` knows while one of them runs. */
 
-import type { StepContext } from "../steps/attempt.js";
+import type { Attempt, StepContext } from "../steps/attempt.js";
 import { inTrace } from "../tracing.js";
 import { bound, type Place, places } from "./async-context.js";
 
@@ -12,12 +12,16 @@ export type StepCode = (input: unknown, s: StepContext) => unknown;
  */
 class StepPlace implements Place {
   declare readonly report: undefined;
-  isRunning = true;
 
   constructor(
     readonly run: symbol,
     readonly key: string,
+    private readonly life: Attempt["life"],
   ) {}
+
+  get isRunning(): boolean {
+    return !this.life.hasEnded;
+  }
 }
 
 export class StepCodes {
@@ -28,13 +32,10 @@ export class StepCodes {
   /** Keeps the function of an operation, together with the async context of its call. */
   add(id: number, code: StepCode): void {
     const run = this.#run;
-    const call: StepCode = async (input, s) => {
-      const place = new StepPlace(run, s.key);
-      try {
-        return await places.run(place, () => inTrace(s.trace, () => code(input, s)));
-      } finally {
-        place.isRunning = false;
-      }
+    const call: StepCode = (input, s) => {
+      places.enterWith(new StepPlace(run, s.key, (s as Attempt).life));
+      // The query of an ORM begins only in `then`, which must see this context too.
+      return inTrace(s.trace, () => Promise.resolve(code(input, s)));
     };
     this.#codes.set(id, bound(call));
   }

@@ -31,7 +31,7 @@ export class ThreadContext implements StepContext {
   readonly headers: Record<string, string>;
   readonly trace: Record<string, string>;
 
-  readonly #state: Int32Array;
+  #state: Int32Array;
   readonly #post: (message: FromThread) => void;
   #controller: AbortController | undefined;
   #isAborted = false;
@@ -43,13 +43,13 @@ export class ThreadContext implements StepContext {
   #room: Deferred<void> | undefined;
   #writeError: Error | undefined;
 
-  constructor(job: Job, post: (message: FromThread) => void) {
+  constructor(job: Job, state: Int32Array, post: (message: FromThread) => void) {
     this.key = job.key;
     this.attempt = job.attempt;
     this.details = decode(job.details);
     this.headers = job.headers ?? {};
     this.trace = job.trace ?? {};
-    this.#state = job.state;
+    this.#state = state;
     this.#post = post;
   }
 
@@ -113,6 +113,7 @@ export class ThreadContext implements StepContext {
   end(): void {
     this.#beat();
     this.#hasEnded = true;
+    this.#state = this.#state.slice(); // The shared memory passes to the next attempt.
     this.#room?.resolve();
   }
 

@@ -13,6 +13,8 @@ export interface ThreadData {
   isFuseeStepThread: true;
   /** The room for an error's stack and fields, if it is not that of the host protocol. */
   failureBytes: number | undefined;
+  /** The shared memory, which the pool clears for each attempt. */
+  state: Int32Array;
 }
 
 /**
@@ -35,7 +37,6 @@ export interface Job extends AttemptCall {
   module: string;
   step: string;
   input: Json;
-  state: Int32Array;
 }
 
 export type ToThread =

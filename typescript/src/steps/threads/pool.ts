@@ -53,7 +53,7 @@ interface Task {
  */
 export class ThreadPool {
   readonly size: number;
-  readonly #data: ThreadData;
+  readonly #failureBytes: number | undefined;
   readonly #threads = new Set<StepThread>();
   readonly #waiting = new Set<Task>();
   #isClosed = false;
@@ -63,16 +63,24 @@ export class ThreadPool {
       throw new ConfigError(`threads must be a whole number from 0 to ${THREADS_MAX}, not ${size}`);
     }
     this.size = size;
-    this.#data = { isFuseeStepThread: true, failureBytes };
+    this.#failureBytes = failureBytes;
   }
 
   /** Returns what the step's function returns in a thread, or throws a copy of its error. */
   async run(module: string, step: string, input: unknown, attempt: Attempt): Promise<unknown> {
-    const state = new Int32Array(new SharedArrayBuffer(STATE_BYTES));
     const { key, headers, trace, until } = attempt;
-    const call = { key, attempt: attempt.attempt, headers, trace, until, state };
-    const values = { input: encode(input, "input"), details: encode(attempt.details) };
-    const job: Job = { type: "job", module, step, ...call, ...values };
+    const job: Job = {
+      type: "job",
+      module,
+      step,
+      key,
+      attempt: attempt.attempt,
+      headers,
+      trace,
+      until,
+      input: encode(input, "input"),
+      details: attempt.details === undefined ? undefined : encode(attempt.details),
+    };
     const task: Task = { job, attempt, ending: deferred() };
     attempt.onInterrupt = () => {
       this.#waiting.delete(task);
@@ -110,7 +118,7 @@ export class ThreadPool {
   #freeThread(): StepThread | undefined {
     for (const thread of this.#threads) if (thread.isFree) return thread;
     if (this.#threads.size >= this.size) return undefined;
-    const thread: StepThread = new StepThread(this.#data, (hasExited) => {
+    const thread: StepThread = new StepThread(this.#failureBytes, (hasExited) => {
       if (hasExited) this.#threads.delete(thread);
       this.#dispatch();
     });
@@ -129,6 +137,7 @@ function threadProgram(): string {
 /** The main thread's side of one step thread. */
 class StepThread {
   readonly #worker: Worker;
+  readonly #state = new Int32Array(new SharedArrayBuffer(STATE_BYTES));
   readonly #onFree: (hasExited: boolean) => void;
   #task: Task | undefined;
   /** Why an item of the present task was not written. */
@@ -138,8 +147,9 @@ class StepThread {
   /** The uncaught error for which Node ends the thread. */
   #crash: unknown;
 
-  constructor(workerData: ThreadData, onFree: (hasExited: boolean) => void) {
+  constructor(failureBytes: number | undefined, onFree: (hasExited: boolean) => void) {
     this.#onFree = onFree;
+    const workerData: ThreadData = { isFuseeStepThread: true, failureBytes, state: this.#state };
     this.#worker = new Worker(threadProgram(), { workerData, name: "fusee step" })
       .on("message", (message) => this.#receive(message))
       .on("error", (error) => {
@@ -155,11 +165,12 @@ class StepThread {
 
   begin(task: Task): void {
     const { attempt, job } = task;
+    this.#state.fill(0);
     this.#post(job);
     this.#task = task;
     attempt.onInterrupt = () => {
-      Atomics.store(job.state, STOPPED, Number(attempt.isStopped));
-      Atomics.store(job.state, CLOSING, Number(attempt.isClosing));
+      Atomics.store(this.#state, STOPPED, Number(attempt.isStopped));
+      Atomics.store(this.#state, CLOSING, Number(attempt.isClosing));
       this.#post({ type: "news" });
       if (attempt.isStopped) this.#killLater();
     };
@@ -209,7 +220,8 @@ class StepThread {
     if (this.#writeError) return;
     try {
       await task.attempt.takeItem(item);
-      const taken = Atomics.add(task.job.state, TAKEN, 1) + 1;
+      if (task !== this.#task) return;
+      const taken = Atomics.add(this.#state, TAKEN, 1) + 1;
       if (taken % ITEMS_PER_NEWS === 0) this.#post({ type: "news" });
     } catch (error) {
       this.#writeError = error as Error;
@@ -220,9 +232,9 @@ class StepThread {
   #release(): void {
     clearTimeout(this.#killTimer);
     if (this.#task) {
-      const { attempt, job } = this.#task;
+      const { attempt } = this.#task;
       attempt.onInterrupt = undefined;
-      attempt.hasSeenClosing ||= Atomics.load(job.state, SEEN_CLOSING) === 1;
+      attempt.hasSeenClosing ||= Atomics.load(this.#state, SEEN_CLOSING) === 1;
     }
     this.#task = this.#writeError = this.#killTimer = undefined;
   }

@@ -20,7 +20,7 @@ import {
 import { exportedStep } from "./modules.js";
 
 const port = parentPort as MessagePort;
-const { failureBytes } = workerData as ThreadData;
+const { failureBytes, state } = workerData as ThreadData;
 let current: ThreadContext | undefined;
 
 const post = (message: FromThread): void => port.postMessage(message);
@@ -30,7 +30,7 @@ async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
   try {
     const { code, schema } = await exportedStep(job.module, job.step);
     const input = check(schema, decode(job.input), "input");
-    if (Atomics.load(job.state, STOPPED) || Atomics.load(job.state, CLOSING)) {
+    if (Atomics.load(state, STOPPED) || Atomics.load(state, CLOSING)) {
       throw new StepCancelled(`step ${job.key} has stopped waiting for a thread`);
     }
     // After `until`, another engine may own the run, so the function must not begin here.
@@ -48,7 +48,7 @@ async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
 port.on("message", async (message: ToThread) => {
   switch (message.type) {
     case "job": {
-      current = new ThreadContext(message, post);
+      current = new ThreadContext(message, state, post);
       const ending = await endingOf(message, current);
       current.end();
       current = undefined;
