@@ -20,7 +20,7 @@ from fusee.base.addresses import split_address
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.server import Server
 from fusee.testing import Replayer
-from tests.compat import level_4_runs, level_5_runs, level_6_runs
+from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs
 from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
 from tests.support.aio import in_loop
@@ -202,6 +202,12 @@ async def test_the_runs_of_level_6_finish(stored, kind):
     key = level_4_runs.KEY if kind == "encrypted-6" else None
     async with Engine.open(stored / kind, workflows=level_6_runs.WORKFLOWS, key=key) as engine:
         await level_6_runs.check_runs_finish(engine)
+
+
+@from_version(6)
+@pytest.mark.real
+def test_the_run_of_a_host_keeps_its_digits_and_the_fields_of_its_error(stored):
+    hosted_runs.check_run_finishes(stored / "hosted-6")
 
 
 @from_version(6)
