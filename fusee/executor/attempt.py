@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from fusee.api.run_options import read_only_headers
-from fusee.base.errors import EngineStopped, StepCancelled
+from fusee.base.errors import EngineStopped, StepCancelled, StepFailed
 from fusee.base.exits import on_error
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
@@ -280,6 +280,8 @@ def is_caused_by_shutdown(error: BaseException | None) -> bool:
     for _ in range(ERROR_CHAIN_MAX):
         if isinstance(error, GeneratorExit | EngineStopped):
             return True
+        if isinstance(error, StepFailed) and error.type == EngineStopped.__name__:
+            return True  # A host's program has passed it on.
         if isinstance(error, BaseExceptionGroup):
             members: tuple[BaseException, ...] = cast("Any", error).exceptions
             return any(map(is_caused_by_shutdown, members))

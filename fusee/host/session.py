@@ -47,6 +47,11 @@ LOGGER = logger("fusee")
 _CHECK_S = 0.2
 """How often the host looks whether its engine has stopped."""
 _NEVER_S = 1e12
+_SIGNALS_OF_THE_PROGRAM = (
+    *(signal.SIGINT, signal.SIGTERM, signal.SIGHUP),
+    *(signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2),
+)
+"""A terminal, a supervisor or a file watcher sends these to both processes."""
 
 
 class _Version(msgspec.Struct):
@@ -56,7 +61,7 @@ class _Version(msgspec.Struct):
 def serve() -> None:
     """Serve the parent process on the standard input and output, and then end this process."""
     become_host()
-    for number in (signal.SIGINT, signal.SIGTERM):  # A terminal or a supervisor signals both.
+    for number in _SIGNALS_OF_THE_PROGRAM:
         signal.signal(number, signal.SIG_IGN)
     output = os.dup(1)
     os.dup2(2, 1)  # What a library prints must not reach the program.

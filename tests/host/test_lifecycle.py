@@ -12,7 +12,7 @@ import pytest
 import fusee
 from cluster.local.ports import free_ports
 from tests.host.conftest import held
-from tests.host.driver import HANG_S, Stopped, Until, clock_ms
+from tests.host.driver import HANG_S, Failure, Stopped, Until, clock_ms
 from tests.support.probes import probe
 from tests.support.waiting import wait_until
 
@@ -169,13 +169,16 @@ def test_python_continues_a_hosted_run_and_writes_the_same_journal(open_host, tm
 
 @pytest.mark.slow
 def test_signals_leave_the_drain_to_the_program(open_host, tmp_path):
-    began, release = threading.Barrier(4), threading.Event()
+    began, release = threading.Barrier(5), threading.Event()
 
     def work(kind, attempt):
         if release.is_set():
             return "again"
         began.wait(HANG_S)
         assert (attempt.stop if kind == "stubborn" else attempt.closing).wait(HANG_S)
+        if kind == "calls":
+            _, refusal = program.ask("call", method="GET", path="/count")
+            raise Failure({"type": "Wrapped", "message": "no count", "cause": refusal["error"]})
         if kind != "finishes":
             raise Stopped
         return "drained"
@@ -183,21 +186,21 @@ def test_signals_leave_the_drain_to_the_program(open_host, tmp_path):
     async def flow(ctx, kind):
         return await ctx.step("work", work, kind)
 
-    kinds = ("finishes", "gives-up", "stubborn")
+    kinds = ("finishes", "gives-up", "stubborn", "calls")
     program = open_host([flow], dir=str(tmp_path))
     for kind in kinds:
         program.start(flow, kind, kind)
     began.wait(HANG_S)
 
-    program.process.send_signal(signal.SIGINT)
-    program.process.send_signal(signal.SIGTERM)
-    assert program.call("GET", "/count")["total"] == 3
+    for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"):
+        program.process.send_signal(signal.Signals[name])
+    assert program.call("GET", "/count")["total"] == 4
     assert program.close(drain=3) == 0
     assert program.news.get() == {"type": "closed"}
 
     release.set()
     program = open_host([flow], dir=str(tmp_path))
-    assert [program.result(kind) for kind in kinds] == ["drained", "again", "again"]
+    assert [program.result(kind) for kind in kinds] == ["drained", "again", "again", "again"]
 
 
 async def waiter(ctx):
