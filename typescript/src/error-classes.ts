@@ -89,6 +89,17 @@ export function registeredNameOf(error: Error): string | undefined {
   return names.get(error.constructor?.prototype);
 }
 
+/** Returns the name of the nearest class of an error that is registered or standard, except `Error`. */
+export function knownBaseOf(error: Error): string | undefined {
+  for (const prototype of prototypesOf(error)) {
+    const builtin = builtinOf(prototype);
+    if (builtin) return builtin !== "Error" && standard.has(builtin) ? builtin : undefined;
+    const identity = identities.get(prototype);
+    if (identity !== undefined) return identity.replace("fusee\0", "");
+  }
+  return undefined;
+}
+
 export function registeredClass(name: string): ErrorClass | undefined {
   return registeredHere.get(name) ?? registeredAnywhere.get(name);
 }

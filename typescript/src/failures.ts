@@ -2,6 +2,7 @@
 
 import {
   type ErrorClass,
+  knownBaseOf,
   registeredClass,
   registeredNameOf,
   standardClass,
@@ -44,12 +45,18 @@ const DATA_BYTES_MAX = 63 * 1024;
 /** Of a step worker's error, it keeps 32 KiB for the stack and the fields together. */
 export const TRACEBACK_BYTES_MAX = 31 * 1024;
 const TEXT_MAX = 16_384;
-const FIELDS_MAX = 65_536;
+/** The field that names the nearest known base of a class that is not known itself. */
+const BASE = "$base";
 /** Precedes the fields of an error in the traceback of the step protocol, which has no other place. */
 const DATA_MARK = "\nData: ";
 /** In such a traceback, this line before the fields stands for `exact`. */
 const EXACT_MARK = "\nExact data";
-const CREDENTIAL = /auth|cookie|credential|key$|passw|secret|token/i;
+const CREDENTIAL = /auth(?!or(?!i[sz]))|cookie|credential|key$|passw|secret|token/i;
+
+function maybeCredential(name: string, value: unknown): boolean {
+  const isCount = typeof value === "number" && /tokens/i.test(name);
+  return CREDENTIAL.test(name) && typeof value !== "boolean" && !isCount;
+}
 
 const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
 
@@ -68,7 +75,7 @@ function partOf(thrown: unknown, depth: number, room: Room): Failure {
   try {
     if (isError(thrown)) return recorded(thrown, depth, room);
     const isRecord = typeof thrown === "object" && thrown !== null && !(Symbol.iterator in thrown);
-    const data = isRecord ? fieldsOf(thrown, false) : undefined;
+    const data = isRecord ? fieldsOf(thrown, false, room.bytes) : undefined;
     return { type: "Error", message: shortened(describe(thrown)), data };
   } catch {
     return { type: "Error", message: "an error whose name, message or cause cannot be read" };
@@ -78,9 +85,14 @@ function partOf(thrown: unknown, depth: number, room: Room): Failure {
 function recorded(thrown: Error, depth: number, room: Room): Failure {
   const known = registeredNameOf(thrown);
   const type = known ?? (shortened(thrown.name) || "Error");
-  const data = fieldsOf(thrown, known !== undefined);
+  const base = known ?? knownBaseOf(thrown);
+  const isRegistered = known !== undefined || (base !== undefined && !standardClass(base));
+  const hasOneRoom = room.bytes === TRACEBACK_BYTES_MAX;
+  let stack = thrown.stack === undefined ? undefined : shortened(thrown.stack);
+  if (hasOneRoom) stack &&= Buffer.from(stack).toString("utf8", 0, room.bytes / 2);
+  const data = fieldsOf(thrown, isRegistered, room.bytes - (hasOneRoom ? sizeOf([stack]) : 0));
+  if (base !== undefined && base !== type) data[BASE] = base;
   if (thrown.name !== type) data.name = shortened(thrown.name);
-  const stack = thrown.stack === undefined ? undefined : shortened(thrown.stack);
   if (isAggregateError(thrown) && Array.isArray(thrown.errors)) {
     const kept = thrown.errors.slice(0, depth < CAUSES_MAX ? room.members : 0);
     room.members -= kept.length;
@@ -95,7 +107,7 @@ function recorded(thrown: Error, depth: number, room: Room): Failure {
     message: shortened(thrown.message),
     stack,
     data: hasData ? data : undefined,
-    exact: (hasData && known !== undefined) || undefined,
+    exact: (hasData && isRegistered) || undefined,
     cause: hasCause ? partOf(thrown.cause, depth + 1, room) : undefined,
   };
 }
@@ -132,9 +144,8 @@ function describe(thrown: unknown): string {
 }
 
 /** The errors of libraries often hold a request with its credentials, so they keep only scalars. */
-function fieldsOf(error: object, isRegistered: boolean): Record<string, Json> {
+function fieldsOf(error: object, isRegistered: boolean, bytes: number): Record<string, Json> {
   const fields: Record<string, Json> = {};
-  let room = FIELDS_MAX;
   const getters = isRegistered
     ? privateGetters(error).filter((name) => !CREDENTIAL.test(name))
     : [];
@@ -143,15 +154,22 @@ function fieldsOf(error: object, isRegistered: boolean): Record<string, Json> {
     try {
       const value: unknown = Reflect.get(error, name);
       const isScalar = typeof value !== "object" || value === null;
-      if (!isRegistered && (!isScalar || CREDENTIAL.test(name))) continue;
-      const json = encode(value);
-      const size = JSON.stringify(json).length;
-      if (size > room) continue;
-      room -= size;
-      fields[name.toWellFormed()] = json;
+      if (!isRegistered && (!isScalar || maybeCredential(name, value))) continue;
+      fields[name.toWellFormed()] = encode(value);
     } catch {
       // A field that cannot be stored must not hide the error itself.
     }
+  }
+  // The largest fields go first, so that a response's body does not displace its status.
+  let excess = sizeOf(fields) - bytes;
+  const sizes = Object.entries(fields).map(([name, json]) => ({
+    name,
+    size: sizeOf(name) + sizeOf(json),
+  }));
+  for (const { name, size } of sizes.sort((a, b) => b.size - a.size)) {
+    if (excess <= 0) break;
+    delete fields[name];
+    excess -= size;
   }
   return fields;
 }
@@ -189,7 +207,12 @@ export function withoutFrames<T extends Error>(error: T): T {
 export function errorOf(failure: Failure): Error {
   const { type, message, stack, data, cause } = withoutTraceback(failure);
   const error = new Error(message, cause ? { cause: errorOf(cause) } : undefined);
-  const errorClass = registeredClass(type) ?? standardClass(type);
+  const { [BASE]: base, ...fields } = (data ?? {}) as Record<string, Json>;
+  const classOf = (name: string) => registeredClass(name) ?? standardClass(name);
+  // A subclass that sets no name has the type "Error".
+  const className =
+    typeof base === "string" && (type === "Error" || !classOf(type)) && classOf(base) ? base : type;
+  const errorClass = classOf(className);
   if (errorClass) Object.setPrototypeOf(error, errorClass.prototype);
   const define = (name: string, value: unknown, enumerable: boolean) =>
     Object.defineProperty(error, name, { value, enumerable, writable: true, configurable: true });
@@ -198,14 +221,14 @@ export function errorOf(failure: Failure): Error {
   const whole = stack?.startsWith(" ") ? `${type}: ${message}\n${stack}` : stack;
   define("stack", whole ?? `${type}: ${message}`, false);
   const members = inherited(error);
-  for (const [name, value] of Object.entries(data ?? {})) {
+  for (const [name, value] of Object.entries(fields)) {
     if (name === "errors" && isAggregateError(error)) {
       define(name, (value as unknown as Failure[]).map(errorOf), false);
     } else {
       define(name, decode(value), name !== "name" && !members.get(name)?.get);
     }
   }
-  if (registeredClass(type)) explainPrivateFields(error);
+  if (registeredClass(className)) explainPrivateFields(error);
   return error;
 }
 
