@@ -66,16 +66,20 @@ export async function openSession(options: EngineOptions, more: object = {}): Pr
 export class Engine extends Client {
   readonly #session: Session;
   #isClosing = false;
+  #isWatched = false;
 
   protected constructor(session: Session, { handleSignals = true }: EngineOptions) {
     super(session.calls);
     this.#session = session;
+    session.stopped.promise.catch(({ message }) => {
+      if (!this.#isWatched) console.error(`fusee: no run goes on, because ${message}`);
+    });
     if (!handleSignals) return;
     const release = drainOnSignal(() => {
       session.calls.isInterrupted = true;
       return this.close();
     });
-    this.stopped.then(release, release);
+    session.stopped.promise.then(release, release);
   }
 
   /** Opens an engine, which continues its open runs. It keeps the process alive until `close`. */
@@ -85,6 +89,7 @@ export class Engine extends Client {
 
   /** Resolves when the engine has closed. Rejects with `EngineStopped` if its host has died. */
   get stopped(): Promise<void> {
+    this.#isWatched = true;
     return this.#session.stopped.promise;
   }
 
@@ -99,7 +104,7 @@ export class Engine extends Client {
     if (!this.#isClosing) this.#session.host.send({ type: "close", drain });
     this.#isClosing = true;
     // Its calls and `stopped` report the host's death, but only this call knows of a bad `drain`.
-    await this.stopped.catch(({ cause }) => {
+    await this.#session.stopped.promise.catch(({ cause }) => {
       if (drain !== undefined && cause?.name === "ValueError") throw cause;
     });
   }

@@ -2,10 +2,10 @@
 
 import { nameOf, type Stream } from "../definitions.js";
 import { Backlogged, PayloadTooLarge, StepCancelled } from "../errors.js";
-import { setTimeout } from "../timers.js";
+import { clearTimeout, setTimeout } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import type { ThreadPool } from "./threads/pool.js";
-import type { Verdict } from "./verdict.js";
+import { isShutdown, type Verdict } from "./verdict.js";
 
 /** What a step's function knows about its attempt. */
 export interface StepContext {
@@ -57,6 +57,8 @@ export type Outcome = { value: unknown } | { thrown: unknown };
 export class Expired extends Error {}
 
 export const HEARTBEAT_GAP_MS = 20;
+/** The effect of a shutdown can reach a function this long before the news of it. */
+const SHUTDOWN_NEWS_MS = 1000;
 const DETAILS_BYTES_MAX = 16 * 1024;
 /** The host protocol allows this many writes without an answer. */
 const BATCH_ITEMS_MAX = 100;
@@ -224,6 +226,14 @@ export class Attempt implements StepContext {
     return this.#items.splice(0, end < 0 ? this.#items.length : end);
   }
 
+  async #awaitClose(): Promise<void> {
+    if (this.isClosing || this.isStopped) return;
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, SHUTDOWN_NEWS_MS);
+      this.onInterrupt = () => resolve(clearTimeout(timer));
+    });
+  }
+
   /** Calls the function, waits until its items are written, and returns how it has ended. */
   async run(code: (s: StepContext) => unknown): Promise<Outcome> {
     let outcome: Outcome;
@@ -234,6 +244,7 @@ export class Attempt implements StepContext {
     }
     this.life.hasEnded = true;
     if (this.#writing) await this.#writing;
+    if ("thrown" in outcome && isShutdown(outcome.thrown)) await this.#awaitClose();
     // A step whose items are lost must not count as a success.
     return this.#writeError && "value" in outcome ? { thrown: this.#writeError } : outcome;
   }

@@ -1,6 +1,12 @@
 /** What the error of a step's function means for its attempt, as data that can leave a thread. */
 
-import { NonRetryable, PayloadMismatch, RetryAfter, StepCancelled } from "../errors.js";
+import {
+  EngineStopped,
+  NonRetryable,
+  PayloadMismatch,
+  RetryAfter,
+  StepCancelled,
+} from "../errors.js";
 import { errorOf, type Failure, failureOf } from "../failures.js";
 import { isError } from "../realms.js";
 
@@ -8,12 +14,39 @@ export interface Verdict {
   failure: Failure;
   nonRetryable: boolean;
   retryAfter: string | undefined;
-  /** Whether a function throws such an error when it obeys its signal. */
+  /** Whether a function throws such an error when it obeys its signal, or when a shutdown hits it. */
   isAbort: boolean;
 }
 
 /** A copy of an error lacks the base classes of an unregistered one, so its verdict stays with it. */
 const ofCopies = new WeakMap<object, Verdict>();
+
+const CAUSES_MAX = 8;
+/** The exit codes of a shell whose command has got Ctrl-C or SIGTERM. */
+const SIGNAL_CODES = [130, 143];
+
+function hasCause(thrown: unknown, matches: (error: Error) => boolean, depth = 0): boolean {
+  try {
+    if (!isError(thrown) || depth > CAUSES_MAX) return false;
+    return matches(thrown) || hasCause(thrown.cause, matches, depth + 1);
+  } catch {
+    return false; // A getter of the error has thrown.
+  }
+}
+
+/** Returns whether a closing engine has refused a call, or the program's signal has hit a child process. */
+export function isShutdown(thrown: unknown): boolean {
+  return hasCause(thrown, (error) => {
+    // These are the fields of `node:child_process` and of execa.
+    const { signal, code, status, exitCode, killed, timedOut } = Object(error);
+    const isSignalled =
+      signal === "SIGINT" ||
+      signal === "SIGTERM" ||
+      ("stderr" in error && SIGNAL_CODES.includes(exitCode ?? status ?? code));
+    const isOwnTimeout = killed || timedOut || code === "ETIMEDOUT";
+    return error instanceof EngineStopped || (isSignalled && !isOwnTimeout);
+  });
+}
 
 /** `bytes` is the room for the error's stack and fields. */
 export function verdictOf(thrown: unknown, bytes?: number): Verdict {
@@ -22,7 +55,9 @@ export function verdictOf(thrown: unknown, bytes?: number): Verdict {
       failure: failureOf(thrown, bytes),
       nonRetryable: thrown instanceof NonRetryable || thrown instanceof PayloadMismatch,
       retryAfter: thrown instanceof RetryAfter ? thrown.delay : undefined,
-      isAbort: thrown instanceof StepCancelled || (isError(thrown) && thrown.name === "AbortError"),
+      isAbort:
+        isShutdown(thrown) ||
+        hasCause(thrown, (one) => one instanceof StepCancelled || one.name === "AbortError"),
     }
   );
 }
