@@ -13,6 +13,7 @@ export interface Call {
   /** Whether the route waits for something. A longer wait than the engine's is a series of calls. */
   waits?: boolean;
   body?: unknown;
+  headers?: Record<string, string>;
   /** Makes the call safe to repeat. A POST without one gets a new key. */
   key?: string | undefined;
   signal?: AbortSignal | undefined;
@@ -70,23 +71,29 @@ export class Api {
   }
 }
 
+/** An ID from a database or a request is often a number. */
+function keyOf(given: unknown): string {
+  const key = String(given);
+  if (/^[!-~]([ -~]*[!-~])?$/.test(key) && (key === given || !key.startsWith("[object ")))
+    return key;
+  throw new TypeError(`the ID of a call must be printable ASCII, not ${JSON.stringify(key)}`);
+}
+
 function requestOf(
   method: string,
   route: string,
-  { query = {}, waits, body, key, signal }: Call,
+  { query = {}, waits, body, headers, key: given, signal }: Call,
 ): Request {
+  const key = given === undefined || given === null ? undefined : keyOf(given);
   const parameters = Object.entries(waits ? { ...query, wait: WAIT } : query)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
-  if (key !== undefined && !/^[!-~]([ -~]*[!-~])?$/.test(key)) {
-    throw new TypeError(`the ID of a call must be printable ASCII, not ${JSON.stringify(key)}`);
-  }
   return {
     method,
     path: parameters.length > 0 ? `${route}?${parameters.join("&")}` : route,
     headers:
       method === "POST"
-        ? { ...traceHeaders(), "idempotency-key": key ?? `generated-${randomUUID()}` }
+        ? { ...traceHeaders(), ...headers, "idempotency-key": key ?? `generated-${randomUUID()}` }
         : {},
     waits,
     body,

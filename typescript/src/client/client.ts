@@ -104,7 +104,9 @@ export class Client {
     update: Update<Value, Result>,
     ...rest: Arguments<NoInfer<Value>, StartOptions>
   ): Promise<{ run: StartedRun<Output>; result: Result }> {
-    const message = { update: { name: nameOf(update, "update"), value: messageOf(update, rest) } };
+    const message = {
+      update: { name: nameOf(update, "update"), value: messageOf(update, [rest[0]]) },
+    };
     const { run, result } = await this.#start(workflow, id, input, joining(rest[1]), message);
     return { run, result: decode(result) as Result };
   }
@@ -177,7 +179,9 @@ export class Client {
 
   /** Makes a `ctx.awaitCompletion` throw `CompletionFailed`. */
   async fail(token: string, message: string): Promise<void> {
-    await this.#api.call("POST", path`/completions/${token}/fail`, { body: { message } });
+    await this.#api.call("POST", path`/completions/${token}/fail`, {
+      body: { message: message?.toWellFormed?.() ?? message },
+    });
   }
 
   /** Reports that the work of a completion token continues. */

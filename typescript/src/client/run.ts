@@ -14,7 +14,7 @@ import { checkOptions, wireOptions } from "../options.js";
 import { type Schema, storable } from "../schema.js";
 import { sleep } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
-import { type Api, path, WAIT } from "./api.js";
+import { type Api, type Call, path, WAIT } from "./api.js";
 import type { JournalEntry, ResetResult, RunInfo, RunStatus, RunTree } from "./reports.js";
 
 /** Ends the caller's wait, as with `AbortSignal.timeout(5000)`. The run is not affected. */
@@ -107,6 +107,11 @@ export function messageOf(
   return given.length === 0 && value === undefined ? undefined : encode(value, where);
 }
 
+/** An older engine would pass the tag of `undefined` on to Python code, but it ignores this header. */
+function inputOf(body: Json | undefined): Call {
+  return body === undefined ? { headers: { "fusee-input": "undefined" } } : { body };
+}
+
 function signalOf(call: string, options: Abortable | undefined): AbortSignal | undefined {
   checkOptions(call, options, ["signal"]);
   return options?.signal;
@@ -163,7 +168,7 @@ export class Run<Output = unknown> {
   ): Promise<Result> {
     const route = this.#path + path`/queries/${nameOf(query, "query")}`;
     const signal = signalOf("query", rest[1]);
-    const call = { query: { run: this.ordinal }, body: messageOf(query, rest), signal };
+    const call = { query: { run: this.ordinal }, ...inputOf(messageOf(query, rest)), signal };
     return decode((await this.#api.call<{ result: Json }>("POST", route, call)).result) as Result;
   }
 
@@ -188,7 +193,7 @@ export class Run<Output = unknown> {
       {
         query: { run: this.ordinal },
         waits: true,
-        body: messageOf(update, rest),
+        ...inputOf(messageOf(update, rest)),
         key: rest[1]?.updateId,
         signal: rest[1]?.signal,
       },

@@ -2,7 +2,7 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { deferred } from "../deferred.js";
-import { EngineStopped, PayloadTooLarge } from "../errors.js";
+import { EncodeError, EngineStopped, PayloadTooLarge } from "../errors.js";
 import { setTimeout, whenSettled } from "../timers.js";
 import { parseJson } from "../values.js";
 import { cannotStart, hostCommand } from "./command.js";
@@ -12,6 +12,18 @@ const LAST_WORDS_MAX = 2000;
 const UNSENT_CHARACTERS_MAX = 64 * 1024;
 /** A process that the host has started may keep its pipes open after the host has ended. */
 const PIPES_GRACE_MS = 500;
+
+/** `JSON.stringify` escapes only half a surrogate pair in this way. */
+const BACKSLASH_OR_HALF_PAIR = /\\\\|(\\ud[89a-f]..)/g;
+
+/** Half a surrogate pair would end the host. A caller gets an error, and any other text is mended. */
+function wellFormed(line: string, message: ProgramMessage): string {
+  const mended = line.replace(BACKSLASH_OR_HALF_PAIR, (all, half) => (half ? "\ufffd" : all));
+  if (mended === line || !("id" in message)) return mended;
+  throw new EncodeError(
+    "a text of this call has half of a surrogate pair; call toWellFormed() on it",
+  );
+}
 
 export class HostProcess {
   readonly #child: ChildProcessWithoutNullStreams;
@@ -52,9 +64,10 @@ export class HostProcess {
     return this.#ended.promise;
   }
 
-  /** Queues a message, so that one write carries many. Throws `PayloadTooLarge`. */
+  /** Queues a message, so that one write carries many. Throws a `PayloadError`. */
   send(message: ProgramMessage): void {
-    const line = `${JSON.stringify(message)}\n`;
+    let line = `${JSON.stringify(message)}\n`;
+    if (line.includes("\\ud")) line = wellFormed(line, message);
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");
     }
