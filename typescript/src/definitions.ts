@@ -113,6 +113,11 @@ export function workflow<Input = void, Output = void>(
   if (typeof stopOnCancel !== "boolean") {
     throw new TypeError(`stopOnCancel must be true or false, not ${stopOnCancel}`);
   }
+  const holdOn = options.holdOn ?? [];
+  if (!Array.isArray(holdOn) || holdOn.some((one) => typeof one !== "function")) {
+    const text = `holdOn of the workflow ${name} must be a list of error classes; look for a circular import`;
+    process.emitWarning(text, "FuseeWarning");
+  }
   return { ...definition, version, schema, options, code };
 }
 

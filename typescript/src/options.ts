@@ -53,7 +53,7 @@ export interface StepOptions {
   limits?: readonly (Limit & { key?: string })[];
   /** The step has no side effect, so it starts without waiting for the disk. */
   readOnly?: boolean;
-  /** Whether a cancelled run waits for the running function. The default is `"wait"`. */
+  /** Whether the end of a cancelled run waits for the running function; its code never does. The default is `"wait"`. */
   onCancel?: "wait" | "try" | "abandon";
   /** A step worker of this pool runs the step. */
   pool?: string;

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isPromise } from "node:util/types";
 import { PayloadMismatch } from "./errors.js";
-import { encode, segment } from "./values.js";
+import { decode, encode, type Json, segment } from "./values.js";
 
 const ISSUES_MAX = 20;
 /** How many defaults of one value are tried one by one. Each trial checks the whole value. */
@@ -55,12 +55,14 @@ export function checkReceived<T>(schema: Schema<T> | undefined, value: unknown, 
  * Checks a value, and returns the form in which to store it. The run applies the schema to that.
  *
  * This is the schema's result, so that a default is drawn only once. If the schema would change or
- * refuse its own result, it is the value with only those defaults.
+ * refuse its own result, or that cannot be stored, it is the value with only those defaults.
  */
 export function storable(schema: Schema<unknown> | undefined, value: unknown, where: string) {
   if (schema === undefined) return value;
   const result = check(schema, value, where);
-  return gives(schema, result, result) ? result : withDefaults(schema, value, result);
+  return gives(schema, result, result) && isStorable(result)
+    ? result
+    : withDefaults(schema, value, result);
 }
 
 /**
@@ -76,6 +78,23 @@ export function withDefaults(schema: Schema<unknown>, value: unknown, result: un
   const isKept = (path: Path) => gives(schema, fill([path]), result, path);
   const some = fill(gaps.slice(0, TRIALS_MAX).filter(isKept));
   return some !== value && gives(schema, some, result) ? some : value;
+}
+
+/** Returns a stored value with the defaults of its schema if those differ each time, as a new UUID does. */
+export function withDrawnDefaults(
+  schema: Schema<unknown>,
+  json: Json | undefined,
+): Json | undefined {
+  try {
+    const [value, result] = [decode(json), check(schema, decode(json), "")];
+    const gaps = gapsOf(value, result, []);
+    const again = gaps.length > 0 && check(schema, decode(json), "");
+    if (gaps.every((path) => isDeepStrictEqual(at(result, path), at(again, path)))) return json;
+    const full = withDefaults(schema, value, result);
+    return full === value ? json : encode(full);
+  } catch {
+    return json; // The receiver reports the refusal.
+  }
 }
 
 type Path = string[];
@@ -119,7 +138,12 @@ function isStorable(value: unknown): boolean {
 }
 
 /** Returns whether a schema makes a result of a value, or at least its part at a path. */
-function gives(schema: Schema<unknown>, value: unknown, result: unknown, path: Path = []): boolean {
+export function gives(
+  schema: Schema<unknown>,
+  value: unknown,
+  result: unknown,
+  path: Path = [],
+): boolean {
   try {
     return isDeepStrictEqual(at(check(schema, value, ""), path), at(result, path));
   } catch {

@@ -97,3 +97,19 @@ test("a step worker", async (t) => {
     assert.deepEqual(events, ["begun", "ended"]);
   });
 });
+
+test("a step worker keeps an absent input, and the small fields of a large error", async () => {
+  const fail = (limit: number | void = 100) => {
+    throw Object.assign(new Error("字".repeat(20_000)), { body: "x".repeat(40_000), limit });
+  };
+  const list = step<number | void>("list", fail, { pool: "node" });
+  const listing = workflow("listing", (ctx) => ctx.step(list).catch((error) => ({ ...error })));
+  const api = `127.0.0.1:${await freePort()}`;
+  await using engine = await Engine.open({
+    dir: ":memory:",
+    workflows: [listing],
+    settings: { api },
+  });
+  await using _ = StepWorker.start({ url: `http://${api}`, pool: "node", steps: [list] });
+  assert.deepEqual(await engine.run(listing, "a"), { limit: 100 });
+});

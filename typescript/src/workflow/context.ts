@@ -27,6 +27,7 @@ import {
   wireOptions,
   wireStepOptions,
 } from "../options.js";
+import { withDrawnDefaults } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
 import { callStep } from "../steps/threads/pool.js";
 import { encode, type Json } from "../values.js";
@@ -93,6 +94,8 @@ const OPTIONS_PATCH = "fusee-options";
 const SIGNAL_PATCH = "fusee-signal";
 /** The patch that marks where an option that is `undefined` has left a step's own option in force. */
 const UNDEFINED_PATCH = "fusee-undefined";
+/** In a run below this format level, a step worker gets `null` for an absent input. */
+const UNDEFINED_INPUT_LEVEL = 6;
 const CONCURRENCY = 100;
 const WAIT_OPTIONS = ["timeout", "signal"];
 
@@ -215,7 +218,16 @@ export class Context<Input = never> {
       return this.#execution.operation(command, signal, (_, s) => given(s)).promise;
     }
     const name = nameOf(step, "step");
-    const input = inputOf(given, name);
+    let input = inputOf(given, name);
+    if (step.schema) input = withDrawnDefaults(step.schema, input);
+    const isForNodeWorker = step.code && (options.pool ?? step.options?.pool);
+    if (
+      input === undefined &&
+      isForNodeWorker &&
+      (this.#execution.begin.format_level ?? 0) >= UNDEFINED_INPUT_LEVEL
+    ) {
+      input = encode(undefined);
+    }
     const command: Operation = {
       ...wireStepOptions(this.#overridden(step.options, options)),
       type: "step",
@@ -394,7 +406,11 @@ export class Context<Input = never> {
     const message = messageOf(update, "update");
     if (typeof handle !== "function") throw new TypeError("onUpdate needs { handle }");
     this.#checkOptions("ctx.onUpdate", handlers, ["validate", "handle"]);
-    this.#execution.handlers.onUpdate(message, handle, validate);
+    this.#execution.handlers.onUpdate(
+      message,
+      handle.bind(handlers),
+      validate?.bind?.(handlers) ?? validate,
+    );
   }
 
   /** Leaves further updates to the next run, before `continueAsNew`. */
@@ -446,6 +462,7 @@ export class Context<Input = never> {
     const { schema, version } = execution.workflow;
     const known = (options.version ?? version) === version ? schema : undefined;
     const input = execution.schemas.sent(known, given, "the input of the next run");
+    execution.schemas.checkContinued(known, input);
     const command: Command = {
       ...wireOptions(options),
       type: "continue",

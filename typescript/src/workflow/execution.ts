@@ -55,6 +55,15 @@ export function answerOf(read: () => Json | undefined): Answer {
   }
 }
 
+/** If `holdOn` has something else than classes, the run is held too, so that a deploy can mend it. */
+function isHeld(thrown: unknown, holdOn: AnyWorkflow["options"]["holdOn"]): boolean | undefined {
+  try {
+    return holdOn?.some((errorClass) => thrown instanceof errorClass);
+  } catch {
+    return true;
+  }
+}
+
 export class Execution {
   readonly scopes = new Scopes(this);
   readonly handlers = new Handlers(this);
@@ -87,6 +96,8 @@ export class Execution {
   #lastId = 0;
   #isReadOnly = false;
   #isDead = false;
+  /** Whether the code has made no call since its promise callbacks last ran out. */
+  #isAtRest = false;
 
   constructor(
     workflow: AnyWorkflow,
@@ -115,32 +126,64 @@ export class Execution {
         },
       );
     }
-    return isolated(
-      () => this.#asyncContext.runInAsyncScope(this.#runTurn, this, event, commands),
+    this.schemas.effect = this.#predicateTime = undefined;
+    return this.#runTurn(commands, event);
+  }
+
+  #runTurn(commands: Command[], event?: Event): Promise<Answer> {
+    return isolated<Answer>(
+      () => this.#asyncContext.runInAsyncScope(this.#runCode, this, commands, event),
       (unhandled) => {
+        // A library such as Node's streams may take several ticks, and call `ctx` after the rest.
+        const goesOn = !this.#isAtRest && !this.#isDead;
+        if (!goesOn) this.#endTurn(commands);
+        this.#commands = undefined;
         if (this.#hold) return { commands: [], hold: this.#hold };
         for (const text of unhandledTexts(unhandled)) commands.push(lineOf("error", text));
-        return { commands, effect: this.schemas.effect };
+        return goesOn ? this.#runTurn(commands) : { commands, effect: this.schemas.effect };
       },
     );
   }
 
-  async #runTurn(event: Event, commands: Command[]): Promise<void> {
+  async #runCode(commands: Command[], event: Event | undefined): Promise<void> {
     this.#commands = commands;
-    this.schemas.effect = this.#predicateTime = undefined;
-    this.#apply(event);
+    if (event) this.#apply(event);
     do await settled();
     while (this.#wakeCondition() || this.#releaseSignal());
+    this.#isAtRest = true;
+  }
+
+  #endTurn(commands: Command[]): void {
     if (this.#end && this.#mayEnd()) {
       this.continuation?.end();
+      this.#checkDropped(this.#end);
       commands.push(this.#end);
       this.#end = undefined;
       this.hasEnded = true;
     } else {
       if (this.hasEnded) this.handlers.reportDelayedEnds();
+      else if (this.#operations.size === 0) this.#checkStuck();
       this.continuation?.rest();
     }
-    this.#commands = undefined;
+  }
+
+  /** Warns of a run that no event can wake. */
+  #checkStuck(): void {
+    if (this.#conditions.size > 0 || this.#controller || this.handlers.takesMessages) return;
+    const text = () =>
+      "waits for something that ctx has not returned, such as a request, or a limiter or a promise" +
+      " that several runs share; use a step for the first, and ctx.map or a step's limits for the rest";
+    warnOnce(this, "stuck", text);
+  }
+
+  /** Warns of branches that the workflow's end leaves waiting. */
+  #checkDropped(end: Command): void {
+    if (end.type !== "return" && (end.type !== "fail" || end.hold)) return;
+    if (![...this.#main.waits].some(({ type }) => type === "sleep" || type === "wait")) return;
+    const text = () =>
+      "ends while a sleep or a waitFor is pending, so the code after it and its finally blocks never" +
+      " run; await each branch, or use ctx.map or ctx.race, which cancel the other branches";
+    warnOnce(this, "dropped", text);
   }
 
   /** Gives the code a signal that it has missed after `continueAsNew`, if it goes on after all. */
@@ -239,7 +282,7 @@ export class Execution {
       }
       end = next ?? { type: "return", value: encode(result, "result") };
     } catch (thrown) {
-      const hold = options.holdOn?.some((errorClass) => thrown instanceof errorClass);
+      const hold = isHeld(thrown, options.holdOn);
       end = this.#main.hasCancelled(thrown)
         ? { type: "cancelled" }
         : { type: "fail", error: failureOf(thrown), hold };
@@ -285,6 +328,7 @@ export class Execution {
   /** Code that runs between turns has awaited something else than `ctx`, and the host holds its run. */
   #isInTurn(site?: string): boolean {
     if (this.#isDead) return false;
+    this.#isAtRest = false;
     if (this.#commands) return true;
     this.#isDead = true;
     this.#stray(site ?? `${callSite()}${this.steps.current ? " (in the function of a step)" : ""}`);

@@ -27,6 +27,8 @@ export interface Message {
 export class Handlers {
   /** How many handlers of each kind have begun and not ended. */
   readonly running = { signal: 0, update: 0 };
+  /** Whether the code has registered a handler of a signal or an update. */
+  takesMessages = false;
   readonly #execution: Execution;
   /** By kind and name. */
   readonly #codes = new Map<string, (scope: Scope, value: unknown) => unknown>();
@@ -43,6 +45,7 @@ export class Handlers {
 
   #set(kind: Kind | "query" | "validate", name: string, code: Handler): void {
     const call = (scope: Scope, value: unknown) => places.run(scope, code, value);
+    this.takesMessages ||= kind !== "query";
     this.#codes.set(`${kind} ${name}`, bound(call));
   }
 

@@ -62,7 +62,7 @@ function wrapEmit(): void {
  */
 export function isolated<T>(
   code: () => Promise<void>,
-  after: (unhandled: unknown[]) => T,
+  after: (unhandled: unknown[]) => T | Promise<T>,
 ): Promise<T> {
   const unhandled: unknown[] = [];
   return new Promise((resolve, reject) => {

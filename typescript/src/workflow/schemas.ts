@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { PayloadMismatch } from "../errors.js";
 import { withoutFrames } from "../failures.js";
 import type { Check, Effect } from "../host/protocol.js";
-import { checkReceived, type Schema, withDefaults } from "../schema.js";
+import { accepts, checkReceived, gives, type Schema, withDefaults } from "../schema.js";
 import { decode } from "../values.js";
 import { effectOf, inOrderOf } from "./effects.js";
 import type { Execution } from "./execution.js";
@@ -86,6 +86,17 @@ export class Schemas {
       `has a schema for ${where} that gives another result each time, so a replay gets another` +
       " value; let the sender give that field, or draw it in the workflow, as with ctx.uuid()";
     warnOnce(this.#execution, `schema for ${where}`, text);
+  }
+
+  /** Warns of a schema that would transform a value once more in each run of a chain. */
+  checkContinued(schema: Schema<unknown> | undefined, value: unknown): void {
+    if (schema === undefined || !accepts(schema, value)) return;
+    const result = checkReceived(schema, value, "");
+    if (!accepts(schema, result) || gives(schema, result, result)) return;
+    const text = () =>
+      "has a schema that changes its own result, and the next run applies it to the input of" +
+      " ctx.continueAsNew; pass the value as a caller would, or move the transform into the code";
+    warnOnce(this.#execution, "schema of the next run", text);
   }
 
   /**
