@@ -44,6 +44,7 @@ from fusee.loop.evict import Evicted
 from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Completed, OpKind, Status
 from fusee.sdk.activation import PARKED
+from fusee.sdk.ops.continue_as_new import IN_HANDLER
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -53,12 +54,14 @@ if TYPE_CHECKING:
     from fusee.host.attempts import Attempts
     from fusee.host.pipe import Pipe
     from fusee.sdk.context import Context
-    from fusee.sdk.op import Op, WaitOp
+    from fusee.sdk.op import Op, StepOp, WaitOp
     from fusee.sdk.workflow import Workflow
 
 _MAIN = 0
 """The number of the workflow's own function among its handlers."""
 _UNBATCHED_MAX = 1000
+_HANDLER_STEPS_LEVEL = 6
+"""A run below this format level may have failed for a handler's step, and must replay so."""
 _WAIT = OpKind.WAIT
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
 
@@ -213,6 +216,8 @@ class HostedRun:
         if isinstance(end, commands.Continue):
             context: Any = self._context
             arguments = arguments_of(self._runs.codecs.checked(end.input))
+            if None in self._ends.values() and self.activation.format_level >= _HANDLER_STEPS_LEVEL:
+                self._leave_steps_to_handlers()
             return context.continue_as_new(*arguments, version=end.version)
         if isinstance(end, commands.Fail):
             error = exception_of(end.error)
@@ -220,6 +225,14 @@ class HostedRun:
                 vars(error)["holds"] = True
             raise error
         raise asyncio.CancelledError
+
+    def _leave_steps_to_handlers(self) -> None:
+        """Let the run wait for its pending steps (CN-5). No command says which are a handler's."""
+        for op in self._pending.values():
+            if op.kind is OpKind.STEP:
+                step = cast("StepOp[Any]", op)
+                step.variables = step.variables.copy()
+                step.variables.run(IN_HANDLER.set, "signal")
 
     async def _end_of(self, handler: int, cancel: Callable[[str], events.AnyEvent]) -> Any:
         """Wait for the end of the workflow or a handler, and pass on each cancellation."""
