@@ -8,8 +8,9 @@ from pathlib import Path
 import click
 
 from conformance import scenario
-from conformance.checker import check
+from conformance.checker import check, check_in
 from conformance.generated import generate
+from conformance.modes import MODES, Standalone
 from conformance.process import PYTHON, Difference
 from conformance.recorder import Recording, record
 
@@ -34,32 +35,57 @@ def _seeds_of(context: click.Context, parameter: click.Parameter, text: str | No
 
 @main.command("check")
 @click.option("--only", default="", help="Check only the scenarios whose names have this text.")
+@click.option("--without", multiple=True, help="Skip the scenarios whose names have this text.")
 @click.option(
     "--seeds",
     callback=_seeds_of,
     help="Check generated programs instead: FIRST:END, or fresh:COUNT.",
 )
 @click.option("--with-written", is_flag=True, help="With --seeds, check the scenarios too.")
+@click.option(
+    "--mode",
+    "modes",
+    type=click.Choice(list(MODES)),
+    multiple=True,
+    default=list(MODES),
+    help="Check the scenarios only in this mode. Generated programs always run standalone.",
+)
 @click.argument("command", nargs=-1)
 def check_command(
-    only: str, seeds: range | None, with_written: bool, command: tuple[str, ...]
+    *,
+    only: str,
+    without: tuple[str, ...],
+    seeds: range | None,
+    with_written: bool,
+    modes: tuple[str, ...],
+    command: tuple[str, ...],
 ) -> None:
     """Check the interpreter that COMMAND starts. The default is that of Python."""
-    written = [one for one in scenario.read_all() if only in one.name]
+    written = [
+        one
+        for one in (scenario.read_all() if seeds is None or with_written else ())
+        if only in one.name and not any(text in one.name for text in without)
+    ]
+    if not (seeds or any(MODES[name].suits(one) for one in written for name in modes)):
+        raise click.UsageError("no scenario is selected")
+    seeds = seeds or range(0)
     try:
-        if seeds is None:
-            _check(command, written)
-            return
         for first in range(0, len(seeds) or 1, _SEEDS_AT_ONCE):
-            generated = generate(seeds[first : first + _SEEDS_AT_ONCE])
-            _check(command, [*written, *generated] if with_written and not first else generated)
+            generated = generate(seeds[first : first + _SEEDS_AT_ONCE]) if seeds else []
+            has_written = Standalone.name in modes and not first
+            _check(command, [*written, *generated] if has_written else generated)
+        for name in modes:
+            if name == Standalone.name:
+                continue
+            if count := check_in(MODES[name], command or PYTHON, written):
+                click.echo(f"passed with a {name}: {count} scenarios")
     except (Difference, OSError) as error:
         raise click.ClickException(str(error)) from None
 
 
 def _check(command: tuple[str, ...], scenarios: list[scenario.Scenario]) -> None:
     if not scenarios:
-        raise click.UsageError("no scenario is selected")
+        return
     kills = check(command or PYTHON, scenarios)
     records = sum(one.record_count for one in scenarios)
     click.echo(f"passed: {len(scenarios)} scenarios, {records} records, {kills} kill points")

@@ -13,14 +13,16 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.json import encode
 
-from conformance.log import Log
+from conformance.modes import Standalone
+from conformance.process import Difference
 from conformance.runner import Copy, drive, root_of
+from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from conformance.log import Entry
-    from conformance.process import Difference
+    from conformance.modes import Mode
     from conformance.scenario import Json, Scenario
 
 
@@ -107,18 +109,35 @@ def check(command: Sequence[str], scenarios: Sequence[Scenario]) -> int:
     """
     points = [(CheckedCopy(one), kill) for one in scenarios for kill in one.kills or [0]]
     with TemporaryDirectory(prefix="fusee-conformance-") as name:
-        whole = Log(Path(name, "whole"))
-        drive(command, whole, [copy for copy, _ in points])
+        whole = Standalone(command, Path(name, "whole"))
+        drive(whole, [copy for copy, _ in points])
         cuts = [copy.cut(kill) for copy, kill in points if kill]
         if cuts:
             roots = {copy.root for copy, _ in points}
             kept = {id(entry) for _, entries in cuts for entry in entries}
-            cut = Log(Path(name, "cut"))
-            whole.copy(cut.directory, [e for e in whole.entries if _is_kept(e, kept, roots)])
-            drive(command, cut, [copy for copy, _ in cuts])
+            cut = Standalone(command, Path(name, "cut"))
+            entries = [entry for entry in whole.log.entries if _is_kept(entry, kept, roots)]
+            whole.log.copy(cut.log.directory, entries)
+            drive(cut, [copy for copy, _ in cuts])
     return len(cuts)
+
+
+def check_in(mode: type[Mode], command: Sequence[str], scenarios: Sequence[Scenario]) -> int:
+    """Check each scenario that suits a server or a group once, and return their number.
+
+    Raises `Difference`.
+    """
+    copies = [CheckedCopy(one) for one in scenarios if mode.suits(one)]
+    if copies:
+        with TemporaryDirectory(prefix="fusee-conformance-") as name:
+            try:
+                drive(mode(command, Path(name, mode.name)), copies)
+            except Difference as error:
+                raise Difference(f"with a {mode.name}, {error}") from None
+    return len(copies)
 
 
 def _is_kept(entry: Entry, kept: set[int], roots: set[str]) -> bool:
     """Return whether an entry precedes the cut of its copy, or is the engine's own."""
-    return id(entry) in kept or root_of(entry.group.workflow_id) not in roots
+    owner = entry.group.workflow_id.removeprefix(SCHEDULE_ID_PREFIX)
+    return id(entry) in kept or root_of(owner) not in roots

@@ -6,6 +6,8 @@ README.md lists what is left out, and why.
 
 from __future__ import annotations
 
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -15,6 +17,7 @@ from msgspec.json import decode, encode
 from conformance.scenario import ROOT, Json
 from fusee.record import kinds
 from fusee.record.failure.report import FailureReader
+from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -23,7 +26,7 @@ if TYPE_CHECKING:
 
 _OF_THE_PROCESS = (kinds.Parked, kinds.Resumed, kinds.StepWriter)
 _LEFT_OUT = {
-    *("at_us", "first_started_us", "started_us"),
+    *("at_us", "first_started_us", "started_us", "order"),
     *("python", "fusee", "format_level", "by"),
     *("request_id", "signal_id", "known", "entries"),
     *("cut", "source_records", "groups"),
@@ -40,6 +43,8 @@ _ADVICE_IN_PYTHON = {
     "the engine's option `queues`": "Engine.open(queues=[...])",
 }
 """A host words the advice in the refusal of a child for any language. Scenarios have Python's."""
+_SEVERAL_FORMS = {"show time": datetime, "show duration": timedelta}
+"""The steps whose input has several correct texts, such as PT90S and PT1M30S."""
 _ENUMS: dict[str, Callable[[int], Any]] = {
     "op": kinds.OpKind,
     "outcome": kinds.Outcome,
@@ -96,6 +101,10 @@ class Journals:
         return result
 
     def _field(self, record: Any, name: str, value: Any) -> Any:
+        if name == "stage" and isinstance(record, kinds.Queued):
+            return kinds.QueueStage(value).name.lower()
+        if name == "parent" and value.workflow_id.startswith(SCHEDULE_ID_PREFIX):
+            return value.workflow_id  # The position in a schedule's journal depends on timing.
         if name in _ENUMS:
             return _ENUMS[name](value).name.lower()
         if name in _INSTANTS:
@@ -105,10 +114,7 @@ class Journals:
         if name == "failure" or (name == "payload" and _has_failed(record)):
             return _failure_of(FailureReader().read(value))
         if name in _PAYLOADS:
-            decoded = decode(value)
-            if getattr(record, "op", None) == kinds.OpKind.COMPLETION:
-                del decoded["secret"]
-            return decoded
+            return _payload_of(record, name, decode(value))
         if name == "value":
             return self._drawn(record)
         return value.decode() if name == "text" else msgspec.to_builtins(value)
@@ -135,6 +141,25 @@ def _fields_of(kind: type[kinds.Record]) -> list[tuple[str, object]]:
         for one in msgspec.structs.fields(kind)
         if one.name not in _LEFT_OUT
     ]
+
+
+def _payload_of(record: kinds.Record, field: str, decoded: Any) -> Any:
+    if getattr(record, "op", None) == kinds.OpKind.COMPLETION:
+        del decoded["secret"]
+    elif isinstance(record, kinds.Scheduled) and record.name in _SEVERAL_FORMS:
+        decoded["input"] = _one_form(decoded["input"], _SEVERAL_FORMS[record.name])
+    elif field == "memo" and decoded.get("is_manual"):
+        decoded["scheduled_at"] = "<time>"
+    return decoded
+
+
+def _one_form(text: object, kind: type[Any]) -> object:
+    """Return Python's text for a time in UTC or for a duration, and anything else as it is."""
+    with suppress(msgspec.ValidationError):
+        value = msgspec.convert(text, kind)
+        has_zone = isinstance(value, datetime) and value.tzinfo is not None
+        return msgspec.to_builtins(value.astimezone(UTC) if has_zone else value)
+    return text
 
 
 def _has_failed(record: kinds.Record) -> bool:

@@ -16,7 +16,7 @@ from fusee.io.disk.directory import find_holder
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from conformance.scenario import Json, Workflows
+    from conformance.scenario import Json
 
 PYTHON = (sys.executable, "-m", "conformance.python")
 """The command of the Python SDK's interpreter."""
@@ -41,11 +41,11 @@ class NoAnswer(Difference):
 
 
 class InterpreterProcess:
-    """One life of an interpreter, with its engine open on a directory."""
+    """One life of an interpreter, with its engine open on a directory or the URL of a server."""
 
-    def __init__(self, command: Sequence[str], directory: Path, code: dict[str, Workflows]) -> None:
-        """`code` has the workflows of each copy of a scenario, by the ID of its first run."""
-        self._directory = directory
+    def __init__(self, command: Sequence[str], place: Path | str, fields: Json) -> None:
+        """`fields` are the other fields of the request `open`."""
+        self._place = place
         self._partial_line = b""
         self._process = subprocess.Popen(
             command,
@@ -54,7 +54,7 @@ class InterpreterProcess:
             cwd=Path(__file__).parent.parent if command == PYTHON else None,
         )
         try:
-            (error,) = self.ask([{"call": "open", "dir": str(directory), "code": code}])
+            (error,) = self.ask([{"call": "open", "dir": str(place), **fields}])
             if error is not None:
                 raise Difference(f"the interpreter cannot open its engine: {error}")
         except BaseException:
@@ -93,7 +93,7 @@ class InterpreterProcess:
         with self._process:
             self._process.kill()
         deadline = time.monotonic() + PATIENCE_S
-        while find_holder(self._directory) is not None:
+        while isinstance(self._place, Path) and find_holder(self._place) is not None:
             if time.monotonic() > deadline:
                 raise Difference("the host has outlived its program")
             time.sleep(POLL_S)

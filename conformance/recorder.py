@@ -6,7 +6,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
-from conformance.log import Log
+from conformance.modes import Standalone
 from conformance.process import PYTHON
 from conformance.runner import Copy, drive
 from conformance.scenario import STOPPING
@@ -40,6 +40,8 @@ class Recording(Copy):
         if (planned := self.choose_call()) is None:
             self.is_done = True
             return None
+        if self.scenario.has_step_workers and not self._are_workers_at_rest(planned):
+            return None
         call = {name: one for name, one in planned.items() if name not in ("running", "answer")}
         call["after"] = self.journals.record_count
         if self.running:
@@ -47,6 +49,13 @@ class Recording(Copy):
         if "step" in call and call["step"] not in call.get("running", ()):
             raise self.difference(f"no step waits for this call: {call}")
         return call
+
+    def _are_workers_at_rest(self, call: Json) -> bool:
+        """Return whether each pending step waits for a call. The engine cannot know that."""
+        kinds = [one["record"] for journal in self.journals.by_run.values() for one in journal]
+        names = [step.name for step in self.running]
+        has_step = "step" not in call or call["step"] in names
+        return has_step and kinds.count("Scheduled") - kinds.count("Completed") == len(names)
 
     def answered(self, call: Json, answer: Any) -> None:
         self.calls.append(call if answer is None else {**call, "answer": answer})
@@ -67,7 +76,7 @@ class Recording(Copy):
 def record(recordings: Sequence[Recording]) -> None:
     """Replace the calls, the kill points and the journals of each recording's scenario."""
     with TemporaryDirectory(prefix="fusee-conformance-") as name:
-        drive(PYTHON, Log(Path(name, "data")), recordings, rests=True)
+        drive(Standalone(PYTHON, Path(name, "whole")), recordings, rests=True)
     for one in recordings:
         scenario = one.scenario
         scenario.kills, scenario.calls = one.kill_points(), one.calls

@@ -6,13 +6,18 @@ A copy whose next call is `kill` waits until all the others have ended or wait f
 
 from __future__ import annotations
 
+import json
+import re
 import time
 from abc import ABC, abstractmethod
+from contextlib import ExitStack, closing
 from itertools import count
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from conformance.journal import Journals
-from conformance.process import PATIENCE_S, POLL_S, Difference, InterpreterProcess, NoAnswer
+from conformance.process import PATIENCE_S, POLL_S, Difference, NoAnswer
+from conformance.python.steps import start_worker
+from conformance.python.values import typed_steps
 from conformance.scenario import ROOT
 from fusee.record.group import decode_records
 
@@ -20,10 +25,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from conformance.log import Entry, Log
+    from conformance.modes import Mode
     from conformance.scenario import Json, Scenario
 
 _NUMBERS = count(1)
 _EXPECTATIONS = ("after", "running", "answer")
+_ROOTED = re.compile(f'("(?:name|pool|queue)": "){ROOT}')
 
 
 class Step(NamedTuple):
@@ -69,10 +76,17 @@ class Copy(ABC):
         """Say what the next call waits for."""
         return "the engine does not come to rest"
 
-    def request_of(self, call: Json) -> Json:
-        """Return a call as the interpreter gets it."""
-        request = {name: value for name, value in call.items() if name not in _EXPECTATIONS}
-        request["id"] = call.get("id", ROOT).replace(ROOT, self.root)
+    def rooted(self, fields: Json) -> Json:
+        """Return JSON in which the queues, pools and schedules are this copy's own."""
+        found: Json = json.loads(_ROOTED.sub(rf"\g<1>{self.root}", json.dumps(fields)))
+        return found
+
+    def request_of(self, call: Json, api: str) -> Json:
+        """Return a call as the interpreter gets it. `api` is the address of the HTTP API."""
+        request = self.rooted({name: call[name] for name in call if name not in _EXPECTATIONS})
+        request["id"] = call.get("id", ROOT).replace(ROOT, self.root, 1)
+        if call["call"] == "work":
+            request["url"] = f"http://{api}"
         if "step" in call:
             request["key"] = next(step.key for step in self.running if step.name == call["step"])
         if "completion" in call:
@@ -85,40 +99,42 @@ def root_of(text: str) -> str:
     return text.partition("/")[0].partition("-")[0]
 
 
-def drive(command: Sequence[str], log: Log, copies: Sequence[Copy], *, rests: bool = False) -> None:
+def drive(mode: Mode, copies: Sequence[Copy], *, rests: bool = False) -> None:
     """Make all calls. With `rests`, each call waits until the engine has nothing left to do."""
     by_root = {copy.root: copy for copy in copies}
-    while True:
-        code = {copy.root: copy.workflows for copy in copies}
-        process = InterpreterProcess(command, log.directory, code)
-        try:
-            kills = _drive_until_kill(process, log, by_root, rests)
-        finally:
-            process.kill()
-        _read(log, by_root)
-        if not kills:
-            return
-        for copy, call in kills:
-            copy.workflows = call.get("deploy", copy.workflows)
-            copy.answered(call, None)
+    queues = [copy.rooted(queue) for copy in copies for queue in copy.scenario.queues]
+    with closing(mode):
+        while True:
+            code = {copy.root: copy.rooted(copy.workflows) for copy in copies}
+            has_api = any(copy.scenario.has_step_workers for copy in copies if not copy.is_done)
+            mode.start({"code": code, "queues": queues}, has_api=has_api)
+            with ExitStack() as workers:
+                if has_api:
+                    workers.callback(start_worker(f"http://{mode.api}", typed_steps()).close, 0)
+                kills = _drive_until_kill(mode, by_root, rests)
+            mode.kill()
+            _read(mode.log, by_root)
+            if not kills:
+                return
+            for copy, call in kills:
+                copy.workflows = call.get("deploy", copy.workflows)
+                copy.answered(call, None)
 
 
-def _drive_until_kill(
-    process: InterpreterProcess, log: Log, by_root: dict[str, Copy], rests: bool
-) -> list[tuple[Copy, Json]]:
+def _drive_until_kill(mode: Mode, by_root: dict[str, Copy], rests: bool) -> list[tuple[Copy, Json]]:
     kills: list[tuple[Copy, Json]] = []
     active = [copy for copy in by_root.values() if not copy.is_done]
     deadline = time.monotonic() + PATIENCE_S
     while active:
         if rests:
-            process.ask([{"call": "rest"}])
-        _read(log, by_root)
-        _look(process, by_root)
+            mode.ask([{"call": "rest"}])
+        _read(mode.log, by_root)
+        _look(mode, by_root)
         due = [(copy, call) for copy in active if (call := copy.next_call()) is not None]
         kills += [(copy, call) for copy, call in due if call["call"] == "kill"]
         calls = [(copy, call) for copy, call in due if call["call"] != "kill"]
         try:
-            answers = process.ask([copy.request_of(call) for copy, call in calls])
+            answers = mode.ask([copy.request_of(call, mode.api) for copy, call in calls])
         except NoAnswer as error:
             raise by_root[root_of(error.request["id"])].difference(str(error)) from None
         for (copy, call), answer in zip(calls, answers, strict=True):
@@ -140,11 +156,11 @@ def _read(log: Log, by_root: dict[str, Copy]) -> None:
             copy.take(entry)
 
 
-def _look(process: InterpreterProcess, by_root: dict[str, Copy]) -> None:
-    (found,) = process.ask([{"call": "look"}])
+def _look(mode: Mode, by_root: dict[str, Copy]) -> None:
     for copy in by_root.values():
         copy.running = []
-    for key, name in sorted(found["running"].items()):
-        by_root[root_of(key)].running.append(Step(name, key))
-    for key, (name, token) in found["tokens"].items():
-        by_root[root_of(key)].tokens[name] = token
+    for found in mode.look():
+        for key, name in sorted(found["running"].items()):
+            by_root[root_of(key)].running.append(Step(name, key))
+        for key, (name, token) in found["tokens"].items():
+            by_root[root_of(key)].tokens[name] = token

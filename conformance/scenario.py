@@ -25,6 +25,9 @@ class Scenario(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     name: str
     workflows: Workflows
     calls: list[Json]
+    queues: list[Json] = []
+    not_in: dict[str, str] = {}
+    """The modes in which it does not run, each with the reason."""
     no_kills: str = ""
     """Why a kill would change the journals, if it would."""
     kills: list[int] = []
@@ -35,6 +38,12 @@ class Scenario(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     def record_count(self) -> int:
         """The number of records in all journals."""
         return sum(map(len, self.journals.values()))
+
+    @property
+    def has_step_workers(self) -> bool:
+        """Whether a step worker of the SDK or of the runner takes some of its steps."""
+        text = msgspec.json.encode([self.workflows, self.calls])
+        return any(mark in text for mark in (b'"call":"work"', b'"do":"decode"', b'"do":"encode"'))
 
 
 def read(path: Path) -> list[Scenario]:

@@ -13,8 +13,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import fusee
-from conformance.python.interpreter import Bug, Interpreter, names_of, options_of
-from conformance.python.steps import Steps
+from conformance.python.interpreter import QUEUES, Bug, Interpreter, names_of, options_of
+from conformance.python.steps import Steps, start_worker
+from conformance.python.values import EPOCH, MS
 
 if TYPE_CHECKING:
     from conformance.scenario import Json, Workflows
@@ -55,11 +56,17 @@ class Application:
         code = request["code"]
         for key in sorted({key for workflows in code.values() for key in workflows}):
             self._workflows[key] = self._define(key, code)
-        self._engine = fusee.Engine.open(request["dir"], workflows=list(self._workflows.values()))
+        QUEUES.update({queue["name"]: fusee.Queue(**queue) for queue in request["queues"]})
+        self._engine = fusee.Engine.open(
+            request["dir"],
+            config=request["config"],
+            workflows=list(self._workflows.values()),
+            queues=QUEUES.values(),
+        )
         await self._engine.__aenter__()
 
     async def _look(self, request: Json) -> Json:
-        return {"running": self._steps.running, "tokens": self._steps.tokens}
+        return {"running": self._steps.running.copy(), "tokens": self._steps.tokens}
 
     async def _rest(self, request: Json) -> None:
         """Wait until only a call can make a run go on. Only the recorder asks for this."""
@@ -120,6 +127,31 @@ class Application:
 
     async def _reset(self, request: Json) -> None:
         await self._run(request).reset(to=request["to"], repeat_effects=True)
+
+    async def _queue(self, request: Json) -> None:
+        act = getattr(self._engine.queues, request["action"])
+        await act(request["name"], **request.get("options", {}))
+
+    async def _schedule(self, request: Json) -> Any:
+        schedules, name = self._engine.schedules, request["name"]
+        if request["action"] == "put":
+            when = request["when"]
+            calendar = (
+                fusee.Cron(when["cron"], when["tz"])
+                if "cron" in when
+                else fusee.Every(when["every"], when["offset"])
+            )
+            schedules = schedules.options(**options_of(request["options"]))
+            await schedules.put(name, calendar, self._workflows["main"], request["input"])
+            return None
+        if request["action"] == "backfill":
+            start, end = EPOCH + request["start_ms"] * MS, EPOCH + request["end_ms"] * MS
+            return await schedules.backfill(name, start, end)
+        return await getattr(schedules, request["action"])(name)
+
+    async def _work(self, request: Json) -> None:
+        steps = [self._steps.in_pool(request["pool"], plan) for plan in request["steps"]]
+        start_worker(request["url"], steps)
 
     async def _result(self, request: Json) -> Any:
         return await self._run(request).result()

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from asyncio import CancelledError
-from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import fusee
+from conformance.python.values import EPOCH, MS, POOL, TYPES
 from conformance.scenario import ROOT
 
 if TYPE_CHECKING:
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from conformance.python.steps import Steps
     from conformance.scenario import Json
 
-_EPOCH = datetime.fromtimestamp(0, UTC)
-_MS = timedelta(milliseconds=1)
+QUEUES: dict[str, fusee.Queue] = {}
+"""The queues of the request `open`, by name."""
 _SEARCH_KEYS: dict[type, Any] = {
     str: fusee.SearchKey[str],
     int: fusee.SearchKey[int],
@@ -70,6 +70,8 @@ def options_of(options: Json, key: str = "") -> Json:
         found["limit"] = [fusee.Limit(**one).key(key) for one in found.pop("limits")]
     if "search" in found:
         found["search"] = search_of(found["search"])
+    if "queue_key" in found:
+        found["queue"] = QUEUES[found["queue"]].key(found.pop("queue_key"))
     return found
 
 
@@ -162,10 +164,20 @@ class Interpreter:
             function = fusee.remote_step[Any, Any](it["name"], pool=pool)
         return ctx.step(it["name"], function, *self._input(it, branch))
 
+    async def _do_decode(self, it: Json, branch: Branch) -> str:
+        native, declare = TYPES[it["type"]], cast("Any", fusee.remote_step)
+        make = declare[str, native.annotation](f"make {it['type']}", pool=POOL)
+        return native.show(await self._ctx.step(make, it["text"]))
+
+    def _do_encode(self, it: Json, branch: Branch) -> Any:
+        native, declare = TYPES[it["type"]], cast("Any", fusee.remote_step)
+        show = declare[native.annotation, str](f"show {it['type']}", pool=POOL)
+        return self._ctx.step(show, native.parse(it["text"]))
+
     def _do_sleep(self, it: Json, branch: Branch) -> Any:
         name = it.get("name", "")
         if "until_ms" in it:
-            return self._ctx.sleep_until(_EPOCH + it["until_ms"] * _MS, name=name)
+            return self._ctx.sleep_until(EPOCH + it["until_ms"] * MS, name=name)
         return self._ctx.sleep(it["duration"], name=name)
 
     def _do_wait(self, it: Json, branch: Branch) -> Any:
@@ -211,7 +223,7 @@ class Interpreter:
     # ------------------------------------------------------------ calls that end at once
 
     def _do_now(self, it: Json, branch: Branch) -> str:
-        return f"<{(self._ctx.now() - _EPOCH) // _MS}>"
+        return f"<{(self._ctx.now() - EPOCH) // MS}>"
 
     def _do_random(self, it: Json, branch: Branch) -> str:
         return f"<{int(self._ctx.random() * 2**53)}>"

@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import traceback
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import fusee
 from conformance.scenario import STOPPING
+from fusee.sdk.step import spec_of
+from fusee.step_worker.connection import StepApi
+from fusee.step_worker.worker import StepWorker
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from conformance.scenario import Json
 
 
@@ -20,6 +27,14 @@ class Refused(fusee.NonRetryable):
     """The error of a step that ends its retries."""
 
 
+def start_worker(url: str, steps: Iterable[Callable[..., Any]]) -> StepWorker:
+    """Start what `fusee work` runs, in threads of this process."""
+    specs, api = map(spec_of, steps), StepApi([url])
+    worker = StepWorker(specs, api, slots=4, on_failure=traceback.print_exception)
+    worker.start()
+    return worker
+
+
 class Steps:
     """Runs the functions, and knows those that wait for the call `finish`."""
 
@@ -28,12 +43,20 @@ class Steps:
         """The names of the waiting steps, by their idempotency key."""
         self.tokens: dict[str, tuple[str, str]] = {}
         """The name and the token of each completion, by the key of its start function."""
-        self._finished: dict[str, asyncio.Event] = {}
+        self._finishers: dict[str, Callable[[], object]] = {}
 
     def finish(self, key: str) -> None:
         """Let a waiting function go on."""
         del self.running[key]
-        self._finished.pop(key).set()
+        self._finishers.pop(key)()
+
+    def in_pool(self, pool: str, plan: Json) -> Callable[..., Any]:
+        """Return the function of a step for a step worker."""
+
+        async def run(input: Any) -> Any:
+            return await self.run(plan, input)
+
+        return fusee.step(name=plan["name"], pool=pool)(run)
 
     async def run(self, plan: Json, given: Any) -> Any:
         """Run one attempt of a step."""
@@ -56,7 +79,8 @@ class Steps:
         return plan.get("returns", plan["name"])
 
     async def _wait(self, key: str, name: str, ignores_stop: bool) -> None:
-        finished = self._finished[key] = asyncio.Event()
+        finished, loop = asyncio.Event(), asyncio.get_running_loop()  # A step worker has its own.
+        self._finishers[key] = partial(loop.call_soon_threadsafe, finished.set)
         self.running[key] = name
         while not finished.is_set():
             try:

@@ -7,8 +7,9 @@ import msgspec
 import pytest
 
 from conformance import scenario
-from conformance.checker import check
+from conformance.checker import check, check_in
 from conformance.generated import generate
+from conformance.modes import Group, Server
 from conformance.process import PYTHON, Difference
 from conformance.python.interpreter import Interpreter
 from fusee.host.messages import commands
@@ -26,6 +27,12 @@ def test_the_scenarios_and_generated_programs_have_their_journals_after_each_kil
     kills = check(PYTHON, scenarios)
 
     assert kills == sum(len(one.kills) for one in scenarios) > 700
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("mode", [Server, Group])
+def test_the_scenarios_have_the_same_journals_in_another_mode(mode):
+    assert check_in(mode, PYTHON, SCENARIOS) > 130
 
 
 @pytest.mark.real

@@ -36,8 +36,12 @@ function plant(t: TestContext, file: string, right: RegExp, wrong: string): stri
   return folder;
 }
 
-test("the scenarios and generated programs have their journals, also after each kill", async () => {
-  assert.match(await check(PACKAGE, "--seeds", "0:40", "--with-written"), /^passed: \d{3} scen/);
+test("the scenarios and generated programs have their journals, in each mode and after kills", async () => {
+  const without = ["--without", "64-bit integers go to Python"]; // A bigint is written as a tag.
+
+  const words = await check(PACKAGE, "--seeds", "0:40", "--with-written", ...without);
+
+  assert.match(words, /^passed: \d{3} scen.*\n.* a server: \d{3} .*\n.* a group: \d{3} /);
 });
 
 test("the suite catches a replay that draws new values", async (t) => {

@@ -13,6 +13,7 @@ import {
   WorkflowFailed,
 } from "fusee";
 import { type Fields, handOut, out, runStep } from "./steps.js";
+import { convert } from "./values.js";
 
 export class Doomed extends Error {
   override name = "Doomed";
@@ -157,6 +158,9 @@ export class Interpreter {
         const defined = step(it.name, (given: unknown, s) => runStep(it, given, s));
         return ctx.step(defined, input, options);
       }
+      case "decode":
+      case "encode":
+        return convert(ctx, it);
       case "sleep": {
         const time = it.duration ?? new Date(it.until_ms);
         return it.name ? ctx.sleep(it.name, time, options) : ctx.sleep(time, options);

@@ -2,14 +2,25 @@
 
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type AnyWorkflow, Engine, FuseeError, query, signal, update, workflow } from "fusee";
+import {
+  type AnyWorkflow,
+  Engine,
+  FuseeError,
+  type Queue,
+  query,
+  StepWorker,
+  signal,
+  step,
+  update,
+  workflow,
+} from "fusee";
 import { Bug, Interpreter, namesOf, optionsOf } from "./interpreter.js";
-import { type Fields, finish, out, running, tokens } from "./steps.js";
+import { type Fields, finish, out, running, runStep, tokens } from "./steps.js";
 
 const workflows = new Map<string, AnyWorkflow>();
 let engine: Engine;
 
-async function open({ dir, code }: Fields): Promise<void> {
+async function open({ dir, config, code, queues }: Fields): Promise<void> {
   for (const key of new Set(Object.values<Fields>(code).flatMap(Object.keys))) {
     const [name = "", version] = key.split("@");
     const defined = workflow<unknown, unknown>(
@@ -22,7 +33,12 @@ async function open({ dir, code }: Fields): Promise<void> {
     );
     workflows.set(key, defined);
   }
-  engine = await Engine.open({ dir, workflows: [...workflows.values()] });
+  engine = await Engine.open({
+    dir,
+    config,
+    workflows: [...workflows.values()],
+    queues: queues.map(optionsOf) as Queue[],
+  });
 }
 
 async function start(request: Fields): Promise<void> {
@@ -69,6 +85,22 @@ async function held({ id }: Fields): Promise<unknown> {
   }
 }
 
+async function schedule(it: Fields): Promise<unknown> {
+  const { schedules } = engine;
+  if (it.action === "put") {
+    const defined = workflows.get("main") as AnyWorkflow;
+    return void (await schedules.put(it.name, it.when, defined, it.input, optionsOf(it.options)));
+  }
+  if (it.action !== "backfill") return schedules[it.action as "trigger" | "delete"](it.name);
+  const period = { start: new Date(it.start_ms), end: new Date(it.end_ms) };
+  return (await schedules.backfill(it.name, period)).accepted;
+}
+
+function work({ url, pool, steps }: Fields): void {
+  const define = (plan: Fields) => step(plan.name, (given: unknown, s) => runStep(plan, given, s));
+  StepWorker.start({ url, pool, steps: steps.map(define) });
+}
+
 type Action = "cancel" | "terminate" | "pause" | "resume" | "retry";
 
 const calls: Record<string, (request: Fields) => unknown> = {
@@ -76,6 +108,12 @@ const calls: Record<string, (request: Fields) => unknown> = {
   start,
   read,
   held,
+  schedule,
+  work,
+  queue: ({ action, name, options }) =>
+    action === "set"
+      ? engine.queues.set(name, optionsOf(options))
+      : engine.queues[action as "pause" | "resume"](name),
   update: sendUpdate,
   look: () => ({ running: Object.fromEntries(running), tokens: Object.fromEntries(tokens) }),
   finish: ({ key }) => finish(key),
