@@ -15,7 +15,7 @@ from tests.host.driver import HANG_S, Cancelled, Continue, Failure, Program, Sto
 
 pytestmark = pytest.mark.real
 FAULTS = {"crash": 0.3, "flush_fail": 0.03, "evict": 0.2}
-SEEDS = range(int(os.environ.get("FUSEE_SEEDS", "3")))
+SEEDS = range(3)
 DAY_US = 86_400_000_000
 LOADS = itertools.count()
 
@@ -273,6 +273,19 @@ def test_twenty_replays_find_a_rare_difference_even_in_a_deleted_run(calm, what,
 
     (problem,) = calm.report(replays=20)["problems"]
     assert text in problem
+
+
+def test_a_report_is_utf_8_even_if_a_step_has_returned_other_bytes(calm, monkeypatch):
+    write = calm.write
+
+    def spoil(data):
+        write(data.replace(b"?", b"\xff") if b'"finish"' in data else data)
+
+    monkeypatch.setattr(calm, "write", spoil)
+    calm.start(leaf, "a", "?")
+
+    assert calm.end("a")["status"] == "failed"
+    assert calm.report()["calls"][0]["value"] == "\ufffd"
 
 
 def test_a_setting_that_needs_the_network_is_refused(open_host):

@@ -243,4 +243,6 @@ class Machine:
 
 
 def _reply_of(call_id: int, body: Any, status: int = 200) -> outgoing.Reply:
-    return outgoing.Reply(call_id, status, msgspec.Raw(msgspec.json.encode(body)))
+    # A report also has the values that the engine has refused, which may be invalid UTF-8.
+    text = msgspec.json.encode(body).decode(errors="replace")
+    return outgoing.Reply(call_id, status, msgspec.Raw(text.encode()))

@@ -9,11 +9,13 @@ import click
 from tests.protocol.fuzz.cases import run_case
 from tests.protocol.fuzz.hosts import Fault, preload
 from tests.protocol.fuzz.planted import BUGS
-from tests.protocol.fuzz.seeded import SeededProgram
+from tests.protocol.fuzz.seeded import SeededProgram, SimulatingProgram
 from tests.protocol.fuzz.sweep import SweepingProgram, trials
 from tests.support.waiting import HANG_S
 
 _ON_DISK_EVERY = 3
+_SIMULATED_EVERY = 6
+"""A multiple of `_ON_DISK_EVERY`, so that no simulation gets a directory."""
 
 
 @click.group()
@@ -31,7 +33,8 @@ def seeds(first, count):
     """Spoil the lines of one program for each seed."""
     print(f"from seed {first}")
     for seed in range(first, first + count):
-        yield f"seeds --first {seed} --count 1", SeededProgram(seed), seed % _ON_DISK_EVERY == 0
+        program = SimulatingProgram if seed % _SIMULATED_EVERY == 1 else SeededProgram
+        yield f"seeds --first {seed} --count 1", program(seed), seed % _ON_DISK_EVERY == 0
 
 
 @main.command()

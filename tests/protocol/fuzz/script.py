@@ -83,3 +83,9 @@ def reports_of(run_id):
 
 
 LIST = _call("GET", "/runs")
+SIMULATION_CALLS = [
+    {"type": "crash"},
+    {"type": "skip", "duration": "2h"},
+    {"type": "report", "replays": 1},
+    {"type": "reseed", "seed": 1},
+]

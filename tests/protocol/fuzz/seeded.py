@@ -3,6 +3,7 @@
 from random import Random
 
 from tests.protocol.fuzz import script
+from tests.protocol.fuzz.hosts import Fault
 from tests.protocol.fuzz.lines import (
     DEFINITIONS,
     invented,
@@ -58,3 +59,21 @@ class SeededProgram(Program):
         is_time = self._bad_lines_left > 0 and self._random.random() < rate
         self._bad_lines_left -= is_time
         return is_time
+
+
+class SimulatingProgram(SeededProgram):
+    """The same in a simulation with faults, which it then checks and begins again."""
+
+    def __init__(self, seed):
+        super().__init__(seed)
+        self._simulation = {"seed": seed, "faults": {"crash": 0.2, "flush_fail": 0.02}}
+        self.calls = iter([*self.calls, *script.SIMULATION_CALLS])
+
+    def send(self, message):
+        is_open = message["type"] == "open"
+        super().send({**message, "simulation": self._simulation} if is_open else message)
+
+    def _on_reply(self, reply):
+        if "Fusee failed" in str(reply.get("body")):
+            raise Fault("its simulated engine has failed")
+        super()._on_reply(reply)
