@@ -37,7 +37,7 @@ class _Root:
     """The fields that are arguments of the call, and no options."""
 
 
-_MESSAGES = (_Root("HostMessage"), _Root("ProgramMessage"))
+_MESSAGES = (_Root("HostMessage"), _Root("ProgramMessage"), _Root("SimulationReport"))
 _HOST_OPTIONS = (
     _Root("StepCommand", "StepOptions", without="id site name input"),
     _Root("CompletionCommand", "CompletionOptions", without="id site name"),

@@ -1,4 +1,4 @@
-/** For the tests of an application: an engine whose time skips ahead, and a replay of journals. */
+/** For the tests of an application: simulations, an engine whose time skips, and replays. */
 
 import { jsonOf } from "./client/api.js";
 import type { AnyWorkflow } from "./definitions.js";
@@ -6,6 +6,14 @@ import { Engine, type EngineOptions, openSession } from "./engine.js";
 import type { Replayed } from "./host/protocol.js";
 import { type HostOptions, Session } from "./host/session.js";
 import { type Duration, durationOf } from "./options.js";
+
+export {
+  type Faults,
+  type SimulateOptions,
+  SimulationFailed,
+  simulate,
+} from "./simulation/simulate.js";
+export type { Simulation, StepCall } from "./simulation/simulation.js";
 
 /** An engine in memory. Its clock jumps to the next timer while a caller waits for a result. */
 export class TestEngine extends Engine {

@@ -43,6 +43,16 @@ export type ProgramMessage =
   | ReportMessage
   | ReseedMessage;
 
+/** The body of the reply to `report`. */
+export interface SimulationReport {
+  crashes: number;
+  calls: StepCall[];
+  /** What the checks have found. Each entry fails the test. */
+  problems: string[];
+  /** The seed, the last events and the last log lines, for the message of a failed test. */
+  trace: string;
+}
+
 /** The host's first message. */
 export interface HelloMessage {
   type: "hello";
@@ -339,6 +349,20 @@ export interface ReseedMessage {
   type: "reseed";
   id: number;
   seed: number;
+}
+
+/** One call of a step's function in a simulation. */
+export interface StepCall {
+  name: string;
+  key: string;
+  attempt: number;
+  /** The number of the simulated process that has made the call, from 1. */
+  life: number;
+  input?: Json;
+  value?: Json;
+  error?: Failure;
+  /** It is the first call of its key that has returned a value. */
+  effect?: boolean;
 }
 
 /** An error, in either direction. */

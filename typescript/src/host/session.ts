@@ -9,7 +9,7 @@ import { storable } from "../schema.js";
 import { now } from "../timers.js";
 import { decode, encode } from "../values.js";
 import { Context } from "../workflow/context.js";
-import { type Answer, answerOf, Execution } from "../workflow/execution.js";
+import { type Answer, answerOf, Execution, type StepCode } from "../workflow/execution.js";
 import { Answers, allowsMore } from "./answers.js";
 import { Attempts } from "./attempts.js";
 import { Calls } from "./calls.js";
@@ -38,7 +38,14 @@ interface EarlyTurn {
   finish(): void;
 }
 
-const FEATURES = ["batches", "run_calls"];
+/** The test that a simulation runs. */
+export interface Tester {
+  stubOf(attempt: AttemptMessage): StepCode | undefined;
+  /** Resolves when the test only waits for its calls. */
+  rest(): Promise<void>;
+}
+
+const FEATURES = ["batches", "run_calls", "simulation"];
 
 const keyOf = (name: string, version: string): string => JSON.stringify([name, version]);
 
@@ -49,6 +56,7 @@ export class Session {
   readonly ready = deferred<Replayed | undefined>();
   /** Resolves when the host has closed, and rejects if it has ended in another way. */
   readonly stopped = deferred<void>();
+  tester: Tester | undefined;
 
   readonly #open: object;
   readonly #workflows = new Map<string, AnyWorkflow>();
@@ -115,7 +123,10 @@ export class Session {
   #handle(message: Exclude<Incoming, Turn>): void {
     switch (message.type) {
       case "hello":
-        if (message.protocol === PROTOCOL) {
+        if ("simulation" in this.#open && !message.features?.includes("simulation")) {
+          const text = `the host of Fusee ${message.version} cannot simulate; upgrade it, or use TestEngine`;
+          this.host.kill(new ConfigError(text));
+        } else if (message.protocol === PROTOCOL) {
           const features = FEATURES.filter((name) => message.features?.includes(name));
           this.calls.hasRunCalls = features.includes("run_calls");
           this.host.send({
@@ -136,6 +147,9 @@ export class Session {
         break;
       case "fatal":
         this.#fatal = errorOfApi(message.error);
+        break;
+      case "idle":
+        void this.tester?.rest().then(() => this.host.send({ type: "waiting" }));
         break;
       case "evict":
         this.#executions.get(message.run)?.evict();
@@ -159,7 +173,8 @@ export class Session {
     const { run, id } = message;
     const execution = this.#executions.get(run);
     const after = execution?.turn;
-    void this.#attempts.run(message, execution?.codeOf(id), (value, now, finish) => {
+    const code = this.tester?.stubOf(message) ?? execution?.codeOf(id);
+    void this.#attempts.run(message, code, (value, now, finish) => {
       const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
       this.#receive([{ type: "early", turn, after, finish }]);
     });
