@@ -232,6 +232,17 @@ def test_a_crash_on_request_stops_a_step_and_the_next_process_repeats_it(calm):
     assert [(call["life"], "effect" in call) for call in calls] == [(1, False), (2, True)]
 
 
+def test_a_step_can_call_the_engine(sim, monkeypatch):
+    def start_another(value, _attempt):
+        return sim.start(monthly, value, on_conflict="use_existing")["id"]
+
+    monkeypatch.setitem(sim.steps, "render", start_another)
+    sim.start(leaf, "a", "inner")
+
+    assert sim.result("a") == "inner"
+    assert sim.call("GET", "/runs/inner")["status"] == "running"
+
+
 def test_time_stands_still_until_the_program_says_that_it_waits(calm, monkeypatch):
     calm.start(leaf, "a", 1)
     asked = threading.Event()

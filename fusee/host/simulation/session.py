@@ -6,6 +6,7 @@ the order of the program's messages, but not on their timing.
 
 from __future__ import annotations
 
+import logging
 import os
 import time
 from collections import deque
@@ -20,6 +21,7 @@ from fusee.host.simulation.machine import REST_US, Machine
 from fusee.host.simulation.steps import StepMessage
 from fusee.loop.current_loop import RunningLoop
 from fusee.runtime.config import MEMORY
+from fusee.testing.world.world import LOGGERS
 
 if TYPE_CHECKING:
     from fusee.host.messages.simulation import SimulationFields
@@ -45,6 +47,7 @@ def simulate(pipe: SimulationPipe, opening: incoming.Open, config: EngineConfig)
         if getattr(config, name):
             raise ConfigError(f"a simulation has no network; remove the setting `{name}`")
     assert opening.simulation is not None, "the caller has checked that"
+    LOGGERS.append(logging.getLogger("fusee.audit"))  # Its lines belong to the trace too.
     with RunningLoop():
         _Session(pipe, opening, config, opening.simulation).run()
 
@@ -175,8 +178,9 @@ class _Session:
             if len(self._inbox) >= CALLS_MAX:
                 self._pipe.refuse(f"over {CALLS_MAX:,} calls at once")
             self._inbox.append(message)
-            if not isinstance(message, incoming.Abort):
-                self._working = None  # The step may have made this call, or may wait for it.
+            if not isinstance(message, incoming.Abort) and self._working is not None:
+                machine.steps.detach(self._working)
+                self._working = None
         return True
 
     def _end_turn(self, token: int) -> None:

@@ -46,6 +46,7 @@ class _Step:
     call: StepCall | None = None
     """Set once the program has got the attempt."""
     is_stopped: bool = False
+    takes_turns: bool = True
     unanswered_writes: int = 0
 
 
@@ -108,7 +109,12 @@ class Steps:
             self._record(step)
         for message in messages:
             self._pipe.release(message)
-        return None if step is None else token
+        return token if step is not None and step.takes_turns else None
+
+    def detach(self, token: int) -> None:
+        """Stop waiting for an attempt, because it may itself wait for a call."""
+        if token in self._open:
+            self._open[token].takes_turns = False
 
     def _record(self, step: _Step) -> None:
         sent, world = step.message, self._world
