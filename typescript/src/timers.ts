@@ -33,11 +33,6 @@ export function whenSettled(callback: () => void): void {
   queueMicrotask(() => nextTick(callback));
 }
 
-/** Resolves when all promise callbacks have run, before any timer or I/O callback can. */
-export function settled(): Promise<void> {
-  return new Promise(whenSettled);
-}
-
 /** Resolves after the I/O callbacks that are due. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));

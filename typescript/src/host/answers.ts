@@ -58,9 +58,7 @@ export class Answers {
   }
 
   flush(): void {
-    if (this.#held.length === 0) return;
-    this.send();
-    this.#host.flush();
+    if (this.#held.length > 0) this.#host.sendNow(() => this.send());
   }
 
   #send(answer: Held): void {

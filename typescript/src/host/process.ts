@@ -29,6 +29,7 @@ export class HostProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #ended = deferred<Error | undefined>();
   #unsent = "";
+  #isFlushDue = false;
   #partialLine = "";
   #lastWords = "";
 
@@ -71,9 +72,20 @@ export class HostProcess {
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");
     }
-    if (!this.#unsent) whenSettled(() => this.flush());
+    if (!this.#unsent && !this.#isFlushDue) whenSettled(() => this.flush());
     this.#unsent += line;
     if (this.#unsent.length > UNSENT_CHARACTERS_MAX) this.flush();
+  }
+
+  /** Calls a function that sends messages, and writes them at once. */
+  sendNow(send: () => void): void {
+    this.#isFlushDue = true;
+    try {
+      send();
+    } finally {
+      this.#isFlushDue = false;
+      this.flush();
+    }
   }
 
   /** Writes the queued messages now. */

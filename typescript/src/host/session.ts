@@ -63,8 +63,10 @@ export class Session {
   readonly #executions = new Map<number, Execution>();
   readonly #attempts: Attempts;
   readonly #answers: Answers;
-  #inbox: (Incoming | EarlyTurn)[] = [];
-  #handling: Promise<void> | undefined;
+  readonly #inbox: (Incoming | EarlyTurn)[] = [];
+  /** The messages that come before those of the inbox, with the next one last. */
+  #taken: (Incoming | EarlyTurn)[] = [];
+  #openTurn: Promise<void> | undefined;
   #fatal: Error | undefined;
   #hasEnded = false;
 
@@ -96,29 +98,38 @@ export class Session {
 
   #receive(messages: (Incoming | EarlyTurn)[]): void {
     for (const message of messages) this.#inbox.push(message);
-    this.#handling ??= this.#handleInbox();
+    if (!this.#openTurn) this.#handleInbox();
   }
 
-  async #handleInbox(): Promise<void> {
+  /** Handles messages until a turn begins. It is not async, because each promise slows a step. */
+  #handleInbox(): void {
+    this.#openTurn = undefined;
     try {
-      do {
-        await null; // The caller stores this promise first.
-        for (const message of this.#inbox.splice(0)) {
-          if (message.type === "turn") {
-            if (!this.#hasEnded) await this.#turn(message);
-            continue;
-          }
-          this.#answers.flush(); // The function of an attempt may take long.
-          if (message.type === "early") await this.#earlyTurn(message);
-          else this.#handle(message);
+      while (!this.#openTurn) {
+        if (this.#taken.length === 0) {
+          this.#answers.flush();
+          this.#taken = this.#inbox.splice(0).reverse();
         }
-        this.#answers.flush();
-      } while (this.#inbox.length > 0);
+        const message = this.#taken.pop();
+        if (!message) return;
+        if (message.type === "turn") {
+          if (this.#hasEnded) continue;
+          this.#openTurn = this.#turn(message).then(() => this.#handleInbox(), this.#giveUp);
+          return;
+        }
+        this.#answers.flush(); // The function of an attempt may take long.
+        if (message.type === "early") this.#earlyTurn(message);
+        else this.#handle(message);
+      }
     } catch (cause) {
-      this.host.kill(new EngineStopped(`the SDK cannot handle a message: ${cause}`, { cause }));
+      this.#giveUp(cause);
     }
-    this.#handling = undefined;
   }
+
+  readonly #giveUp = (cause: unknown): void => {
+    this.#openTurn = undefined;
+    this.host.kill(new EngineStopped(`the SDK cannot handle a message: ${cause}`, { cause }));
+  };
 
   #handle(message: Exclude<Incoming, Turn>): void {
     switch (message.type) {
@@ -180,15 +191,20 @@ export class Session {
     });
   }
 
-  async #earlyTurn({ turn, after, finish }: EarlyTurn): Promise<void> {
+  #earlyTurn({ turn, after, finish }: EarlyTurn): void {
     const execution = this.#executions.get(turn.run);
-    const isOffered = execution !== undefined && execution.turn === after;
-    if (isOffered && !this.#hasEnded) {
-      this.#answers.add({ run: turn.run, early: true, ...(await execution.takeTurn(turn)) });
-      this.#answers.send();
+    if (!execution || execution.turn !== after || this.#hasEnded) {
+      this.host.sendNow(finish);
+      return;
     }
-    finish();
-    this.host.flush();
+    this.#openTurn = Promise.resolve(execution.takeTurn(turn)).then((answer) => {
+      this.host.sendNow(() => {
+        this.#answers.add({ run: turn.run, early: true, ...answer });
+        this.#answers.send();
+        finish();
+      });
+      this.#handleInbox();
+    }, this.#giveUp);
   }
 
   async #turn(turn: Turn): Promise<void> {
@@ -222,7 +238,7 @@ export class Session {
 
   async #end(exitError: Error | undefined): Promise<void> {
     this.#hasEnded = true;
-    await this.#handling;
+    while (this.#openTurn) await this.#openTurn;
     const fatal = this.#fatal;
     const error = fatal
       ? new EngineStopped(`the host has stopped: ${fatal}`, { cause: fatal })

@@ -12,7 +12,7 @@ import type { AnyWorkflow } from "../definitions.js";
 import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
 import { errorOf, failureOf } from "../failures.js";
 import type { Begin, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
-import { settled } from "../timers.js";
+import { queueMicrotask, whenSettled } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import { bound, contextOf } from "./async-context.js";
 import type { Context } from "./context.js";
@@ -119,7 +119,10 @@ export class Execution {
     if (event.type === "query" || event.type === "validate") {
       const read = () => this.handlers.read(event.type, event.name, event.value);
       return isolated(
-        async () => void commands.push(...answerOf(read).commands),
+        (end) => {
+          commands.push(...answerOf(read).commands);
+          whenSettled(end);
+        },
         (unhandled) => {
           for (const text of unhandledTexts(unhandled)) writeNow(this, "error", text);
           return { commands };
@@ -132,7 +135,7 @@ export class Execution {
 
   #runTurn(commands: Command[], event?: Event): Promise<Answer> {
     return isolated<Answer>(
-      () => this.#asyncContext.runInAsyncScope(this.#runCode, this, commands, event),
+      (end) => this.#asyncContext.runInAsyncScope(this.#runCode, this, commands, event, end),
       (unhandled) => {
         // A library such as Node's streams may take several ticks, and call `ctx` after the rest.
         const goesOn = !this.#isAtRest && !this.#isDead;
@@ -145,12 +148,18 @@ export class Execution {
     );
   }
 
-  async #runCode(commands: Command[], event: Event | undefined): Promise<void> {
+  #runCode(commands: Command[], event: Event | undefined, end: () => void): void {
     this.#commands = commands;
     if (event) this.#apply(event);
-    do await settled();
-    while (this.#wakeCondition() || this.#releaseSignal());
-    this.#isAtRest = true;
+    const wake = () => {
+      if (this.#wakeCondition() || this.#releaseSignal()) return whenSettled(onSettled);
+      this.#isAtRest = true;
+      end();
+    };
+    // Predicates run after the other ticks that are due, and stored runs depend on that order.
+    const onSettled = () =>
+      this.#conditions.size > 0 || this.continuation ? queueMicrotask(wake) : wake();
+    whenSettled(onSettled);
   }
 
   #endTurn(commands: Command[]): void {

@@ -56,19 +56,20 @@ function wrapEmit(): void {
 }
 
 /**
- * Calls `code`, which may await only microtasks and ticks, and then `after`.
+ * Calls `code`, which must call `end` within microtasks and ticks, and then `after`.
  *
  * `after` gets the errors that the code has left unhandled.
  */
 export function isolated<T>(
-  code: () => Promise<void>,
+  code: (end: () => void) => void,
   after: (unhandled: unknown[]) => T | Promise<T>,
 ): Promise<T> {
   const unhandled: unknown[] = [];
   return new Promise((resolve, reject) => {
-    let hasEnded = false;
-    let running: Promise<void>;
+    // An uncaught exception puts off the rest of the code until after the second callback below.
+    let awaited = 2;
     const close = () => {
+      if (--awaited > 0) return;
       guard.report = undefined;
       endWatch();
       try {
@@ -82,11 +83,13 @@ export function isolated<T>(
       wrapEmit();
       beginWatch();
       guard.report = (reason) => void unhandled.push(reason);
-      running = code().then(() => {
-        hasEnded = true;
-      }, reject);
+      try {
+        code(close);
+      } catch (error) {
+        reject(error);
+        close();
+      }
     });
-    // An uncaught exception puts off the rest of the code until after this callback.
-    setImmediate(() => (hasEnded ? close() : running.then(close)));
+    setImmediate(close);
   });
 }
