@@ -4,7 +4,12 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 
 rmSync("build", { recursive: true, force: true });
 mkdirSync("build/manual", { recursive: true });
-for (const page of ["typescript-quickstart.md", "typescript.md", "typescript-threads.md"]) {
+for (const page of [
+  "typescript-quickstart.md",
+  "typescript.md",
+  "typescript-threads.md",
+  "typescript-testing.md",
+]) {
   const text = readFileSync(`../docs/${page}`, "utf8");
   for (const [, code] of text.matchAll(/^```typescript\n(.*?)^```/gms)) {
     const name = /^\/\/ ([\w.-]+\.ts)\n/.exec(code)?.[1];

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { Readable } from "node:stream";
 import { test } from "node:test";
-import { EncodeError, NonRetryable, registerError, signal, step } from "fusee";
+import { EncodeError, NonRetryable, query, registerError, signal, step, update } from "fusee";
 import { z } from "zod";
 import { causeOf, until } from "./support.js";
 import { logged, workbench } from "./workbench.js";
@@ -108,4 +108,15 @@ test("the log warns of a run that nothing can wake, and of a branch that is drop
 test("a run whose holdOn has no class is held with its own error", async () => {
   const run = await start("circular", () => Promise.reject(new Error("the real one")));
   assert.match(await until(async () => (await run.describe()).heldText), /the real one/);
+});
+
+test("an omitted input of a query or an update differs from null", async () => {
+  const [top, add] = [query<unknown, unknown>("top"), update<unknown, unknown>("add")];
+  const run = await start("any", async (ctx) => {
+    ctx.onQuery(top, (count = 10) => count);
+    ctx.onUpdate(add, { handle: (count = 1) => count });
+    await ctx.waitFor(go);
+  });
+  const calls = [run.query(top), run.update(add), run.query(top, null), run.update(add, null)];
+  assert.deepEqual(await Promise.all(calls), [10, 1, null, null]);
 });

@@ -36,6 +36,7 @@ test("the guide's program prints what the guide says, and its test passes", asyn
   assert.deepEqual(await main.ended, [0, null]);
   assert.deepEqual(main.lines, outputAfter("typescript.md", "It prints:"));
   assert.deepEqual(await program(t, dir, "trip.test").ended, [0, null]);
+  assert.deepEqual(await program(t, dir, "subscription.test").ended, [0, null]);
 });
 
 test("the guide's step worker serves a remote step, and ends at Ctrl-C", async (t) => {

@@ -12,11 +12,13 @@ from msgspec import Meta
 
 from fusee.api import requests
 from fusee.base.errors import FuseeError, OutcomeUnknown
+from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_id
 from fusee.client.stored_calls import StoringCaller
 from fusee.client.updates import result_of, send_update
 from fusee.engine.reports.unread_signal import signal_warning
 from fusee.engine.update_index import UpdateReply, UpdateStage
+from fusee.record.codec.undefined import UNDEFINED
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.telemetry.incoming import continuing_trace
 from fusee.web.api.route import (
@@ -75,7 +77,9 @@ async def signal_run(call: ApiCall[SignalParameters, Any]) -> SignalResponse:
 
 async def query_run(call: ApiCall[RunParameters, Any]) -> ValueResponse:
     """Call a query handler of a run. The body is its input."""
-    request = requests.QueryRequest(call.workflow_id, call.parameters.run, call.name, call.payload)
+    request = requests.QueryRequest(
+        call.workflow_id, call.parameters.run, call.name, _input_of(call)
+    )
     return ValueResponse(json_of(await call.target.call(request)))
 
 
@@ -118,11 +122,20 @@ async def wait_for_update(
     return json_of(result_of(request.workflow_id, request.name, reply))
 
 
+def _input_of(call: ApiCall[Any, Any]) -> bytes:
+    """Return the body, or `undefined` if the TypeScript SDK says that its caller gave no input."""
+    is_absent = (b"fusee-input", b"undefined") in call.headers
+    # Below that level, an older process might hand the tag to Python code as a dict.
+    if is_absent and call.target.format_level >= FormatLevel.SCHEMA_EFFECTS:
+        return UNDEFINED
+    return call.payload
+
+
 def _update_of(call: ApiCall[WaitParameters, Any]) -> requests.UpdateRequest:
     if call.workflow_id.startswith(SCHEDULE_ID_PREFIX):  # Its updates change or delete a schedule.
         call.identity.require(Role.OPERATE)
     run = call.workflow_id, call.parameters.run
-    return requests.UpdateRequest(*run, call.name, call.payload, call.key)
+    return requests.UpdateRequest(*run, call.name, _input_of(call), call.key)
 
 
 async def _within(wait_s: float, reply: Awaitable[UpdateReply], name: str, key: str) -> UpdateReply:
