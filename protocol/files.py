@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from protocol.emitters import typescript
+from protocol.emitters import go, typescript
 from protocol.reader import read_model
 from protocol.sources.errors import error_list
 from protocol.sources.host import host_schema
@@ -20,8 +20,11 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).parent.parent
 EMITTERS: dict[str, Callable[[Model], dict[str, str]]] = {
     "typescript/src/generated": typescript.emit,
+    "go": go.emit,
 }
-"""By folder, the function that returns the text of each file in it."""
+"""By folder, the function that returns the text of each generated file in it."""
+_PATTERNS = {"go": "**/*_gen.go"}
+"""Which files are generated, for each folder that also has others."""
 _LINE_MAX = 100
 
 
@@ -41,7 +44,7 @@ def generated_files() -> dict[str, str]:
 
 def stale_paths(files: dict[str, str], root: Path = ROOT) -> list[str]:
     """Return the paths of the files that are missing, differ, or are no longer generated."""
-    emitted = (path for folder in EMITTERS for path in (root / folder).glob("[!.]*"))
+    emitted = (path for one in EMITTERS for path in (root / one).glob(_PATTERNS.get(one, "[!.]*")))
     paths = {*files, *(path.relative_to(root).as_posix() for path in emitted)}
     return [path for path in sorted(paths) if _text_of(root / path) != files.get(path)]
 

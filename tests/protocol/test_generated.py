@@ -39,8 +39,10 @@ def test_a_changed_a_missing_and_a_left_over_file_are_stale(files, tmp_path):
     (tmp_path / changed).write_text(files[changed].replace("integer", "number", 1))
     (tmp_path / missing).unlink()
     shutil.copy(ROOT / changed, tmp_path / left_over)
+    (tmp_path / "go/old_gen.go").touch()
+    (tmp_path / "go/handwritten.go").touch()
 
-    assert stale_paths(files, tmp_path) == sorted([changed, missing, left_over])
+    assert stale_paths(files, tmp_path) == sorted([changed, missing, left_over, "go/old_gen.go"])
 
 
 def test_the_schema_of_the_protocol_is_a_json_schema():

@@ -1,0 +1,227 @@
+package fusee
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"fusee.invalid/fusee/internal/bridge"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+const (
+	heartbeatGap = 20 * time.Millisecond
+	// A longer step gains nothing from an early turn, and this clock may have left the engine's.
+	earlyMax      = 100 * time.Millisecond
+	earlyBytesMax = 1 << 20
+)
+
+// An attempt is one call of a step's function.
+type attempt struct {
+	session *session
+	message *wire.HostMessage
+	run     *execution // It is nil on a step worker.
+	turns   int        // The run's turns before the attempt. Another withdraws the offer of an early turn.
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+
+	isClosing, hasSeenClosing atomic.Bool
+
+	writeLock sync.Mutex // One write at a time waits for its answer.
+	written   chan error
+	lostWrite error
+
+	mu       sync.Mutex
+	hasEnded bool
+	details  json.RawMessage
+	isDue    bool        // A heartbeat waits for the end of the gap.
+	gap      *time.Timer // It runs after each heartbeat, so that a tight loop floods nothing.
+}
+
+func (s *session) beginAttempt(m *wire.HostMessage) {
+	a := &attempt{session: s, message: m, written: make(chan error, 1)}
+	code := s.pooled[wire.PoolStepFields{Pool: m.Pool, Name: m.Name}]
+	s.turnLock.Lock()
+	if a.run = s.runs[m.Run]; a.run != nil {
+		code, a.turns = a.run.codeOf(m.ID), a.run.turns
+	}
+	s.turnLock.Unlock()
+	ctx := context.WithValue(context.Background(), attemptKey{}, a)
+	if s.test != nil {
+		ctx = context.WithValue(context.WithValue(ctx, bridge.TestKey{}, s.test), bridge.AttemptKey{}, m)
+		if stub := s.test.Stub(m); stub != nil {
+			code = stub
+		}
+	}
+	a.ctx, a.cancel = context.WithCancelCause(ctx)
+	s.attempts.Store(m.Token, a)
+	s.spawn(func() { a.call(code) })
+}
+
+func (a *attempt) receive(m *wire.HostMessage) {
+	switch m.Type {
+	case "stop":
+		a.stop()
+	case "closing":
+		a.isClosing.Store(true)
+	case "written":
+		a.written <- errorOf(m.Error, false)
+	}
+}
+
+func (a *attempt) stop() {
+	text := "the engine has asked step " + a.message.Key + " to stop"
+	a.cancel(&Error{Kind: ErrStepCancelled, Message: text, Cause: context.Canceled})
+}
+
+func (a *attempt) call(code stepCode) {
+	s, m, began := a.session, a.message, time.Now()
+	var finish *wire.FinishMessage
+	defer func() {
+		if recovered := recover(); finish == nil {
+			finish = a.outcomeOfPanic(recovered)
+		}
+		a.finish(finish, time.Since(began))
+	}()
+	ctx := a.ctx
+	if s.config.Propagator != nil && len(m.Trace) > 0 {
+		ctx = s.config.Propagator.Extract(ctx, m.Trace)
+	}
+	switch clock := s.clock(); {
+	case code == nil || isClosed(s.done):
+		finish = &wire.FinishMessage{Stopped: true}
+	case m.Until != nil && clock >= *m.Until: // Another engine may own the run by now.
+		finish = &wire.FinishMessage{Expired: true, Clock: clock}
+	default:
+		finish = a.outcomeOf(code(ctx, m.Input))
+	}
+}
+
+func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessage {
+	if err == nil { // A step whose items are lost must not count as a success.
+		a.writeLock.Lock()
+		err = a.lostWrite
+		a.writeLock.Unlock()
+	}
+	if err == nil {
+		return &wire.FinishMessage{Value: value}
+	}
+	finish := &wire.FinishMessage{Error: failureOf(err)}
+	var v *verdict
+	if errors.As(err, &v) {
+		if finish.NonRetryable = v.isFinal; !v.isFinal {
+			finish.RetryAfter = wire.Duration(v.delay)
+		}
+	}
+	if a.ctx.Err() == nil {
+		return finish
+	}
+	// Many libraries report the end of a context with an error of their own. Recording that would fail
+	// a run for a shutdown, so only an error that the application has named counts as an outcome.
+	for link := finish.Error; link != nil && !errors.Is(err, context.Canceled); link = link.Cause {
+		if isRegistered(link) {
+			return finish
+		}
+	}
+	return &wire.FinishMessage{Stopped: true}
+}
+
+func (a *attempt) outcomeOfPanic(recovered any) *wire.FinishMessage {
+	if recovered == nil && a.run != nil && a.run.isDead.Load() {
+		// The function has used the workflow's context. Without an outcome, the fixed one can run.
+		for !a.isClosing.Load() && pause(a.ctx, watchTick) == nil {
+		}
+		return &wire.FinishMessage{Stopped: true}
+	}
+	failure := failureOfPanic(recovered)
+	a.session.logger.Error("fusee: a step has panicked", "step", a.message.Name, "key", a.message.Key,
+		"panic", failure.Message, "stack", failure.Stack)
+	return &wire.FinishMessage{Error: failure}
+}
+
+func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
+	s, m := a.session, a.message
+	isUndisturbed := a.ctx.Err() == nil && !a.isClosing.Load() && took < earlyMax
+	a.cancel(nil)
+	a.writeLock.Lock()
+	a.mu.Lock()
+	a.sendHeartbeat()
+	a.hasEnded = true
+	a.mu.Unlock()
+	a.writeLock.Unlock()
+	s.attempts.Delete(m.Token)
+	finish.Token, finish.Partial = m.Token, a.hasSeenClosing.Load() && !finish.Stopped
+	if m.Early != 0 && isUndisturbed && finish.Value != nil && len(finish.Value) < earlyBytesMax {
+		s.takeEarly(a, finish, took)
+	} else if err := s.host.Send(finish); err != nil {
+		finish.Value, finish.Error, finish.NonRetryable = nil, linkOf(errorf(ErrPayloadTooLarge, "%v", err)), true
+		s.send(finish)
+	}
+}
+
+func (a *attempt) heartbeat(details json.RawMessage) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.isDue = a.session != nil; details != nil {
+		a.details = details
+	}
+	if a.gap == nil {
+		a.beat()
+	}
+}
+
+// beat sends a heartbeat that is due, and begins a gap. The caller holds mu.
+func (a *attempt) beat() {
+	if a.gap = nil; a.sendHeartbeat() {
+		a.gap = time.AfterFunc(heartbeatGap, func() {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			a.beat()
+		})
+	}
+}
+
+// sendHeartbeat sends a heartbeat if one is due, and reports that. The caller holds mu.
+func (a *attempt) sendHeartbeat() bool {
+	if !a.isDue || a.hasEnded {
+		return false
+	}
+	a.isDue = false
+	a.session.send(&wire.HeartbeatMessage{Token: a.message.Token, Details: a.details})
+	return true
+}
+
+func (a *attempt) write(stream string, item json.RawMessage) error {
+	s := a.session
+	if s == nil {
+		return nil
+	}
+	a.writeLock.Lock()
+	defer a.writeLock.Unlock()
+	a.mu.Lock()
+	a.sendHeartbeat() // The details must keep their place among the items.
+	hasEnded := a.hasEnded
+	a.mu.Unlock()
+	if hasEnded {
+		return errorf(ErrStepCancelled, "the attempt of step %s has ended", a.message.Key)
+	}
+	if a.lostWrite != nil {
+		return a.lostWrite
+	}
+	if err := s.host.Send(&wire.WriteMessage{Token: a.message.Token, Stream: stream, Value: item}); err != nil {
+		a.lostWrite = NonRetryable(errorf(ErrPayloadTooLarge, "%v", err))
+		return a.lostWrite
+	}
+	select {
+	case err := <-a.written:
+		if a.lostWrite = err; errors.Is(err, ErrPayload) || errors.Is(err, ErrStreamLimitExceeded) {
+			a.lostWrite = NonRetryable(err)
+		}
+	case <-s.done:
+		a.lostWrite = errorf(ErrEngineStopped, "the engine has stopped")
+	}
+	return a.lostWrite
+}

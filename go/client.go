@@ -1,0 +1,94 @@
+package fusee
+
+import (
+	"context"
+	"iter"
+	"net/url"
+
+	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/report"
+)
+
+// A Client starts, finds and completes runs from outside a workflow. It is safe for concurrent use.
+//
+// The context of a call only ends the caller's wait. The call may then still take effect.
+type Client struct {
+	transport  transport
+	propagator Propagator
+}
+
+// AnyClient is a [Client], an [Engine], or anything that embeds one.
+type AnyClient interface{ client() *Client }
+
+func (c *Client) client() *Client { return c }
+
+// A Propagator carries a trace from the caller of a start into the run's steps. The module
+// fusee.invalid/fusee/fuseeotel has one for OpenTelemetry.
+type Propagator interface {
+	// Inject returns the trace of a context as HTTP headers, such as traceparent.
+	Inject(ctx context.Context) map[string]string
+	// Extract returns a context that continues the trace of some headers.
+	Extract(ctx context.Context, headers map[string]string) context.Context
+}
+
+// Get returns a handle of an ID's newest run, for any workflow. It sends nothing.
+func (c *Client) Get(id string) *Run[any] { return &Run[any]{ID: id, client: c} }
+
+// List yields the runs that match a search query, newest first. An empty query matches all. An error
+// is the last thing that it yields.
+func (c *Client) List(ctx context.Context, query string) iter.Seq2[report.RunSummary, error] {
+	return func(yield func(report.RunSummary, error) bool) {
+		r := newRequest("GET", nil, "runs")
+		r.query = url.Values{"query": {query}}
+		for {
+			page, err := call[struct {
+				Runs   []report.RunSummary
+				Cursor string
+			}](ctx, c, r)
+			if err != nil {
+				yield(report.RunSummary{}, err)
+				return
+			}
+			for _, run := range page.Runs {
+				if !yield(run, nil) {
+					return
+				}
+			}
+			if page.Cursor == "" {
+				return
+			}
+			r.query.Set("cursor", page.Cursor)
+		}
+	}
+}
+
+// Count returns how many runs match a search query.
+func (c *Client) Count(ctx context.Context, query string) (int, error) {
+	r := newRequest("GET", nil, "count")
+	r.query = url.Values{"query": {query}}
+	answer, err := call[struct{ Total int }](ctx, c, r)
+	return answer.Total, err
+}
+
+// Complete gives an [AwaitCompletion] its result.
+func (c *Client) Complete(ctx context.Context, token string, value any) error {
+	return c.sendValue(ctx, value, "completions", token)
+}
+
+// Fail makes an [AwaitCompletion] fail with [ErrCompletionFailed].
+func (c *Client) Fail(ctx context.Context, token, message string) error {
+	return c.do(ctx, newRequest("POST", map[string]string{"message": message}, "completions", token, "fail"))
+}
+
+// Heartbeat reports that the work of a completion token continues. The details may be nil.
+func (c *Client) Heartbeat(ctx context.Context, token string, details any) error {
+	return c.sendValue(ctx, details, "completions", token, "heartbeat")
+}
+
+func (c *Client) sendValue(ctx context.Context, value any, path ...string) error {
+	data, err := encoded(values.EncodeDynamic(value))
+	if err != nil {
+		return err
+	}
+	return c.do(ctx, newRequest("POST", data, path...))
+}

@@ -1,0 +1,96 @@
+package fusee
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"fusee.invalid/fusee/internal/wire"
+)
+
+// Config has the options of [Open].
+type Config struct {
+	// Dir is a directory, ":memory:" or the URL of a server. The default comes from the file
+	// fusee.toml and the FUSEE_* variables.
+	Dir string
+	// Workflows has every version that an open run needs. Leave it empty for the client of a server.
+	Workflows []Definition
+	Queues    []Queue
+	Limits    []Limit
+
+	// File is the path of a configuration file.
+	File string
+	// Settings override that file, under its names, such as "api", "cluster", "drain" and
+	// "encryption_key_file".
+	Settings map[string]any
+
+	// Command starts the host, as in {"uv", "run", "fusee"}. The default is the first of: the variable
+	// FUSEE_COMMAND, the bundle in the folder fusee beside the program, and `fusee` on the PATH.
+	Command []string
+	// HostLog gets the host's log. The default is [os.Stderr].
+	HostLog io.Writer
+	// Logger gets the lines of [Context.Logger] and of the SDK. The default is [slog.Default].
+	Logger     *slog.Logger
+	Propagator Propagator
+
+	// TurnTimeout is how long workflow code may run without waiting for its context, while all other
+	// runs stand still. Its run is then held. The default is two seconds; a debugger needs [Forever].
+	TurnTimeout time.Duration
+}
+
+// An Engine is this program's workflows together with the host that makes them durable.
+type Engine struct {
+	*Client
+	session *session
+}
+
+// Open starts a host, and returns once its engine is open and continues its runs. The context only
+// limits that wait. The engine runs until Close, and installs no signal handler.
+func Open(ctx context.Context, config Config) (*Engine, error) {
+	open := &wire.OpenMessage{Dir: config.Dir, Config: config.File}
+	for i, d := range config.Workflows {
+		if d.err != nil {
+			return nil, errorf(ErrConfig, "the workflow %q cannot be defined: %v", d.fields.Name, d.err)
+		}
+		if open.Workflows = append(open.Workflows, d.fields); d.check != nil {
+			open.Checked = append(open.Checked, i)
+		}
+	}
+	var err error
+	open.Settings, err = encodeSettings(config.Settings)
+	if err := cmp.Or(err, toWire(&open.Queues, config.Queues), toWire(&open.Limits, config.Limits)); err != nil {
+		return nil, errorf(ErrConfig, "%v", err)
+	}
+	if config.TurnTimeout != 0 && config.TurnTimeout < watchTick {
+		return nil, errorf(ErrConfig, "TurnTimeout must be at least %v, not %v", watchTick, config.TurnTimeout)
+	}
+	open.Features = []string{"batches", "plain_values", "read", "run_calls"}
+	s, err := openSession(ctx, config, open, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Engine{&Client{&s.calls, config.Propagator}, s}, nil
+}
+
+// Close waits for running steps, up to the setting "drain" (10 seconds), and ends the host. Open runs
+// go on at the next Open, or on another replica or worker. Close returns what [Engine.Err] does.
+func (e *Engine) Close() error { return e.session.close("") }
+
+// Done is closed when the host has ended, by Close or otherwise.
+func (e *Engine) Done() <-chan struct{} { return e.session.done }
+
+// Err returns an [ErrEngineStopped] if the host has died, and else nil. The SDK does not restart it:
+// exit the program, or call Open again.
+func (e *Engine) Err() error {
+	select {
+	case <-e.session.done:
+		return e.session.err
+	default:
+		return nil
+	}
+}
+
+// HostPID returns the ID of the host's process.
+func (e *Engine) HostPID() int { return e.session.host.PID() }

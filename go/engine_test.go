@@ -1,0 +1,184 @@
+package fusee_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"fusee.invalid/fusee"
+	"fusee.invalid/fusee/internal/host"
+)
+
+// It counts goroutines, so it must not run beside other tests.
+func TestParallelRunsLeaveNoGoroutine(t *testing.T) {
+	before := runtime.NumGoroutine()
+	const chain = fusee.Workflow[int, int]("chain")
+	engine := open(t, newConfig(chain.Define(func(ctx *fusee.Context, n int) (int, error) {
+		task(ctx, func() error { return ctx.Condition(func() bool { return false }, fusee.Forever) })
+		for range 5 {
+			n = must(fusee.Step(ctx, "add", echo, n+1))
+		}
+		both := must(fusee.All(ctx, fusee.StartStep(ctx, "a", echo, n), fusee.StartStep(ctx, "b", echo, 1)))
+		return both[0] + both[1], nil
+	})))
+	var group sync.WaitGroup
+	for i := range 100 {
+		group.Add(1)
+		go func() {
+			defer group.Done()
+			if got, err := chain.Run(t.Context(), engine, fmt.Sprint(i), i); got != i+6 {
+				t.Error(i, got, err)
+			}
+		}()
+	}
+	group.Wait()
+	eventually(t, func() bool { return runtime.NumGoroutine() < before+10 })
+	ok(t, engine.Close())
+	eventually(t, func() bool { return runtime.NumGoroutine() <= before })
+	is(t, errorOf(chain.Start(t.Context(), engine, "late", 0)), fusee.ErrEngineStopped)
+}
+
+func TestStepsSurviveACloseAndTheDeathOfTheHost(t *testing.T) {
+	t.Parallel()
+	config := newConfig()
+	config.Dir, config.Settings = t.TempDir(), map[string]any{"drain": 2 * time.Second}
+	engine := open(t, config)
+	calls, closing, mayEnd := make(chan string, 10), make(chan none), make(chan none)
+	step := func(ctx context.Context, name string) (string, error) {
+		calls <- name
+		switch progress := must(fusee.LastHeartbeat(ctx, "")); {
+		case name == "drains":
+			<-closing
+		case name == "resumes" && progress == "":
+			for !fusee.Closing(ctx) {
+				time.Sleep(time.Millisecond)
+			}
+			close(closing)
+			return "partial", fusee.Heartbeat(ctx, "half")
+		default:
+			select {
+			case <-ctx.Done():
+				calls <- "stopped"
+				return "", errors.New("a library's own error")
+			case <-mayEnd:
+				name += progress
+			}
+		}
+		return name, nil
+	}
+	start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+		results, err := fusee.Map(ctx, []string{"drains", "resumes", "stops"}, 3,
+			func(ctx *fusee.Context, name string) (string, error) { return fusee.Step(ctx, name, step, name) })
+		return fmt.Sprint(results), err
+	})
+	contains(t, <-calls+<-calls+<-calls, "drains", "resumes", "stops")
+	ok(t, engine.Close())
+	equal(t, <-calls, "stopped")
+
+	engine = open(t, config)
+	contains(t, <-calls+<-calls, "resumes", "stops")
+	ok(t, syscall.Kill(engine.HostPID(), syscall.SIGKILL))
+	is(t, errorOf(engine.Get(t.Name()).Result(t.Context())), fusee.ErrEngineStopped)
+	<-engine.Done()
+	is(t, engine.Err(), fusee.ErrEngineStopped)
+	equal(t, <-calls+<-calls, "stoppedstopped")
+
+	close(mayEnd)
+	returns(t, Script.Get(open(t, config), t.Name()), "[drains resumeshalf stops]")
+}
+
+func TestAProgramFindsTheBundleAndASignalEndsBoth(t *testing.T) {
+	if os.Getenv("IS_CHILD") != "" {
+		open(t, newConfig())
+		_ = syscall.Kill(os.Getpid(), syscall.SIGTERM)
+		select {}
+	}
+	t.Parallel()
+	dir := t.TempDir()
+	launcher := fmt.Sprintf("#!/bin/sh\n%q host\n: > %q\n", must(exec.LookPath(host.Command(nil)[0])), dir+"/ended")
+	ok(t, os.WriteFile(dir+"/launcher", []byte(launcher), 0o700))
+	// Another process makes the copies, because this one's forks would keep them open for writing.
+	output(t, exec.Command("sh", "-c", `cd "$0" && mkdir -p fusee/bin && cp launcher fusee/bin/fusee && cp "$1" program`,
+		dir, must(os.Executable())))
+	child := exec.Command(dir+"/program", "-test.run", t.Name())
+	child.Env = []string{"IS_CHILD=1"}
+	contains(t, child.Run(), "terminated")
+	eventually(t, func() bool { return errorOf(os.Stat(dir+"/ended")) == nil })
+}
+
+func TestOpenSaysWhatIsWrong(t *testing.T) {
+	t.Parallel()
+	older := `echo '{"type":"hello","protocol":1,"version":"0.3.0"}'; read line`
+	bad := fusee.Workflow[private, int]("bad").Define(func(*fusee.Context, private) (int, error) { return 0, nil })
+	for want, config := range map[string]fusee.Config{
+		"make bundle":      {Command: []string{filepath.Join(t.TempDir(), "fusee")}},
+		"of Fusee 0.3.0":   {Command: []string{"sh", "-c", older}},
+		"last words":       {Command: []string{"sh", "-c", "echo last words >&2"}},
+		"no_such_setting":  {Settings: map[string]any{"no_such_setting": 1}},
+		"unexported field": {Workflows: []fusee.Definition{bad}},
+	} {
+		config.Dir, config.HostLog = ":memory:", io.Discard
+		_, err := fusee.Open(t.Context(), config)
+		is(t, err, fusee.ErrEngine)
+		contains(t, err, want)
+	}
+}
+
+// The conformance suite has the replicas of a group.
+func TestAWorkerAClientAndAStepWorkerEncrypt(t *testing.T) {
+	t.Parallel()
+	dir, address := must(os.MkdirTemp("", "fusee")), freeAddress() // The path of a socket must be short.
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	keys := dir + "/keys"
+	output(t, command("keys", "add", keys))
+	server := command("server", "--dir", dir+"/data")
+	ok(t, server.Start())
+	stopServer := sync.OnceFunc(func() { _, _ = server.Process.Kill(), server.Wait() })
+	t.Cleanup(stopServer)
+
+	config := newConfig()
+	config.Dir, config.Settings = "fusee+unix://"+dir+"/data/server.sock", map[string]any{"encryption_key_file": keys}
+	worker := open(t, config)
+	config.Workflows, config.Settings["api"] = nil, address
+	client := open(t, config)
+	remote := fusee.RemoteStep[string, string]{Pool: "go", Name: "echo"}
+	failing := fusee.RemoteStep[none, none]{Pool: "go", Name: "fail"}
+	fail := func(context.Context, none) (none, error) { return none{}, fmt.Errorf("bank: %w", &declined{51}) }
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() {
+		steps := []fusee.StepDefinition{remote.Define(echo), failing.Define(fail)}
+		ended <- fusee.Work(ctx, fusee.WorkerConfig{URLs: []string{"http://" + address}, Steps: steps, KeyFile: keys})
+	}()
+	returns(t, start(t, client, func(ctx *fusee.Context, _ int) (string, error) {
+		var found *declined
+		if _, err := failing.Call(ctx, none{}); !errors.As(err, &found) {
+			return "", err
+		}
+		return remote.Call(ctx, fmt.Sprint("classified ", found.Code))
+	}), "classified 51")
+	stop()
+	ok(t, errors.Join(<-ended, client.Close(), worker.Close()))
+	stopServer()
+
+	var stored strings.Builder
+	ok(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			stored.Write(must(os.ReadFile(path)))
+		}
+		return err
+	}))
+	equal(t, strings.Contains(stored.String(), t.Name()) && !strings.Contains(stored.String(), "classified"), true)
+}

@@ -1,0 +1,245 @@
+package fusee
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"fusee.invalid/fusee/internal/wire"
+)
+
+// An execution is one load of a run's code. It turns the host's events into outcomes, and the
+// code's calls into commands.
+type execution struct {
+	session *session
+	number  int // The host's number for this load.
+	info    Info
+	ctx     *Context
+
+	turns int // How many turns it has had. The session's turnLock guards this.
+
+	owner  atomic.Uint64 // The goroutine that may use the context now.
+	isDead atomic.Bool   // The run is held or evicted.
+
+	mu          sync.Mutex
+	isInTurn    bool
+	held        string           // What the code has made that holds the run.
+	steps       map[int]stepCode // By operation.
+	lastSettled int
+
+	// The other fields belong to the goroutine of the open turn, and to the task that it waits for.
+	turnLock   sync.Mutex
+	turn       *wire.HostMessage
+	commands   []wire.Command
+	recorded   wire.Recorded
+	operations map[int]*promise
+	lastID     int
+	failed     map[int]*promise // Those whose error the code has not got, by their order.
+
+	yield      chan struct{}
+	current    *task // It is nil while code may only read.
+	ready      []*task
+	tasks      map[int]*task
+	conditions []*condition
+	lastNumber int
+	main       *root
+	ending     []*root
+
+	handlers map[int]*root
+	readers  map[readerKey]reader
+	checks   []signalCheck
+	unread   map[int]bool            // The numbers of the signals that no Get has returned.
+	putBack  map[string][]wire.Event // By name, the signals of waits that have lost a race.
+	next     *wire.ContinueCommand
+}
+
+func newExecution(s *session, number int, begin *wire.Event) *execution {
+	x := &execution{
+		session:    s,
+		number:     number,
+		info:       Info{Ordinal: begin.Ordinal, Workflow: begin.Workflow, Version: begin.Version, Headers: begin.Headers},
+		steps:      map[int]stepCode{},
+		operations: map[int]*promise{},
+		failed:     map[int]*promise{},
+		yield:      make(chan struct{}),
+		tasks:      map[int]*task{},
+		handlers:   map[int]*root{},
+		readers:    map[readerKey]reader{},
+		unread:     map[int]bool{},
+		putBack:    map[string][]wire.Event{},
+	}
+	x.ctx = &Context{x}
+	_ = json.Unmarshal(begin.ID, &x.info.ID) // The host has written a string.
+	return x
+}
+
+// play applies an event, and lets the code run until all of it waits.
+func (x *execution) play(turn *wire.HostMessage, event *wire.Event, done chan<- []wire.Command) {
+	x.turnLock.Lock()
+	hasReturned := false
+	defer func() {
+		if recovered := recover(); !hasReturned {
+			x.holdForPanic(recovered)
+		}
+		commands := x.commands
+		x.commands = nil
+		x.owner.Store(0)
+		x.turnLock.Unlock()
+		done <- commands
+	}()
+	x.turn = turn
+	switch event.Type {
+	case "check", "query", "validate":
+		x.owner.Store(goroutineID())
+		x.commands = append(x.commands, answerOf(func() (json.RawMessage, error) { return x.read(event) }))
+	default:
+		x.apply(event)
+		x.runUntilRest()
+	}
+	hasReturned = true
+}
+
+func (x *execution) apply(event *wire.Event) {
+	switch event.Type {
+	case "begin":
+		if event.Recorded != nil {
+			x.recorded = *event.Recorded
+		}
+		x.main = x.spawnRoot(func() wire.Command { return x.runWorkflow(event.Input) })
+	case "result":
+		x.deliver(event)
+	case "signal", "update":
+		x.callHandler(event)
+	case "cancel":
+		x.main.first.own.cancel(cancellation(event.Reason, "the run was cancelled"), event.Reason)
+	case "cancel_handler":
+		x.cancelHandlers(event)
+	}
+}
+
+func (x *execution) runWorkflow(input json.RawMessage) wire.Command {
+	result, err := x.session.definitionOf(x.info).run(x.ctx, input)
+	if err == nil && x.next != nil {
+		err = x.current.interruption() // The next run would not learn of this cancellation.
+	}
+	switch {
+	case x.isCancellation(err):
+		return &wire.CancelledCommand{}
+	case err != nil:
+		return &wire.FailCommand{Error: *failureOf(err)}
+	case x.next != nil:
+		return x.next
+	}
+	return &wire.ReturnCommand{Value: result}
+}
+
+// isCancellation reports whether the current task ends because it was cancelled.
+func (x *execution) isCancellation(err error) bool {
+	return x.current.cancelled != nil && errors.Is(err, ErrCancelled)
+}
+
+// leave deals with the outcomes that the workflow has not looked at before its end.
+func (x *execution) leave() {
+	for _, order := range slices.Sorted(maps.Keys(x.failed)) {
+		x.warn("an operation or a task has failed, and the workflow has not called its Get", "error", x.failed[order].err)
+	}
+	if x.next != nil {
+		for _, number := range slices.Sorted(maps.Keys(x.unread)) {
+			x.commands = append(x.commands, &wire.UnreadCommand{Number: number})
+		}
+	}
+}
+
+func (x *execution) deliver(event *wire.Event) {
+	id := event.Operation()
+	x.mu.Lock()
+	// After an early turn, the host may still run this step again, so only the last one's code goes.
+	delete(x.steps, x.lastSettled)
+	x.lastSettled = id
+	x.mu.Unlock()
+	p := x.operations[id]
+	switch {
+	case p == nil:
+	case event.Error != nil:
+		p.settle(errorOf(event.Error, true))
+	case event.TimedOut:
+		p.settle(errorf(ErrTimeout, "the wait for the signal %q has timed out", p.signal))
+	case p.signal != "" && x.next != nil && p.root == x.main:
+		delete(x.operations, id)
+		x.commands = append(x.commands, &wire.UnreadCommand{Number: event.Number})
+	default:
+		if p.value, p.signalNumber = event.Value, event.Number; p.signal != "" {
+			x.unread[event.Number] = true
+		}
+		p.settle(nil)
+	}
+}
+
+// give adds a command to the turn.
+func (x *execution) give(command wire.Command) {
+	if x.turn.Replaying {
+		command.SetSite(callSite())
+	}
+	x.commands = append(x.commands, command)
+}
+
+type operation interface {
+	wire.Command
+	SetID(int)
+}
+
+// begin begins an operation, whose result the host delivers in a later turn.
+func (x *execution) begin(command operation, code stepCode) *promise {
+	p := x.newWait()
+	if p.isDone() {
+		return p
+	}
+	x.lastID++
+	p.id, x.operations[x.lastID] = x.lastID, p
+	command.SetID(p.id)
+	x.give(command)
+	if code != nil {
+		x.mu.Lock()
+		x.steps[p.id] = code
+		x.mu.Unlock()
+	}
+	return p
+}
+
+// refused returns the promise of an operation that cannot begin. The journal does not record it.
+func (x *execution) refused(err error, name string) *promise {
+	p := &promise{x: x}
+	p.settle(errorf(kindOf(err), "%q was not called: %v", name, err))
+	return p
+}
+
+// newWait returns a promise that the current task's cancellation ends, perhaps at once.
+func (x *execution) newWait() *promise {
+	p := &promise{x: x, root: x.current.root}
+	p.abort = func(err error, reason string) {
+		if x.operations[p.id] != nil {
+			x.give(&wire.CancelCommand{ID: p.id, Reason: reason})
+		}
+		p.isCancelled = true
+		p.settle(err)
+	}
+	p.release = x.onCancel(p.abort)
+	if err := x.current.interruption(); err != nil {
+		p.abort(err, "")
+	}
+	return p
+}
+
+func (x *execution) codeOf(operation int) stepCode {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.steps[operation]
+}
+
+// awaits reports whether an operation is pending. Call it only between turns.
+func (x *execution) awaits(operation int) bool {
+	return !x.isDead.Load() && x.operations[operation] != nil
+}

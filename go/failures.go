@@ -1,0 +1,190 @@
+package fusee
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+
+	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+const (
+	// The engine keeps eight errors of a chain, and may add two of its own.
+	chainMax     = 6
+	treeMax      = 1000
+	textBytesMax = 16 << 10
+	dataBytesMax = 63 << 10
+
+	kindPlain ErrorKind = "Error"
+)
+
+// registry relates names to sentinels and to the reflect.Types of errors.
+var registry struct{ byName, names sync.Map }
+
+// RegisterError gives a sentinel a name in the journal, so that [errors.Is] still finds it after
+// its text has changed, and other languages can match it. It returns the sentinel:
+//
+//	var ErrSoldOut = fusee.RegisterError("SoldOut", errors.New("sold out"))
+//
+// It panics if the name is taken.
+func RegisterError(name string, sentinel error) error {
+	if sentinel == nil || !reflect.ValueOf(sentinel).Comparable() {
+		panic("fusee: RegisterError needs a comparable error")
+	}
+	register(ErrorKind(name), sentinel)
+	return sentinel
+}
+
+// RegisterErrorType has the fields of an error type recorded, so that [errors.As] can restore them.
+// Call it in an init function. Tag a field that holds a wrapped error `json:"-"`.
+//
+// It panics if the name is taken, or if the type would not come back equal from JSON.
+func RegisterErrorType[E error](name string) {
+	if err := values.Check(reflect.TypeFor[E]()); err != nil {
+		panic(fmt.Sprintf("fusee: cannot register the error %s: %v", name, err))
+	}
+	register(ErrorKind(name), reflect.TypeFor[E]())
+}
+
+func register(name ErrorKind, what any) {
+	reserved := []ErrorKind{"", kindPlain, ErrTimeout, ErrCancelled, errInvalid}
+	if errorBases[name] != "" || slices.Contains(reserved, name) || strings.Contains(string(name), ":") {
+		panic(fmt.Sprintf("fusee: the error name %q is reserved, or has a colon", name))
+	}
+	other, _ := registry.byName.LoadOrStore(name, what)
+	if first, _ := registry.names.LoadOrStore(what, name); other != what || first != name {
+		panic(fmt.Sprintf("fusee: the name %q or its error is already registered", name))
+	}
+}
+
+func registeredName(what any) (ErrorKind, bool) {
+	if !reflect.ValueOf(what).Comparable() {
+		return "", false
+	}
+	found, _ := registry.names.Load(what)
+	name, ok := found.(ErrorKind)
+	return name, ok
+}
+
+// kindOf returns the kind of an error that is no registered sentinel.
+func kindOf(err error) ErrorKind {
+	switch err := err.(type) {
+	case *Error:
+		return cmp.Or(err.Kind, kindPlain)
+	case ErrorKind:
+		return err
+	}
+	name, _ := registeredName(reflect.TypeOf(err))
+	return cmp.Or(name, kindOfType(reflect.TypeOf(err)))
+}
+
+func kindOfType(t reflect.Type) ErrorKind {
+	name := strings.TrimPrefix(t.String(), "*")
+	if t.Kind() == reflect.Pointer && (t.Elem().PkgPath() == "errors" || t.Elem().PkgPath() == "fmt") {
+		return kindPlain
+	}
+	return ErrorKind(name)
+}
+
+// failureOf returns the recorded form of an error: its tree as one chain, in the order of errors.Is.
+func failureOf(err error) *wire.Error {
+	var chain []*wire.Error
+	for left, visits := []error{err}, 0; len(left) > 0 && visits < treeMax; visits++ {
+		next, wrapped := left[0], wrappedBy(left[0])
+		left = append(wrapped, left[1:]...)
+		if _, ok := next.(*verdict); !ok {
+			chain = append(chain, linkOf(next))
+		}
+	}
+	// The first link has the whole text. Of the others, those that code may ask for should stay.
+	shorten := func(isDispensable func(i int) bool) {
+		for i := len(chain) - 1; i > 0 && len(chain) > chainMax; i-- {
+			if isDispensable(i) {
+				chain = slices.Delete(chain, i, i+1)
+			}
+		}
+	}
+	shorten(func(i int) bool { // It only adds text to the next.
+		return i+1 < len(chain) && chain[i].Type == string(kindPlain) &&
+			strings.Contains(chain[i].Message, chain[i+1].Message)
+	})
+	shorten(func(i int) bool {
+		return slices.ContainsFunc(chain[:i], func(other *wire.Error) bool {
+			return other.Type == chain[i].Type && (other.Type != string(kindPlain) || other.Message == chain[i].Message)
+		})
+	})
+	shorten(func(i int) bool { return !isRegistered(chain[i]) && i < len(chain)-1 })
+	shorten(func(int) bool { return true })
+	for i, cause := range chain[1:] {
+		chain[i].Cause = cause
+	}
+	return chain[0]
+}
+
+func isRegistered(link *wire.Error) bool {
+	_, ok := registry.byName.Load(ErrorKind(link.Type))
+	return ok
+}
+
+func wrappedBy(err error) (wrapped []error) {
+	switch err := err.(type) {
+	case interface{ Unwrap() error }:
+		wrapped = []error{err.Unwrap()}
+	case interface{ Unwrap() []error }:
+		wrapped = slices.Clone(err.Unwrap())
+	}
+	return slices.DeleteFunc(wrapped, func(err error) bool { return err == nil })
+}
+
+func linkOf(err error) *wire.Error {
+	link := &wire.Error{Type: string(kindOf(err)), Message: shortened(err.Error())}
+	var fields any
+	if name, ok := registeredName(err); ok {
+		link.Type = string(name)
+	} else if own, ok := err.(*Error); ok {
+		link.Message, link.Stack = shortened(own.Message), shortened(own.Stack)
+		if own.Data != nil {
+			fields = own.Data
+		}
+	} else if _, ok := registeredName(reflect.TypeOf(err)); ok {
+		fields = err
+	}
+	// Fields that cannot be stored must not hide the error itself. Error.As reports their loss.
+	if data, err := values.EncodeDynamic(fields); fields != nil && err == nil && len(data) <= dataBytesMax {
+		link.Data, link.Exact = data, isRegistered(link)
+	}
+	return link
+}
+
+func shortened(text string) string { return text[:min(len(text), textBytesMax)] }
+
+// failureOfPanic returns the recorded form of a recovered value. Only its deferred call has the stack.
+func failureOfPanic(recovered any) *wire.Error {
+	if recovered == nil {
+		recovered = "the function has called runtime.Goexit, as t.Fatal does"
+	}
+	failure := &wire.Error{Type: "Panic", Message: shortened(fmt.Sprint(recovered))}
+	if err, ok := recovered.(*Error); ok && err != nil {
+		failure = linkOf(err)
+	}
+	stack := string(debug.Stack())
+	failure.Stack = shortened(stack[strings.Index(stack, "\npanic(")+1:])
+	return failure
+}
+
+// errorOf returns the copy of a recorded error, or nil.
+func errorOf(failure *wire.Error, isInWorkflow bool) error {
+	if failure == nil {
+		return nil
+	}
+	err := &Error{ErrorKind(failure.Type), failure.Message, failure.Stack, nil, errorOf(failure.Cause, isInWorkflow), isInWorkflow}
+	if string(failure.Data) != "null" {
+		err.Data = failure.Data
+	}
+	return err
+}

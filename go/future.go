@@ -1,0 +1,272 @@
+package fusee
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+// A promise is the untyped part of a future.
+type promise struct {
+	x           *execution
+	root        *root
+	id          int // That of its operation, if it has one.
+	order       int // Its place among the run's outcomes, once it has one.
+	value       json.RawMessage
+	err         error
+	isCancelled bool
+	abort       func(err error, reason string)
+	release     func()
+	watchers    []*watcher
+
+	signal       string // The name of the signal that it waits for.
+	signalNumber int
+}
+
+type watcher struct {
+	task  *task
+	onEnd func(*promise)
+}
+
+func (p *promise) isDone() bool { return p.order > 0 }
+
+func (p *promise) settle(err error) {
+	x := p.x
+	p.err, p.order = err, x.nextNumber()
+	delete(x.operations, p.id)
+	if p.release != nil {
+		p.release()
+	}
+	if err != nil && !errors.Is(err, ErrCancelled) && !errors.Is(err, ErrTimeout) {
+		x.failed[p.order] = p
+	}
+	for _, w := range p.watchers {
+		if w.onEnd != nil {
+			w.onEnd(p)
+		}
+		x.wake(w.task)
+	}
+	p.watchers = nil
+}
+
+// await waits for the outcome. If the caller's cancellation has reached this promise too, it waits
+// for the cleanup. It never drops a result for a cancellation, which then fails the next call.
+func (p *promise) await() error {
+	t := p.x.current
+	p.x.waitUntil([]*promise{p}, nil, func() bool {
+		return p.isDone() || t.interruption() != nil && !p.isCancelled
+	})
+	if !p.isDone() {
+		return t.takeInterruption()
+	}
+	if p.isCancelled && p.err != nil {
+		_ = t.takeInterruption()
+	}
+	delete(p.x.failed, p.order)
+	if p.signal != "" && p.err == nil {
+		delete(p.x.unread, p.signalNumber)
+	}
+	return p.err
+}
+
+// A Future is an operation or a task that has begun. Only the workflow code of its run may use it.
+type Future[T any] struct {
+	p     *promise
+	name  string
+	value T
+}
+
+// AnyFuture is a [Future] or a [Child] of any type.
+type AnyFuture interface{ untyped() *promise }
+
+func (f *Future[T]) untyped() *promise { return f.p }
+
+// Get waits for the outcome, and returns it. It may be called many times.
+func (f *Future[T]) Get() (T, error) {
+	f.p.x.ctx.act()
+	return f.get()
+}
+
+func (f *Future[T]) get() (T, error) {
+	err := f.p.await()
+	if err == nil && f.p.value != nil {
+		f.value, err = values.Decode[T](f.p.value)
+		f.p.x.require(err, "the type for the recorded result of", f.name)
+		f.p.value = nil
+	}
+	return f.value, err
+}
+
+// Ready reports whether there is an outcome, so that Get would not wait.
+func (f *Future[T]) Ready() bool {
+	f.p.x.ctx.observe()
+	return f.p.isDone()
+}
+
+// Cancel cancels an operation that has no outcome yet, which then fails with [ErrCancelled]. A step
+// that has begun may still have its effect. A task is cancelled like a run, and can clean up.
+func (f *Future[T]) Cancel() {
+	f.p.x.ctx.act()
+	if !f.p.isDone() {
+		f.p.abort(cancellation("", "the workflow has cancelled this call"), "")
+	}
+}
+
+// Go starts a task, which begins once the caller waits. The tasks of a run take turns, so they can
+// share variables without a lock. A cancellation of the caller reaches the task too.
+//
+// Like a Go program, a run does not wait for its tasks, except for those in a [Context.Shield] and
+// those that clean up after a cancellation.
+func Go[T any](ctx *Context, task func(*Context) (T, error)) *Future[T] {
+	return startTask(ctx.act(), task)
+}
+
+func startTask[T any](x *execution, code func(*Context) (T, error)) *Future[T] {
+	if x.current.interruption() != nil {
+		return &Future[T]{p: x.newWait()}
+	}
+	f := &Future[T]{}
+	f.p = x.spawn(x.current.root, x.current.scope, func() (err error) {
+		f.value, err = code(x.ctx)
+		return err
+	}).outcome
+	return f
+}
+
+// First waits for the earliest outcome of some futures, and returns its index and its error. The
+// others go on. If the caller is cancelled first, it returns -1 and [ErrCancelled].
+func First(ctx *Context, futures ...AnyFuture) (int, error) {
+	x := ctx.act()
+	return x.first(promisesOf(x, futures))
+}
+
+// Race is like [First], but cancels the losers, and waits until those that are tasks have ended. A
+// wait that has lost leaves its signal to the next wait.
+func Race(ctx *Context, futures ...AnyFuture) (int, error) {
+	x := ctx.act()
+	promises := promisesOf(x, futures)
+	winner, err := x.first(promises)
+	lost := cancellation("", "this call has lost a race")
+	for _, p := range promises {
+		hasSignal := p.signal != "" && p.isDone() && p.err == nil && x.unread[p.signalNumber]
+		if hasSignal && (winner < 0 || p != promises[winner]) {
+			p.err = lost
+			x.giveBack(p.signal, wire.Event{Value: p.value, Number: p.signalNumber})
+		}
+	}
+	x.stopAll(promises, lost)
+	return winner, err
+}
+
+func promisesOf[F AnyFuture](x *execution, futures []F) []*promise {
+	promises := make([]*promise, len(futures))
+	for i, f := range futures {
+		if promises[i] = f.untyped(); promises[i].x != x {
+			x.refuse("a wait for a future of another run")
+		}
+	}
+	return promises
+}
+
+func (x *execution) first(promises []*promise) (int, error) {
+	if len(promises) == 0 {
+		x.refuse("a race without futures")
+	}
+	t := x.current
+	x.waitUntil(promises, nil, func() bool {
+		return t.interruption() != nil || slices.ContainsFunc(promises, (*promise).isDone)
+	})
+	winner := -1
+	for i, p := range promises {
+		if p.isDone() && (winner < 0 || p.order < promises[winner].order) {
+			winner = i
+		}
+	}
+	if winner < 0 || promises[winner].isCancelled && t.interruption() != nil {
+		return -1, t.takeInterruption()
+	}
+	return winner, promises[winner].await()
+}
+
+// stopAll cancels the promises that no cancellation has reached, and waits for the end of all.
+func (x *execution) stopAll(promises []*promise, err error) {
+	for _, p := range promises {
+		if !p.isDone() && !p.isCancelled {
+			p.abort(err, "")
+		}
+	}
+	for i, p := range promises {
+		x.waitUntil(promises[i:i+1], nil, p.isDone)
+	}
+}
+
+// All returns the results of some futures, in their order. At the first error it cancels the others,
+// waits until those that are tasks have ended, and returns that error. To let all of them finish
+// whatever happens, call Get on each instead.
+func All[T any](ctx *Context, futures ...*Future[T]) ([]T, error) {
+	x := ctx.act()
+	if err := x.all(promisesOf(x, futures)); err != nil {
+		return nil, err
+	}
+	results := make([]T, len(futures))
+	for i, f := range futures {
+		results[i], _ = f.get()
+	}
+	return results, nil
+}
+
+func (x *execution) all(promises []*promise) error {
+	var failed *promise
+	t, left := x.current, len(promises)
+	onEnd := func(p *promise) {
+		if left--; p.err != nil && (failed == nil || p.order < failed.order) {
+			failed = p
+		}
+	}
+	for _, p := range promises {
+		if p.isDone() {
+			onEnd(p)
+		}
+	}
+	x.waitUntil(promises, onEnd, func() bool { return left == 0 || failed != nil || t.interruption() != nil })
+	if left == 0 && failed == nil {
+		return nil
+	}
+	x.stopAll(promises, cancellation("", "another call of its group has failed"))
+	if err := t.takeInterruption(); err != nil {
+		return err
+	}
+	return failed.await()
+}
+
+// Map calls a function for each item, in at most limit tasks at a time, and returns the results in
+// the order of the items. It treats errors as [All] does, and then begins no further item.
+func Map[I, O any](ctx *Context, items []I, limit int, call func(*Context, I) (O, error)) ([]O, error) {
+	x := ctx.act()
+	if limit < 1 {
+		x.refuse("a Map with the limit %d, which must be at least 1", limit)
+	}
+	results, next := make([]O, len(items)), 0
+	work := func(ctx *Context) (_ None, err error) {
+		for next < len(items) && err == nil {
+			i := next
+			next++
+			if results[i], err = call(ctx, items[i]); err == nil {
+				err = x.current.cancelled
+			}
+		}
+		next = len(items)
+		return None{}, err
+	}
+	workers := make([]*promise, min(limit, len(items)))
+	for i := range workers {
+		workers[i] = startTask(x, work).p
+	}
+	if err := x.all(workers); err != nil {
+		return nil, err
+	}
+	return results, nil
+}

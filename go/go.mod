@@ -1,0 +1,3 @@
+module fusee.invalid/fusee
+
+go 1.24

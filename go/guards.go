@@ -1,0 +1,144 @@
+package fusee
+
+// This file has the checks that turn a mistake in workflow code into a held run.
+
+import (
+	"bytes"
+	"fmt"
+	"path"
+	"runtime"
+	"strconv"
+	"strings"
+
+	"fusee.invalid/fusee/internal/wire"
+)
+
+const stacksBytesMax = 64 << 20
+
+// sourceFolder is that of this package, as the stack names it.
+var sourceFolder = func() string {
+	_, file, _, _ := runtime.Caller(0)
+	return path.Dir(file)
+}()
+
+// observe returns the execution to code that only reads. It ends any goroutine but the current one.
+func (c *Context) observe() *execution {
+	x := c.x
+	if x == nil {
+		panic("fusee: only an engine can make a Context; run the workflow with fuseetest.Open")
+	}
+	if x.owner.Load() != goroutineID() {
+		site := callSite()
+		x.logger().Error("fusee: a step or a foreign goroutine has used a workflow's context", "site", site)
+		x.hold("a call of its context from a step or a foreign goroutine at "+site+
+			"; use fusee.Go instead of `go`, and pass a step what it needs as its input", site)
+	}
+	if x.isDead.Load() {
+		runtime.Goexit()
+	}
+	return x
+}
+
+// act returns the execution to code that gives commands or waits.
+func (c *Context) act() *execution {
+	x := c.observe()
+	if x.current == nil {
+		panic(errorf(ErrReadOnlyViolation,
+			"a query handler, a validator or a predicate must not wait or change the run, as at %s", callSite()))
+	}
+	return x
+}
+
+// hold has the host hold the run. The text continues "the code has made". Any goroutine may call it.
+func (x *execution) hold(what, site string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.isDead.Swap(true) {
+		return
+	}
+	if x.held = what; !x.isInTurn {
+		x.session.send(&wire.StrayMessage{Run: x.number, Site: site + " (in a step or a foreign goroutine)"})
+	}
+}
+
+// refuse holds the run for a mistake of the calling task, and ends that task.
+func (x *execution) refuse(format string, args ...any) {
+	what := fmt.Sprintf(format, args...)
+	if site := callSite(); site != "" {
+		what += ", at " + site
+	}
+	x.hold(what, "")
+	runtime.Goexit()
+}
+
+// require refuses the caller's use of something if err is not nil.
+func (x *execution) require(err error, what, name string) {
+	if err != nil {
+		x.refuse("a mistake in %s %q (%v)", what, name, err)
+	}
+}
+
+// holdForPanic holds the run after a goroutine of its turn has not returned.
+func (x *execution) holdForPanic(recovered any) {
+	if x.isDead.Load() {
+		return
+	}
+	failure := failureOfPanic(recovered)
+	x.logger().Error("fusee: workflow code has panicked", "panic", failure.Message, "stack", failure.Stack)
+	if x.current == x.main.first {
+		if _, isWorded := recovered.(*Error); !isWorded {
+			failure.Message += ", at " + callSite()
+		}
+		x.commands = append(x.commands, &wire.FailCommand{Error: *failure, Hold: true})
+		x.isDead.Store(true)
+		return
+	}
+	x.hold(fmt.Sprintf("a panic (%s) at %s", failure.Message, callSite()), "")
+}
+
+// goroutineID reads the number in "goroutine 7 [running]:". Go has no cheaper way that is safe.
+func goroutineID() uint64 {
+	var buffer [32]byte
+	text := buffer[len("goroutine "):runtime.Stack(buffer[:], false)]
+	digits, _, _ := bytes.Cut(text, []byte(" "))
+	id, err := strconv.ParseUint(string(digits), 10, 64)
+	if err != nil {
+		panic("fusee: this version of Go does not number its goroutines as expected")
+	}
+	return id
+}
+
+// stackOf returns the frames of another goroutine, without the SDK's. It briefly stops the program.
+func stackOf(goroutine uint64) string {
+	buffer := make([]byte, min(stacksBytesMax, 64<<10+runtime.NumGoroutine()<<12))
+	_, stack, _ := bytes.Cut(buffer[:runtime.Stack(buffer, true)], fmt.Appendf(nil, "\ngoroutine %d ", goroutine))
+	stack, _, _ = bytes.Cut(stack, []byte("\n\n"))
+	var frames strings.Builder
+	lines := strings.Split(string(stack), "\n")
+	for i := 2; i < len(lines); i += 2 {
+		place, _, _ := strings.Cut(strings.TrimSpace(lines[i]), " +0x")
+		if !isOwn(place) {
+			frames.WriteString("\n    " + place)
+		}
+	}
+	return frames.String()
+}
+
+func isOwn(file string) bool {
+	return path.Dir(file) == sourceFolder && !strings.Contains(path.Base(file), "_test.go")
+}
+
+// callSite returns the nearest line of the application on the stack, or "".
+func callSite() string {
+	var counters [24]uintptr
+	frames := runtime.CallersFrames(counters[:runtime.Callers(2, counters[:])])
+	for more := true; more; {
+		var frame runtime.Frame
+		frame, more = frames.Next()
+		library, _, _ := strings.Cut(frame.Function, ".")
+		if !isOwn(frame.File) && library != "runtime" && library != "errors" && !strings.HasPrefix(library, "internal/") {
+			return fmt.Sprintf("%s:%d in %s", path.Base(frame.File), frame.Line, path.Base(frame.Function))
+		}
+	}
+	return ""
+}

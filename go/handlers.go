@@ -1,0 +1,129 @@
+package fusee
+
+import (
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+
+	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+// A reader is the untyped form of a handler or a validator.
+type reader func(value json.RawMessage) (json.RawMessage, error)
+
+// A readerKey has the type of an event, and the name of its message.
+type readerKey struct{ event, name string }
+
+// A signalCheck lets the host keep a signal of the wrong type unread, so that it holds no run.
+type signalCheck struct {
+	of    reflect.Type
+	check reader
+}
+
+// schemaOf returns the number under which the host may ask whether a signal is a T, or 0.
+func schemaOf[T any](x *execution, name string) int {
+	if values.TakesAnything[T]() {
+		return 0
+	}
+	t := reflect.TypeFor[T]()
+	x.require(values.Check(t), "the type of the signal", name)
+	if i := slices.IndexFunc(x.checks, func(c signalCheck) bool { return c.of == t }); i >= 0 {
+		return i + 1
+	}
+	x.checks = append(x.checks, signalCheck{t, checkAs[T]})
+	return len(x.checks)
+}
+
+func checkAs[T any](value json.RawMessage) (json.RawMessage, error) {
+	_, err := decode[T](value)
+	return value, err
+}
+
+// isAnswering reports whether the open turn is that of a query or a validator.
+func (x *execution) isAnswering() bool {
+	return x.turn.Event.Type == "query" || x.turn.Event.Type == "validate"
+}
+
+func (x *execution) read(event *wire.Event) (json.RawMessage, error) {
+	if event.Type == "check" {
+		_, err := x.checks[event.Schema-1].check(event.Value)
+		return nil, err
+	}
+	return x.readers[readerKey{event.Type, event.Name}](event.Value)
+}
+
+// answerOf returns the result of a function that only reads, or its error or panic.
+func answerOf(read func() (json.RawMessage, error)) (answer *wire.AnswerCommand) {
+	defer func() {
+		if recovered := recover(); recovered != nil {
+			answer = &wire.AnswerCommand{Error: failureOfPanic(recovered)}
+		}
+	}()
+	value, err := read()
+	if err != nil {
+		return &wire.AnswerCommand{Error: failureForCaller(err)}
+	}
+	return &wire.AnswerCommand{Value: value}
+}
+
+// failureForCaller returns the error of a handler. The host passes on only one that has a stack.
+func failureForCaller(err error) *wire.Error {
+	failure := failureOf(err)
+	if failure.Stack == "" {
+		failure.Stack = failure.Type + ": " + failure.Message
+	}
+	return failure
+}
+
+func (x *execution) callHandler(event *wire.Event) {
+	end := &wire.HandledCommand{Handler: event.Handler}
+	if event.Type == "signal" && x.next != nil { // The next run's input would lack its effect.
+		x.commands = append(x.commands, &wire.UnreadCommand{Number: event.Number}, end)
+		return
+	}
+	x.handlers[event.Handler] = x.spawnRoot(func() wire.Command {
+		value, err := x.read(event)
+		if end.Value, end.Cancelled = value, x.isCancellation(err); err != nil && !end.Cancelled {
+			end.Error = failureForCaller(err)
+		}
+		return end
+	})
+	x.handlers[event.Handler].event = event.Type
+}
+
+// cancelHandlers cancels a handler together with the others of its kind, as Python does.
+func (x *execution) cancelHandlers(event *wire.Event) {
+	named := x.handlers[event.Handler]
+	if named == nil || named.isCancelled {
+		return
+	}
+	for _, number := range slices.Sorted(maps.Keys(x.handlers)) {
+		if r := x.handlers[number]; r.event == named.event && !r.isCancelled {
+			r.isCancelled = true
+			r.first.own.cancel(cancellation(event.Reason, "the run has ended"), event.Reason)
+		}
+	}
+}
+
+// callRecorded calls workflow code with a recorded input, and returns its result for the journal.
+func callRecorded[I, O any](
+	ctx *Context, name string, code func(*Context, I) (O, error), recorded json.RawMessage,
+) (json.RawMessage, error) {
+	input, err := values.Decode[I](recorded)
+	ctx.x.require(err, "the type for the recorded input of", name)
+	output, err := code(ctx, input)
+	if err != nil {
+		return nil, err
+	}
+	result, err := values.Encode(output)
+	ctx.x.require(err, "the result of", name)
+	return result, nil
+}
+
+// giveBack leaves a signal that the code has not read to the next wait that begins.
+func (x *execution) giveBack(name string, signal wire.Event) {
+	x.putBack[name] = append(x.putBack[name], signal)
+	slices.SortFunc(x.putBack[name], func(a, b wire.Event) int { return a.Number - b.Number })
+}

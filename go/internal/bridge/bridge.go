@@ -1,0 +1,34 @@
+// Package bridge lets fuseetest reach into an engine without public names in package fusee.
+package bridge
+
+import (
+	"context"
+	"encoding/json"
+
+	"fusee.invalid/fusee/internal/wire"
+)
+
+// StepCode is the untyped form of a step's function.
+type StepCode func(ctx context.Context, input json.RawMessage) (json.RawMessage, error)
+
+// A Question is a message that the host answers under its ID.
+type Question interface{ SetID(int) }
+
+// Ask sends a question, and returns the body of its reply.
+type Ask func(context.Context, Question) (json.RawMessage, error)
+
+// TestKey is the key of a *[Test] in the context of fusee.Open, and of that engine's steps.
+type TestKey struct{}
+
+// AttemptKey is the key of an attempt's *[wire.HostMessage] in the context of its function.
+type AttemptKey struct{}
+
+// A Test changes how an engine opens, and which functions it calls.
+type Test struct {
+	Prepare func(*wire.OpenMessage)
+	Stub    func(attempt *wire.HostMessage) StepCode // It returns nil for the step's own function.
+
+	// The engine sets these.
+	Ask      Ask
+	Replayed *wire.HostMessage
+}

@@ -1,0 +1,251 @@
+// Package values converts the application's values to JSON and back.
+//
+// It uses encoding/json, and refuses the values that this would change silently.
+package values
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"fusee.invalid/fusee/internal/wire"
+)
+
+const depthMax = 60
+
+var (
+	errDepth = fmt.Errorf("the value has a cycle, or more than %d levels", depthMax)
+	errText  = errors.New("a string is not valid UTF-8; use []byte, or strings.ToValidUTF8")
+	none     = reflect.TypeFor[struct{}]()
+)
+
+// Encode returns the JSON of a value that will be read as a T.
+func Encode[T any](value T) (json.RawMessage, error) {
+	return encode(reflect.ValueOf(&value).Elem())
+}
+
+// EncodeInput is like [Encode], but returns nothing for struct{}: a call without an argument.
+func EncodeInput[T any](value T) (json.RawMessage, error) {
+	if reflect.TypeFor[T]() == none {
+		return nil, nil
+	}
+	return Encode(value)
+}
+
+// EncodeDynamic returns the JSON of a value that will be read as its dynamic type.
+func EncodeDynamic(value any) (json.RawMessage, error) {
+	if value == nil {
+		return Encode(value)
+	}
+	return encode(copyOf(reflect.ValueOf(value)))
+}
+
+func encode(v reflect.Value) (json.RawMessage, error) {
+	if v.Type() == none {
+		return json.RawMessage("null"), nil
+	}
+	if err := Check(v.Type()); err != nil {
+		return nil, err
+	}
+	var found inspection
+	if err := found.visit(v, 0); err != nil {
+		return nil, err
+	}
+	if found.hasNil {
+		fill(v)
+	}
+	data, err := wire.Marshal(v.Addr().Interface())
+	if err == nil && found.needsScan {
+		err = scan(data)
+	}
+	return data, err
+}
+
+// An inspection finds what the type of a value does not show.
+type inspection struct {
+	hasNil    bool // A slice or a map is nil.
+	needsScan bool // The value is deep, or a part of it writes its own JSON.
+}
+
+func (found *inspection) visit(v reflect.Value, depth int) error {
+	if depth > 4*depthMax { // Pointers and interfaces count here, but are no levels of JSON.
+		return errDepth
+	}
+	s := shapeOf(v.Type())
+	found.needsScan = found.needsScan || s.isOpaque || depth >= depthMax
+	if s.isOpaque {
+		if s.needsAddress && !v.CanAddr() {
+			return fmt.Errorf("%v cannot marshal itself within a map; use a pointer to it", v.Type())
+		}
+		return checkEmbedded(v)
+	}
+	var err error
+	switch kind := v.Kind(); kind {
+	case reflect.String:
+		if !utf8.ValidString(v.String()) {
+			return errText
+		}
+	case reflect.Pointer, reflect.Interface:
+		if v.IsNil() {
+			return nil
+		}
+		if kind == reflect.Interface && !isPlain(v.Interface()) {
+			return fmt.Errorf("the %v within `any` would come back as another type; declare its type", v.Elem().Type())
+		}
+		return found.visit(v.Elem(), depth+1)
+	case reflect.Slice, reflect.Array:
+		found.hasNil = found.hasNil || kind == reflect.Slice && v.IsNil()
+		for i := 0; err == nil && i < v.Len() && hasParts(v); i++ {
+			err = found.visit(v.Index(i), depth+1)
+		}
+	case reflect.Map:
+		found.hasNil = found.hasNil || v.IsNil()
+		for entry := v.MapRange(); err == nil && entry.Next(); {
+			if err = found.visit(entry.Key(), depth+1); err == nil {
+				err = found.visit(entry.Value(), depth+1)
+			}
+		}
+	case reflect.Struct:
+		for i := 0; err == nil && i < len(s.fields); i++ {
+			if part, absent := v.FieldByIndexErr(s.fields[i].Index); absent == nil {
+				err = found.visit(part, depth+1)
+			}
+		}
+	}
+	return err
+}
+
+// hasParts reports whether the items of a list are more than booleans and numbers.
+func hasParts(list reflect.Value) bool { return list.Type().Elem().Kind() > reflect.Float64 }
+
+func isPlain(value any) bool {
+	switch value.(type) {
+	case string, bool, []any, map[string]any, json.Number, json.RawMessage, float32, float64,
+		int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64:
+		return true
+	}
+	return false
+}
+
+// checkEmbedded refuses a struct that has inherited MarshalJSON, as from an embedded time.Time, if
+// that drops its other fields. Reflection cannot tell an inherited method from the type's own.
+func checkEmbedded(v reflect.Value) error {
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	for i := range v.NumField() {
+		f := v.Type().Field(i)
+		if !f.Anonymous || !f.IsExported() || !writesItself(reflect.PointerTo(f.Type)) {
+			continue
+		}
+		rest, restored := copyOf(v), reflect.New(v.Type())
+		data, err := json.Marshal(rest.Addr().Interface())
+		if err != nil {
+			return err
+		}
+		if err := json.Unmarshal(data, restored.Interface()); err != nil {
+			return err
+		}
+		rest.Field(i).SetZero()
+		restored.Elem().Field(i).SetZero()
+		if !rest.IsZero() && restored.Elem().IsZero() {
+			return fmt.Errorf("JSON would keep only the embedded %v of %v; give that field a name", f.Type, v.Type())
+		}
+	}
+	return nil
+}
+
+func copyOf(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	return c
+}
+
+// fill replaces nil slices and maps by empty ones, because other languages refuse null for them.
+// It copies whatever v refers to, so the caller's value stays as it is.
+func fill(v reflect.Value) reflect.Value {
+	t := v.Type()
+	if shapeOf(t).isOpaque {
+		return v
+	}
+	switch kind := t.Kind(); {
+	case kind == reflect.Pointer && !v.IsNil():
+		v.Set(fill(copyOf(v.Elem())).Addr())
+	case kind == reflect.Interface && !v.IsNil():
+		v.Set(fill(copyOf(v.Elem())))
+	case kind == reflect.Slice:
+		v.Set(reflect.AppendSlice(reflect.MakeSlice(t, 0, v.Len()), v))
+		fallthrough
+	case kind == reflect.Array:
+		for i := 0; i < v.Len() && hasParts(v); i++ {
+			fill(v.Index(i))
+		}
+	case kind == reflect.Map:
+		filled := reflect.MakeMapWithSize(t, v.Len())
+		for key, item := range v.Seq2() {
+			filled.SetMapIndex(key, fill(copyOf(item)))
+		}
+		v.Set(filled)
+	case kind == reflect.Struct:
+		for _, f := range shapeOf(t).fields {
+			if part, absent := v.FieldByIndexErr(f.Index); absent == nil && !(f.isOptional && part.IsZero()) {
+				fill(ownField(v, f.Index))
+			}
+		}
+	}
+	return v
+}
+
+// ownField returns a field of v, and copies the embedded structs that v only points to.
+func ownField(v reflect.Value, path []int) reflect.Value {
+	for _, i := range path {
+		if v.Kind() == reflect.Pointer {
+			v.Set(copyOf(v.Elem()).Addr())
+			v = v.Elem()
+		}
+		v = v.Field(i)
+	}
+	return v
+}
+
+// scan refuses well-formed JSON that would end the host.
+func scan(data []byte) error {
+	if !utf8.Valid(data) {
+		return errText
+	}
+	depth, inString := 0, false
+	for i := 0; i < len(data); i++ {
+		switch c := data[i]; {
+		case c == '\\':
+			if first := escapedAt(data[i:]); utf16.IsSurrogate(first) {
+				if i += 6; utf16.DecodeRune(first, escapedAt(data[i:])) == utf8.RuneError {
+					return errors.New("a string has half of a surrogate pair")
+				}
+			}
+			i++
+		case c == '"':
+			inString = !inString
+		case inString:
+		case c == ']' || c == '}':
+			depth--
+		case c == '[' || c == '{':
+			if depth++; depth > depthMax {
+				return errDepth
+			}
+		}
+	}
+	return nil
+}
+
+func escapedAt(data []byte) rune {
+	if !bytes.HasPrefix(data, []byte(`\u`)) {
+		return 0
+	}
+	code, _ := strconv.ParseUint(string(data[2:6]), 16, 16)
+	return rune(code)
+}

@@ -1,0 +1,197 @@
+package fusee
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"fusee.invalid/fusee/internal/bridge"
+	"fusee.invalid/fusee/internal/host"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+// closeGrace is how long Close waits for goroutines after the host's end. Go cannot end one by force.
+const closeGrace = time.Second
+
+// A session is the life of one host. Its goroutine reads the host's messages, and takes the turns.
+type session struct {
+	host       *host.Process
+	config     Config
+	logger     *slog.Logger
+	open       *wire.OpenMessage
+	pooled     map[wire.PoolStepFields]stepCode
+	test       *bridge.Test
+	began      time.Time
+	calls      hostCalls
+	attempts   sync.Map // By token, each running *attempt.
+	goroutines sync.WaitGroup
+	closing    sync.Once
+
+	turnLock sync.Mutex // It is held for each turn, and guards the next two fields.
+	runs     map[int]*execution
+	watch    *time.Timer
+
+	opened, done chan struct{}
+	hasClosed    bool
+	err          error // Why the host has died. Others may read it after done.
+}
+
+func openSession(
+	ctx context.Context, config Config, open *wire.OpenMessage, pooled map[wire.PoolStepFields]stepCode,
+) (*session, error) {
+	if config.Workflows = slices.Clone(config.Workflows); config.HostLog == nil {
+		config.HostLog = os.Stderr
+	}
+	process, err := host.Start(host.Command(config.Command), config.HostLog)
+	if err != nil {
+		return nil, &Error{Kind: ErrConfig, Message: err.Error(), Cause: errors.Unwrap(err)}
+	}
+	s := &session{
+		host:   process,
+		config: config,
+		logger: cmp.Or(config.Logger, slog.Default()),
+		open:   open,
+		pooled: pooled,
+		began:  time.Now(),
+		runs:   map[int]*execution{},
+		watch:  time.NewTimer(Forever),
+		opened: make(chan struct{}),
+		done:   make(chan struct{}),
+	}
+	s.calls.session = s
+	if s.test, _ = ctx.Value(bridge.TestKey{}).(*bridge.Test); s.test != nil {
+		s.test.Ask = s.calls.askForBody
+		s.test.Prepare(open)
+	}
+	go s.run()
+	select {
+	case <-s.opened:
+		return s, nil
+	case <-s.done:
+		return s, s.err
+	case <-ctx.Done():
+		process.Kill()
+		<-s.done
+		return nil, ctx.Err()
+	}
+}
+
+func (s *session) run() {
+	end := s.host.Read(s.receive)
+	if s.err == nil && !s.hasClosed {
+		s.err = errorf(ErrEngineStopped, "%v", end)
+	}
+	if s.err != nil && isClosed(s.opened) {
+		s.logger.Error("fusee: the engine has stopped", "error", s.err)
+	}
+	for _, a := range s.attempts.Range {
+		a.(*attempt).stop()
+	}
+	s.turnLock.Lock()
+	for number := range s.runs {
+		s.evict(number)
+	}
+	s.turnLock.Unlock()
+	close(s.done)
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *session) receive(m *wire.HostMessage) {
+	switch m.Type {
+	case "hello":
+		s.greet(m)
+	case "opened":
+		close(s.opened)
+	case "closed":
+		s.hasClosed = true
+	case "replayed":
+		s.hasClosed, s.test.Replayed = true, m
+	case "fatal":
+		if s.err = errorOf(m.Error, false); isClosed(s.opened) {
+			s.err = &Error{Kind: ErrEngineStopped, Message: "the engine has stopped: " + s.err.Error(), Cause: s.err}
+		}
+	case "turn":
+		s.takeTurns(m)
+	case "evict":
+		s.turnLock.Lock()
+		s.evict(m.Run)
+		s.turnLock.Unlock()
+	case "attempt":
+		s.beginAttempt(m)
+	case "stop", "closing", "written":
+		if a, ok := s.attempts.Load(m.Token); ok {
+			a.(*attempt).receive(m)
+		}
+	case "reply", "page":
+		s.calls.receive(m)
+	case "idle":
+		s.spawn(s.calls.answerIdle)
+	}
+}
+
+func (s *session) greet(hello *wire.HostMessage) {
+	lacks := func(feature string) bool { return !slices.Contains(hello.Features, feature) }
+	s.open.Protocol, s.open.Clock = wire.Protocol, s.clock()
+	if hello.Protocol != wire.Protocol || slices.ContainsFunc(s.open.Features, lacks) {
+		s.err = errorf(ErrConfig, "the host of Fusee %s has protocol %d with the features %v, but this SDK needs"+
+			" protocol %d with %v; use the host of the SDK's release", hello.Version, hello.Protocol, hello.Features,
+			wire.Protocol, s.open.Features)
+	} else {
+		s.err = s.host.Send(s.open)
+	}
+	if s.err != nil {
+		s.host.Kill()
+	}
+}
+
+// clock returns the milliseconds on this program's monotonic clock.
+func (s *session) clock() float64 { return time.Since(s.began).Seconds() * 1000 }
+
+// send sends a message that has no large value, and so cannot fail.
+func (s *session) send(message any) { _ = s.host.Send(message) }
+
+// spawn starts a goroutine that close waits for.
+func (s *session) spawn(code func()) {
+	s.goroutines.Add(1)
+	go func() {
+		defer s.goroutines.Done()
+		code()
+	}()
+}
+
+func (s *session) close(drain string) error {
+	s.closing.Do(func() {
+		s.send(&wire.CloseMessage{Drain: drain})
+		<-s.done
+		ended := make(chan struct{})
+		go func() {
+			s.goroutines.Wait()
+			close(ended)
+		}()
+		select {
+		case <-ended:
+		case <-time.After(closeGrace):
+			s.logger.Warn("fusee: a step that ignores its context, or blocked workflow code, outlives the engine")
+		}
+	})
+	return s.err
+}
+
+func (s *session) definitionOf(info Info) Definition {
+	return s.config.Workflows[slices.IndexFunc(s.config.Workflows, func(d Definition) bool {
+		return d.fields.Name == info.Workflow && d.fields.Version == info.Version
+	})]
+}

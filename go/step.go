@@ -1,0 +1,101 @@
+package fusee
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+
+	"fusee.invalid/fusee/internal/bridge"
+	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+type stepCode = bridge.StepCode
+
+// Step calls a function outside the workflow, records its input and its outcome, and returns a copy
+// of that outcome. A replay returns the same without calling the function.
+//
+// A crash can interrupt the function, which then runs again. Pass [Key] to the service that it
+// calls, so that its effect happens once. The function runs on a goroutine of its own, and must not
+// use the workflow's variables. A panic in it counts as an error.
+func Step[I, O any](
+	ctx *Context, name string, function func(context.Context, I) (O, error), input I, options ...StepOptions,
+) (O, error) {
+	return StartStep(ctx, name, function, input, options...).get()
+}
+
+// StartStep is like [Step], but does not wait. The steps of a run can thus run in parallel.
+func StartStep[I, O any](
+	ctx *Context, name string, function func(context.Context, I) (O, error), input I, options ...StepOptions,
+) *Future[O] {
+	x := ctx.act()
+	if function == nil {
+		x.refuse("a step %q whose function is nil", name)
+	}
+	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(function), input, options)
+}
+
+func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode, input I, options []StepOptions) *Future[O] {
+	x.require(cmp.Or(checkTypes[I, O](), toWire(command, merged(options))), "the step", command.Name)
+	var err error
+	if command.Input, err = encoded(values.EncodeInput(input)); err != nil {
+		return &Future[O]{p: x.refused(err, command.Name)}
+	}
+	return &Future[O]{p: x.begin(command, code), name: command.Name}
+}
+
+func codeOf[I, O any](function func(context.Context, I) (O, error)) stepCode {
+	return func(ctx context.Context, data json.RawMessage) (json.RawMessage, error) {
+		input, err := decode[I](data)
+		if err != nil {
+			return nil, NonRetryable(err)
+		}
+		output, err := function(ctx, input)
+		if err != nil {
+			return nil, err
+		}
+		data, err = encoded(values.Encode(output))
+		return data, NonRetryable(err)
+	}
+}
+
+// A RemoteStep is a step that the step workers of a pool run, in any language. See [Work].
+type RemoteStep[I, O any] struct{ Pool, Name string }
+
+// Call is like [Step].
+func (r RemoteStep[I, O]) Call(ctx *Context, input I, options ...StepOptions) (O, error) {
+	return r.Start(ctx, input, options...).get()
+}
+
+// Start is like [StartStep].
+func (r RemoteStep[I, O]) Start(ctx *Context, input I, options ...StepOptions) *Future[O] {
+	x := ctx.act()
+	if r.Pool == "" {
+		x.refuse("a remote step %q without a pool", r.Name)
+	}
+	return startStep[O](x, &wire.StepCommand{Name: r.Name, Pool: r.Pool}, nil, input, options)
+}
+
+// A Completion is what the outside world needs to complete an operation. The token is a credential.
+type Completion struct {
+	Token string `json:"token"`
+	URL   string `json:"url"` // The token's route, if the setting public_url is there.
+}
+
+// AwaitCompletion runs handOut as a step, and waits until someone calls [Client.Complete] or
+// [Client.Fail] with its token.
+func AwaitCompletion[O any](
+	ctx *Context, name string, handOut func(context.Context, Completion) error, options ...CompletionOptions,
+) (O, error) {
+	return StartCompletion[O](ctx, name, handOut, options...).get()
+}
+
+// StartCompletion is like [AwaitCompletion], but does not wait.
+func StartCompletion[O any](
+	ctx *Context, name string, handOut func(context.Context, Completion) error, options ...CompletionOptions,
+) *Future[O] {
+	x, command := ctx.act(), &wire.CompletionCommand{Name: name}
+	x.require(cmp.Or(checkTypes[None, O](), toWire(command, merged(options))), "the completion", name)
+	code := codeOf(func(ctx context.Context, c Completion) (None, error) { return None{}, handOut(ctx, c) })
+	return &Future[O]{p: x.begin(command, code), name: name}
+}

@@ -1,0 +1,78 @@
+package fusee
+
+import (
+	"context"
+	"maps"
+
+	"fusee.invalid/fusee/internal/bridge"
+	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/internal/wire"
+)
+
+const detailsBytesMax = 16 << 10
+
+// Key returns the idempotency key of the step whose function has got ctx. It is the same for all
+// attempts, also after a crash.
+//
+// Like the other functions for steps, it panics for any other context, because an empty key would
+// merge payments. In a unit test, use fuseetest.StepContext.
+func Key(ctx context.Context) string { return attemptIn(ctx).message.Key }
+
+// An Attempt is one call of a step's function.
+type Attempt struct {
+	Step    string            // The name of the step.
+	Number  int               // From 1. A call that a crash has interrupted does not count.
+	Headers map[string]string // Those of the run.
+}
+
+// AttemptOf returns the attempt whose function has got ctx.
+func AttemptOf(ctx context.Context) Attempt {
+	m := attemptIn(ctx).message
+	return Attempt{m.Name, m.Attempt, maps.Clone(m.Headers)}
+}
+
+// Heartbeat reports that a step makes progress. Unless the details are nil, a later attempt can
+// resume from them. It does not wait, and fails only for details that cannot be stored in 16 KiB.
+func Heartbeat(ctx context.Context, details any) error {
+	data, err := encoded(values.EncodeDynamic(details))
+	if len(data) > detailsBytesMax {
+		err = errorf(ErrPayloadTooLarge, "the details of a heartbeat may have at most 16 KiB")
+	}
+	if details == nil || err != nil {
+		data = nil
+	}
+	attemptIn(ctx).heartbeat(data)
+	return NonRetryable(err)
+}
+
+// LastHeartbeat returns the newest stored details of an earlier attempt, or else initial.
+func LastHeartbeat[T any](ctx context.Context, initial T) (T, error) {
+	details := attemptIn(ctx).message.Details
+	if details == nil || string(details) == "null" {
+		return initial, nil
+	}
+	return decode[T](details)
+}
+
+// Closing reports whether the engine or the step worker is closing, and waits for this step. A
+// function that has got true should save its progress and return. Its outcome is then not recorded,
+// and it runs again. A function that never asks may finish within the drain.
+func Closing(ctx context.Context) bool {
+	a := attemptIn(ctx)
+	if a.isClosing.Load() {
+		a.hasSeenClosing.Store(true)
+	}
+	return a.hasSeenClosing.Load()
+}
+
+type attemptKey struct{}
+
+func attemptIn(ctx context.Context) *attempt {
+	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
+		return a
+	}
+	if m, ok := ctx.Value(bridge.AttemptKey{}).(*wire.HostMessage); ok {
+		return &attempt{message: m} // That of a unit test, without a session.
+	}
+	panic("fusee: this context is not that of a step's function; in a unit test, use fuseetest.StepContext")
+}

@@ -1,0 +1,79 @@
+package fusee
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"reflect"
+	"regexp"
+	"strings"
+	"time"
+
+	"fusee.invalid/fusee/internal/values"
+)
+
+// None is the input or the result of something that has none.
+type None = struct{}
+
+// Forever is the timeout of a wait that has none, and the retention of runs that are never deleted.
+const Forever time.Duration = math.MaxInt64
+
+// A Duration is a [time.Duration] for values that other languages read. Its JSON is a text of
+// ISO 8601, such as "PT90S", and not a number of nanoseconds.
+type Duration time.Duration
+
+// String returns the text of the [time.Duration].
+func (d Duration) String() string { return time.Duration(d).String() }
+
+// MarshalText implements [encoding.TextMarshaler].
+func (d Duration) MarshalText() ([]byte, error) {
+	sign, size := "", uint64(d)
+	if d < 0 {
+		sign, size = "-", -size
+	}
+	fraction := strings.TrimRight(fmt.Sprintf(".%09d", size%1e9), ".0")
+	return fmt.Appendf(nil, "%sPT%d%sS", sign, size/1e9, fraction), nil
+}
+
+var isoDuration = regexp.MustCompile(`^([-+]?)P([\d.]+D)?(?:T((?:[\d.]+[HMS])+))?$`)
+
+// UnmarshalText reads days, hours, minutes and seconds.
+func (d *Duration) UnmarshalText(text []byte) error {
+	if parts := isoDuration.FindStringSubmatch(string(text)); parts != nil {
+		days := strings.Repeat(strings.Replace(parts[2], "D", "h", 1), 24)
+		if parsed, err := time.ParseDuration(parts[1] + days + strings.ToLower(parts[3])); err == nil {
+			*d = Duration(parsed)
+			return nil
+		}
+	}
+	return fmt.Errorf("%q is no duration of ISO 8601 below 292 years, such as PT90S", text)
+}
+
+func checkTypes[I, O any]() error { return values.Check(reflect.TypeFor[I](), reflect.TypeFor[O]()) }
+
+// encoded gives the error of a function of package values its kind.
+func encoded(data json.RawMessage, err error) (json.RawMessage, error) {
+	if err != nil {
+		return nil, errorf(ErrEncode, "cannot store the value: %v", err)
+	}
+	return data, nil
+}
+
+func decode[T any](data json.RawMessage) (T, error) {
+	value, err := values.Decode[T](data)
+	if err != nil {
+		var zero T
+		return zero, errorf(ErrDecode, "cannot read the value as the type %v: %v", reflect.TypeFor[T](), err)
+	}
+	return value, nil
+}
+
+func encodeMap(items map[string]any) (_ map[string]json.RawMessage, err error) {
+	result := make(map[string]json.RawMessage, len(items))
+	for key, item := range items {
+		if result[key], err = values.EncodeDynamic(item); err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+	}
+	return result, nil
+}

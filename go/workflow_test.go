@@ -1,0 +1,227 @@
+package fusee_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"fusee.invalid/fusee"
+	"fusee.invalid/fusee/fuseetest"
+)
+
+func TestTasks(t *testing.T) {
+	t.Parallel()
+	engine := fuseetest.Open(t, newConfig())
+
+	t.Run("a map keeps its limit and the order of its items", func(t *testing.T) {
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			running, most := 0, 0
+			results, err := fusee.Map(ctx, []int{5, 1, 3, 2}, 2, func(ctx *fusee.Context, n int) (int, error) {
+				running++
+				most = max(most, running)
+				defer func() { running-- }()
+				return n, ctx.Sleep("", time.Duration(n)*time.Hour)
+			})
+			return fmt.Sprint(results, most), err
+		}), "[5 1 3 2] 2")
+	})
+	t.Run("an error in a map waits for cleanup and begins no item", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			_, err := fusee.Map(ctx, []int{0, 1, 2}, 2, func(ctx *fusee.Context, n int) (int, error) {
+				if n == 1 {
+					return 0, failWith(ctx, errSoldOut)
+				}
+				_ = ctx.Sleep("", time.Hour)
+				return 0, cmp.Or(ctx.Sleep("", time.Hour), mark(ctx, fmt.Sprint("undo", n)))
+			})
+			return "", cmp.Or(mark(ctx, "after"), err)
+		})
+		is(t, errorOf(run.Result(t.Context())), errSoldOut)
+		equal(t, stepsOf(t, run), "undo0 after")
+	})
+	t.Run("a cancelled map begins no item even if its function ignores errors", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			defer mark(ctx, "undo")
+			return "", errorOf(fusee.Map(ctx, []string{"a", "b"}, 1, func(ctx *fusee.Context, name string) (int, error) {
+				_, _ = mark(ctx, name), ctx.Sleep("", time.Hour)
+				return 0, nil
+			}))
+		})
+		ok(t, run.Cancel(t.Context(), ""))
+		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowCancelled)
+		equal(t, stepsOf(t, run), "a undo")
+	})
+	t.Run("a cancelled task that has not begun never does", func(t *testing.T) {
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			f := task(ctx, func() error { panic("begun") })
+			f.Cancel()
+			return fmt.Sprint(errors.Is(errorOf(f.Get()), fusee.ErrCancelled)), nil
+		}), "true")
+	})
+	t.Run("a task keeps a result that precedes its cancellation", func(t *testing.T) {
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			step := fusee.StartStep(ctx, "charge", echo, 5)
+			f := fusee.Go(ctx, func(ctx *fusee.Context) (string, error) {
+				return fmt.Sprint(must(step.Get()), errors.Is(mark(ctx, "next"), fusee.ErrCancelled)), mark(ctx, "undo")
+			})
+			must(step.Get())
+			f.Cancel()
+			return f.Get()
+		}), "5 true")
+	})
+	t.Run("a run waits for the cleanup of a loose task", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			task(ctx, func() error { return errors.Join(ctx.Sleep("", time.Hour), mark(ctx, "a"), mark(ctx, "b")) })
+			return "", ctx.Sleep("", time.Hour)
+		})
+		ok(t, run.Cancel(t.Context(), ""))
+		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowCancelled)
+		equal(t, stepsOf(t, run), "a b")
+	})
+	t.Run("a race does not cancel the cleanup of a cancelled run", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			f := task(ctx, func() error { return errors.Join(ctx.Sleep("", time.Hour), mark(ctx, "a")) })
+			winner, err := fusee.Race(ctx, f, ctx.StartSleep("", time.Hour))
+			return fmt.Sprint(winner, errors.Is(err, fusee.ErrCancelled)), mark(ctx, "b")
+		})
+		ok(t, run.Cancel(t.Context(), ""))
+		returns(t, run, "-1 true")
+		equal(t, stepsOf(t, run), "a b")
+	})
+	t.Run("a signal that has arrived and lost a race goes to the next wait", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			wait, step := Poke.StartWait(ctx, fusee.Forever), fusee.StartStep(ctx, "a", echo, 1)
+			_ = ctx.Sleep("", time.Hour)
+			return fmt.Sprint(must(fusee.Race(ctx, wait, step)), must(Poke.Wait(ctx, 0))), nil
+		})
+		ok(t, Poke.Send(t.Context(), run, 7))
+		returns(t, run, "1 7")
+	})
+	t.Run("an empty signal is no timeout and a wrong one stays unread", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			empty := errorOf(fusee.Signal[none]("go").Wait(ctx, time.Hour))
+			return fmt.Sprint(empty, must(Poke.Wait(ctx, 0)), errors.Is(errorOf(Poke.Wait(ctx, -1)), fusee.ErrTimeout)), nil
+		})
+		ok(t, fusee.Signal[string]("poke").Send(t.Context(), run, "seven"))
+		ok(t, Poke.Send(t.Context(), run, 7))
+		ok(t, fusee.Signal[none]("go").Send(t.Context(), run, none{}))
+		returns(t, run, "<nil> 7 true")
+	})
+	t.Run("the next run gets the signals that its input lacks", func(t *testing.T) {
+		const other = fusee.Signal[int]("other")
+		run := start(t, engine, func(ctx *fusee.Context, sum int) (string, error) {
+			Poke.Handle(ctx, func(_ *fusee.Context, n int) error { sum += n; return nil })
+			wait := other.StartWait(ctx, 24*time.Hour)
+			if _ = ctx.Sleep("", time.Hour); ctx.Info().Ordinal > 1 {
+				return fmt.Sprint(sum, must(wait.Get())), nil
+			}
+			defer ctx.Sleep("cleanup", time.Hour)
+			return Script.ContinueAsNew(ctx, sum)
+		})
+		ok(t, cmp.Or(Poke.Send(t.Context(), run, 1), other.Send(t.Context(), run, 5)))
+		engine.Skip(90 * time.Minute)
+		ok(t, Poke.Send(t.Context(), run, 10))
+		returns(t, run, "11 5")
+	})
+	t.Run("the next run finds a child", func(t *testing.T) {
+		scripts.Store("child", func(ctx *fusee.Context, _ int) (string, error) { return "done", ctx.Sleep("", time.Hour) })
+		returns(t, start(t, engine, func(ctx *fusee.Context, round int) (string, error) {
+			if round > 0 {
+				return Script.GetChild(ctx, "child").Get()
+			}
+			must(0, Script.StartChild(ctx, "child", 0).Started())
+			return Script.ContinueAsNew(ctx, 1)
+		}), "done")
+	})
+}
+
+func TestErrors(t *testing.T) {
+	t.Parallel()
+	engine := fuseetest.Open(t, newConfig())
+
+	t.Run("Is and As see through wrapping and retries", func(t *testing.T) {
+		original := errors.Join(io.EOF, errSoldOut, &declined{1<<63 - 1})
+		for range 20 {
+			original = fmt.Errorf("layer: %w", original)
+		}
+		_, err := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			return "", fmt.Errorf("checkout: %w", failWith(ctx, original, fusee.Attempts(2)))
+		}).Result(t.Context())
+		is(t, err, fusee.ErrWorkflow, fusee.ErrRetriesExhausted, io.EOF, errSoldOut, fusee.ErrorKind("Declined"))
+		var found *declined
+		equal(t, errors.As(err, &found) && !errors.Is(err, io.ErrClosedPipe), true)
+		equal(t, found.Code, 1<<63-1)
+	})
+	t.Run("a panic is retried and verdicts steer the retries", func(t *testing.T) {
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			began := ctx.Now()
+			_, err := fusee.Step(ctx, "flaky", func(ctx context.Context, _ none) (int, error) {
+				switch fusee.AttemptOf(ctx).Number {
+				case 1:
+					panic("oops")
+				case 2:
+					return 0, fusee.RetryAfter(io.EOF, 5*time.Hour)
+				}
+				return 0, fmt.Errorf("last: %w", fusee.NonRetryable(errSoldOut))
+			}, none{}, fusee.Attempts(fusee.Unlimited))
+			return fmt.Sprint(err, ctx.Now().Sub(began).Round(time.Hour)), nil
+		}), "last: sold out 5h0m0s")
+	})
+	t.Run("the error within RetryAfter is kept", func(t *testing.T) {
+		is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			return "", failWith(ctx, fusee.RetryAfter(errSoldOut, time.Second), fusee.Attempts(2))
+		}).Result(t.Context())), errSoldOut)
+	})
+	t.Run("later options add to earlier ones", func(t *testing.T) {
+		slow := func(ctx context.Context, _ none) (string, error) { return "", fuseetest.Sleep(ctx, time.Hour) }
+		is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			return fusee.Step(ctx, "slow", slow, none{}, fusee.StepOptions{Timeout: time.Minute}, fusee.Attempts(2))
+		}).Result(t.Context())), fusee.ErrRetriesExhausted, fusee.ErrStepTimeout)
+	})
+	t.Run("a result that cannot be stored is not retried", func(t *testing.T) {
+		for i, result := range []string{"\xff", strings.Repeat("x", 5<<20)} {
+			is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+				code := func(context.Context, none) (string, error) { return result, nil }
+				return fusee.Step(ctx, "bad", code, none{}, fusee.Attempts(3))
+			}).Result(t.Context())), fusee.ErrPayload)
+			equal(t, len(fuseetest.Calls[none](engine, "bad")), i+1)
+		}
+	})
+}
+
+func TestAnEvictionPerformsNoStepAndLogsNothing(t *testing.T) {
+	t.Parallel()
+	var log logBuffer
+	config := newConfig()
+	config.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	engine := fuseetest.Open(t, config)
+	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+		defer func() {
+			_ = recover()
+			ctx.Logger().Info("leaving")
+			_ = mark(ctx, "undo")
+		}()
+		fusee.StartStep(ctx, "loose", func(context.Context, none) (int, error) {
+			ctx.Logger().Info("stepping")
+			return 0, errSoldOut
+		}, none{})
+		ctx.Logger().With("a", 1).Info("waiting")
+		return "", ctx.Sleep("", time.Hour)
+	})
+	engine.Crash()
+	engine.Skip(time.Minute)
+	equal(t, len(fuseetest.Calls[none](engine, "undo")), 0)
+	returns(t, run, "")
+	equal(t, len(fuseetest.Calls[none](engine, "undo")), 1)
+	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get"} {
+		if strings.Count(log.String(), line) != 1 {
+			t.Errorf("%q is not there once:\n%s", line, &log)
+		}
+	}
+}
