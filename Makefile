@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -27,6 +27,9 @@ DOCS := .venv-docs/.tools-$(KEY)
 NODE_MODULES := typescript/node_modules/.package-lock.json
 SHOP := examples/typescript_shop
 SHOP_MODULES := $(SHOP)/node_modules/.package-lock.json
+STATICCHECK_VERSION := v0.8.2
+STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
+GO_MODULES := $(dir $(wildcard go/go.mod go/*/go.mod))
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -326,6 +329,12 @@ test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modul
 test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.package-lock.json ## run the manual's programs for Fastify, NestJS and Next.js on the packed SDK
 	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks
 
+# Go's cache of results does not know the host's code, hence -count=1.
+test-go: $(DEV) $(STATICCHECK) ## lint and test the Go SDK against the real host, with the conformance suite; needs Go 1.26 and a C compiler
+	@! gofmt -l go | sed 's/$$/ needs gofmt/' | grep .
+	@for module in $(GO_MODULES); do (cd $$module && go vet ./... && "$(CURDIR)/$(STATICCHECK)" ./... \
+		&& FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -race -count=1 ./...) || exit; done
+
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
 
@@ -397,6 +406,11 @@ $(BENCH): $(PROJECT)
 $(TLC): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group tla
 	@rm -f .venv/.tlc-* && touch $@
+
+$(STATICCHECK):
+	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
+	@echo "environment: staticcheck"
+	@GOBIN="$(CURDIR)/$(@D)" go install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
 
 $(NODE_MODULES): typescript/package-lock.json
 	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 20 or later, with npm"; exit 1; }

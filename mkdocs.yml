@@ -97,6 +97,8 @@ nav:
       - docs/typescript.md
       - docs/typescript-tools.md
       - docs/typescript-threads.md
+      - docs/typescript-testing.md
+      - docs/go.md
       - docs/host-protocol.md
       - docs/schedules.md
       - docs/completions.md
