@@ -4,7 +4,7 @@ import { jsonOf } from "./client/api.js";
 import type { AnyWorkflow } from "./definitions.js";
 import { Engine, type EngineOptions, openSession } from "./engine.js";
 import type { Replayed } from "./host/protocol.js";
-import { type HostOptions, Session } from "./host/session.js";
+import { Session } from "./host/session.js";
 import { type Duration, durationOf } from "./options.js";
 
 export {
@@ -53,9 +53,11 @@ export interface ReplayReport {
 /** Replays the runs in a directory that `fusee export` has written. It runs no step. */
 export async function replay(
   dir: string,
-  options: HostOptions & { workflows: readonly AnyWorkflow[] },
+  options: Pick<EngineOptions, "command" | "settings"> & { workflows: readonly AnyWorkflow[] },
 ): Promise<ReplayReport> {
-  const session = new Session(options, options.workflows, { replay: dir });
+  // A caller may pass all the options of its engine, but a replay needs only the key.
+  const settings = { encryption_key_file: options.settings?.encryption_key_file };
+  const session = new Session(options, options.workflows, { replay: dir, settings });
   const report = (await session.ready.promise) as Replayed;
   await session.stopped.promise;
   const { same, different, without_code: withoutCode, changed_inputs: changedInputs = {} } = report;

@@ -1,11 +1,13 @@
 /** `simulate` finds deliberate bugs, repeats its seeds, and passes correct workflows. */
 
 import assert from "node:assert/strict";
+import { scrypt } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { remoteStep, signal, step, stream, update, workflow } from "fusee";
 import { type SimulateOptions, type Simulation, SimulationFailed, simulate } from "fusee/testing";
+import { z } from "zod";
 import { all, causeOf } from "./support.js";
 
 const DAY_MS = 86_400_000;
@@ -35,7 +37,12 @@ const review = workflow("review", async (ctx) => {
 let loads = 0;
 const leaky = workflow("leaky", (ctx) => ctx.step(charge, Math.floor(++loads / 15)));
 const forgotten = workflow("forgotten", (ctx) => ctx.waitFor(approve));
-const workflows = [pay, bill, split, review, leaky, forgotten];
+const assigning = workflow("assigning", async (ctx) => {
+  let total = 0;
+  await ctx.step("price", () => ++total);
+  return total;
+});
+const workflows = [assigning, pay, bill, split, review, leaky, forgotten];
 
 async function failureOf(options: Partial<SimulateOptions>, body: (sim: Simulation) => unknown) {
   const error = await simulate({ workflows, ...options }, body).catch((thrown) => thrown);
@@ -84,6 +91,7 @@ test("time skips for each wait, but not while the test does something else", () 
     const run = await sim.start(review, "a");
     const events = all(run.read(news));
     await sleep(30);
+    await new Promise((resolve) => scrypt("password", "salt", 32, resolve));
     await readFile(new URL(import.meta.url));
     assert.equal(await days(), 0);
     assert.equal(await run.update(later, 7), 7);
@@ -109,6 +117,18 @@ test("stubs replace remote steps, and take virtual time", () =>
 
 const mistakes: [RegExp, (sim: Simulation) => unknown][] = [
   [/another input/, (sim) => sim.run(leaky, "a")],
+  [/it ends with 0, not 1/, (sim) => sim.run(assigning, "a")],
+  [
+    /too late/,
+    (sim) => {
+      sim.stub(charge, async () => {
+        await sim.calls();
+        await sleep(20);
+        assert.fail("too late");
+      });
+      return sim.start(pay, "a", 1);
+    },
+  ],
   [/render needs a stub/, (sim) => sim.start(bill, "a")],
   [
     /is stuck.*waits for .*approve/s,
@@ -142,3 +162,54 @@ test("a bad option is refused", async () => {
     );
   }
 });
+
+test("a stub replaces only the function, and its heartbeats count in virtual time", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const schema = z.number().transform((euros) => euros * 100);
+  const slow = step("slow", (cents: number) => cents, { schema, heartbeat: "30s" });
+  const order = workflow("order", async (ctx) => {
+    ctx.log.warn("low stock");
+    return [await ctx.step(slow, 1), ctx.now(), ctx.random(), ctx.uuid()];
+  });
+  await simulate({ workflows: [order], faults, seeds: 6 }, async (sim) => {
+    sim.stub("slwo", () => 0);
+    sim.stub(slow, async (cents, s) => {
+      for (let done = 0; done < 30; done++) {
+        s.heartbeat(done);
+        await sim.skip("20s");
+      }
+      return cents;
+    });
+    assert.equal((await sim.run(order, "a"))[0], 100);
+  });
+  assert.deepEqual(
+    mock.calls.map((call) => call.arguments[0]),
+    [
+      "fusee: a simulated run logs: low stock",
+      "fusee: no step has called the stub slwo; check its name",
+    ],
+  );
+});
+
+test("a stub may call back later, read the clock after its stop, call the engine, or hang", () =>
+  simulate({ workflows }, async (sim) => {
+    const waiting = await sim.start(forgotten, "waiting");
+    sim.stub("charge", () => void sim.skip("1h").then(() => waiting.signal(approve)));
+    await sim.run(pay, "webhook", 1);
+    await waiting.result();
+
+    let stoppedAt: Date | undefined;
+    sim.stub("charge", async () => {
+      await sim.skip("1d").catch(() => {});
+      stoppedAt = await sim.now();
+      await new Promise(() => {});
+    });
+    assert.equal((await causeOf(sim.run(pay, "hung", 1))).name, "StepTimeout");
+    assert.ok(stoppedAt);
+    await sim.run(review, "months");
+
+    sim.stub(charge, async (amount) => sleep(30, amount + Math.sign(await sim.count())));
+    const counting = await sim.start(pay, "counting", 1, { delay: "1h" });
+    await sim.skip("1d");
+    assert.equal(await counting.result(), 2);
+  }));

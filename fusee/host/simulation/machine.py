@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.durations import LATEST_US, to_us
+from fusee.engine.reports.describe import text_of
 from fusee.engine.run_table import RunTable
 from fusee.host.calls import CALLS_MAX, Calls
 from fusee.host.codecs import Codecs
@@ -18,6 +19,7 @@ from fusee.host.simulation.steps import Proxies, StepNews, Steps
 from fusee.host.simulation.world import HostWorld, WorldTarget
 from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
+from fusee.record.kinds import Status
 from fusee.testing import report
 from fusee.testing.faults import Faults
 from fusee.testing.replay.worker import Replay
@@ -38,6 +40,7 @@ if TYPE_CHECKING:
 
 REST_US = 900
 """The machine is at rest if no event is due within this time. A restart takes less."""
+_WITH_RESULT = (Status.COMPLETED, Status.CONTINUED)
 
 
 class _Watcher(IdleWatcher):
@@ -83,6 +86,7 @@ class Machine:
         )
         world.config = config
         pipe.loop, pipe.hold, pipe.draws = world.outside, self._hold, stream(seed, "draws")
+        pipe.results = {}
         self.steps = Steps(pipe, proxies, world)
         self.calls = Calls(pipe, proxies.codecs, WorldTarget(world), _at_once)
         self.answers: list[outgoing.AnyMessage] = []
@@ -148,6 +152,9 @@ class Machine:
         except ValueError as error:
             self.calls.refuse(message.id, 400, "ValueError", str(error))
             return
+        if message.token is not None and due_us == self.world.now_us:  # It only reads the clock.
+            self.steps.wake(message.token, _reply_of(message.id, due_us))
+            return
         end = self.world.scheduler.at(due_us, partial(self._end_skip, message.id))
         self.skips[message.id] = message.token, end
         self.end_unwanted_skips()
@@ -164,7 +171,7 @@ class Machine:
             self.steps.wake(token, _reply_of(call_id, {"error": error}, 409))
 
     def end_unwanted_skips(self) -> None:
-        """Fail the skips of the attempts that have ended or must stop."""
+        """Fail the skips of the attempts that must stop."""
         for call_id, (token, _) in list(self.skips.items()):
             if token is not None and not self.steps.is_wanted(token):
                 self._end_skip(call_id)
@@ -223,7 +230,7 @@ class Machine:
         return SimulationReport(world.lives - 1, self.steps.calls, problems, trace)
 
     def _differences(self, replays: int) -> list[str]:
-        """Replay copies of the journals, until a call or an input differs."""
+        """Replay copies of the journals, until a call, an input or a result differs."""
         runs = [run for run in self._journals.values() if run.held is None]
         if not (runs and replays):
             return []
@@ -231,15 +238,31 @@ class Machine:
         table.codec = runs[0].codec
         replay = Replay(self._workflows, table)
         draws, self._pipe.draws, self._is_checking = self._pipe.draws, None, True
+        results = self._pipe.results
+        ended = {run.key for run in runs if run.closed_status in _WITH_RESULT} & results.keys()
         try:
             for _ in range(replays):
+                self._pipe.results = again = dict[str, bytes]()
                 found = replay.copies(runs)
                 self._pipe.release_evictions(self.steps.needed_runs())
-                if texts := found.different | found.changed_inputs:
+                others = {
+                    key: f"it ends with {text_of(again[key]):.80}, not {text_of(results[key]):.80}"
+                    for key in sorted(ended & again.keys())
+                    if _parsed(again[key]) != _parsed(results[key])
+                }
+                if texts := others | found.different | found.changed_inputs:
                     return [f"the replay of run {key} differs: {texts[key]}" for key in texts]
         finally:
-            self._pipe.draws, self._is_checking = draws, False
+            self._pipe.draws, self._pipe.results, self._is_checking = draws, results, False
         return []
+
+
+def _parsed(value: bytes) -> object:
+    """Return a value in a form in which the order of its keys does not count."""
+    try:
+        return msgspec.json.decode(value)
+    except (ValueError, RecursionError):
+        return value
 
 
 def _reply_of(call_id: int, body: Any, status: int = 200) -> outgoing.Reply:

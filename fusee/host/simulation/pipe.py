@@ -7,7 +7,7 @@ from itertools import count
 from typing import TYPE_CHECKING
 from uuid import UUID
 
-from fusee.host.messages import events, outgoing
+from fusee.host.messages import commands, events, outgoing
 from fusee.host.pipe import Pipe
 
 if TYPE_CHECKING:
@@ -31,7 +31,10 @@ class SimulationPipe(Pipe):
         self.run_numbers, self.tokens = count(1), count(1)
         """They go on from seed to seed, because a message about an earlier one may still come."""
         self.draws: Random | None = None
-        self._loaded: set[int] = set()
+        self.results: dict[str, bytes] = {}
+        """By a run's key, the value with which its code has last returned or continued."""
+        self._loaded: dict[int, str] = {}
+        """The key of each run whose code the program has."""
         self._evicted: list[int] = []
 
     def send(self, message: outgoing.AnyMessage) -> None:
@@ -60,19 +63,28 @@ class SimulationPipe(Pipe):
             if run in needed:
                 self._evicted.append(run)
             elif run in self._loaded:
-                self._loaded.remove(run)
+                del self._loaded[run]
                 self._add(outgoing.Evict(run))
 
     def ask(self, turn: outgoing.Turn) -> list[Commands]:
         """See `Pipe.ask`. The program takes the seed's values as if they were recorded."""
         if isinstance(turn.event, events.Begin):
-            self._loaded.add(turn.run)
+            self._loaded[turn.run] = f"{turn.event.id}/{turn.event.ordinal}"
             if (draws := self.draws) is not None:
                 recorded = turn.event.recorded
                 for _ in range(SEEDED_DRAWS):
                     recorded.random.append(draws.random())
                     recorded.uuid.append(str(UUID(int=draws.getrandbits(128), version=4)))
         return super().ask(turn)
+
+    def answer(self, place: list[Commands], index: int = 0) -> Commands:
+        """See `Pipe.answer`. This also notes a run's result."""
+        answer = super().answer(place, index)
+        for one in answer.commands:
+            if isinstance(one, commands.Return | commands.Continue) and answer.run in self._loaded:
+                value = one.value if isinstance(one, commands.Return) else one.input
+                self.results[self._loaded[answer.run]] = bytes(value)
+        return answer
 
     def receive(self, until_s: float | None) -> AnyMessage | None:
         """Return the next message that answers no turn, or None at a time of the real clock."""

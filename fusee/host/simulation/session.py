@@ -122,6 +122,8 @@ class _Session:
             for message in machine.answers:
                 self._pipe.release(message)
             machine.answers.clear()
+            if None in self._skipping() and machine.steps.has_detached():
+                self._patient_until_s = time.monotonic() + PATIENCE_S  # An answer may be a step's.
             self._activity += 1
         elif machine.stuck or not (machine.calls.open or None in self._skipping()):
             self._receive(None)
@@ -169,7 +171,6 @@ class _Session:
         elif isinstance(message, StepMessage):
             machine.steps.take(message)
             if isinstance(message, incoming.Finish):
-                machine.end_unwanted_skips()
                 self._end_turn(message.token)
         elif isinstance(message, incoming.Skip) and message.token is not None:
             machine.skip(message)

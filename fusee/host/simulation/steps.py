@@ -59,6 +59,8 @@ class Steps:
         self._world = world
         self._order = stream(world.seed, "steps")
         self._open: dict[int, _Step] = {}
+        self._completed: set[int] = set()
+        """The attempts that have ended by themselves. A stub may leave a `skip` behind."""
         self._effective_keys: set[str] = set()
         self.unsent: dict[int, list[outgoing.AnyMessage]] = {}
         """By the attempt's token."""
@@ -66,16 +68,22 @@ class Steps:
         self.inputs = KeyInputs()
 
     def running(self) -> set[int]:
-        """Return the tokens of the attempts that the program runs for the current process."""
-        return {token for token, one in self._open.items() if one.call and one.process.is_alive}
+        """Return the tokens of the attempts that the program runs, and that need not stop."""
+        return {token for token, one in self._open.items() if one.call and not one.is_stopped}
+
+    def has_detached(self) -> bool:
+        """Return whether a running attempt may be waiting for a call."""
+        return any(not self._open[token].takes_turns for token in self.running())
 
     def needed_runs(self) -> set[int]:
         """Return the runs whose functions the program must keep for an attempt that it lacks."""
         return {one.message.run for one in self._open.values() if one.call is None}
 
     def is_wanted(self, token: int) -> bool:
-        """Return whether an attempt is open, and has not been asked to stop."""
-        return token in self._open and not self._open[token].is_stopped
+        """Return whether an attempt has not been asked to stop, even if it has ended."""
+        return token in self._completed or (
+            token in self._open and not self._open[token].is_stopped
+        )
 
     def hold(self, news: StepNews) -> None:
         """Take a message of the engine."""
@@ -138,6 +146,8 @@ class Steps:
 
     def _finish(self, step: _Step, call: StepCall, message: incoming.Finish) -> None:
         del self._open[message.token]
+        if not step.is_stopped:
+            self._completed.add(message.token)
         unsent = self.unsent.pop(message.token, [])
         for reply in (one for one in unsent if isinstance(one, outgoing.Reply)):
             self.wake(message.token, reply)

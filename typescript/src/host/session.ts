@@ -41,6 +41,8 @@ interface EarlyTurn {
 /** The test that a simulation runs. */
 export interface Tester {
   stubOf(attempt: AttemptMessage): StepCode | undefined;
+  /** Sees the answer to each turn that is no replay. */
+  note(answer: Answer): void;
   /** Resolves when the test only waits for its calls. */
   rest(): Promise<void>;
 }
@@ -184,7 +186,10 @@ export class Session {
     const { run, id } = message;
     const execution = this.#executions.get(run);
     const after = execution?.turn;
-    const code = this.tester?.stubOf(message) ?? execution?.codeOf(id);
+    const own = execution?.codeOf(id);
+    const stub = this.tester?.stubOf(message);
+    const code: StepCode | undefined =
+      own && stub ? (input, s) => own(input, s, stub) : (stub ?? own);
     void this.#attempts.run(message, code, (value, now, finish) => {
       const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
       this.#receive([{ type: "early", turn, after, finish }]);
@@ -222,9 +227,11 @@ export class Session {
         : ((await execution?.takeTurn(turn)) ?? { commands: [] });
     for (const result of turn.next ?? []) {
       if (!execution?.isPending(result.id) || !allowsMore(answer)) break;
+      if (!turn.replaying) this.tester?.note(answer);
       this.#answers.add({ run, more: true, ...answer });
       answer = await execution.takeTurn({ ...turn, event: result });
     }
+    if (!turn.replaying) this.tester?.note(answer);
     this.#answers.add({ run, ...answer });
   }
 

@@ -10,6 +10,7 @@ const WORK = new Set([
   "FSREQPROMISE",
   "FILEHANDLECLOSEREQ",
 ]);
+const CRYPTO_JOB = /^(?!HTTP)\w+REQUEST$/;
 /** A timer of this length is rather the time limit of a wait than a pause. */
 const TIME_LIMIT_MS = 1000;
 /** A test that stays busy for longer probably polls for something that needs time to pass. */
@@ -27,13 +28,16 @@ export class Activity {
   readonly #pending = new Map<number, Resource>();
   readonly #hook = createHook({
     init: (id, type, _trigger, resource) => {
-      if (WORK.has(type) && this.#inTest.getStore()) this.#pending.set(id, resource);
+      if (!this.#inTest.getStore()) return;
+      if (WORK.has(type)) this.#pending.set(id, resource);
+      // A job of node:crypto gets a callback unless it is synchronous.
+      else if (CRYPTO_JOB.test(type)) this.#pending.set(id, { hasRef: () => "ondone" in resource });
     },
     after: (id) => void this.#pending.delete(id),
     destroy: (id) => void this.#pending.delete(id),
   });
 
-  /** Runs a test, and follows the timers and file operations that it begins. */
+  /** Runs a test, and follows the timers, file operations and jobs of node:crypto that it begins. */
   async watch(test: () => unknown): Promise<void> {
     this.#hook.enable();
     try {

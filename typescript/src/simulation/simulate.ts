@@ -6,7 +6,7 @@ import type { SimulationReport } from "../host/protocol.js";
 import type { Session } from "../host/session.js";
 import { wireOptions } from "../options.js";
 import { Simulation } from "./simulation.js";
-import { bodyOf, Trial } from "./trial.js";
+import { bodyOf, Notes, Trial } from "./trial.js";
 
 /** The probability of each fault, from 0 to 1. The default is 0. */
 export interface Faults {
@@ -66,13 +66,18 @@ export async function simulate(
   checkFaults(faults);
   const simulation = wireOptions({ seed: first, faults, eventsMax });
   const session = await openSession({ ...engine, dir: ":memory:" }, { simulation });
+  const notes = new Notes();
   try {
-    await trySeed(session, first, replays, test);
+    await trySeed(session, notes, first, replays, test);
     for (let next = first + 1; next < end; next += 1) {
       await session.calls.ask({ type: "reseed", seed: next });
-      await trySeed(session, next, Math.min(replays, 1), test);
+      await trySeed(session, notes, next, Math.min(replays, 1), test);
     }
   } finally {
+    for (const name of notes.named) {
+      if (!notes.called.has(name))
+        notes.warn(`no step has called the stub ${name}; check its name`);
+    }
     session.host.send({ type: "close" });
     await session.stopped.promise.catch(() => {}); // A call has reported the host's death.
   }
@@ -80,11 +85,12 @@ export async function simulate(
 
 async function trySeed(
   session: Session,
+  notes: Notes,
   seed: number,
   replays: number,
   test: (sim: Simulation) => unknown,
 ): Promise<void> {
-  const trial = new Trial(session.calls);
+  const trial = new Trial(session.calls, notes);
   session.tester = trial;
   const failure = await trial
     .run(() => test(new Simulation(trial, seed)))

@@ -50,6 +50,7 @@ export class Simulation extends Client {
   ): void {
     const name = stepName(step);
     if (typeof code !== "function") throw new TypeError(`the stub of ${name} must be a function`);
+    if (step === name) this.#trial.notes.named.add(name);
     this.#trial.stubs.set(name, code as StepCode);
   }
 
@@ -94,6 +95,8 @@ export class Simulation extends Client {
 
   async #timeAfter(given: Duration): Promise<number> {
     const duration = durationOf(given, "the duration");
-    return bodyOf(await this.#trial.ask({ type: "skip", duration, token: inStub.getStore() }));
+    const stub = inStub.getStore();
+    if (stub) await stub.attempt.flush();
+    return bodyOf(await this.#trial.ask({ type: "skip", duration, token: stub?.token }));
   }
 }

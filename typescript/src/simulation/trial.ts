@@ -7,11 +7,31 @@ import { deferred } from "../deferred.js";
 import type { Calls } from "../host/calls.js";
 import type { AttemptMessage, Question } from "../host/protocol.js";
 import type { Tester } from "../host/session.js";
-import type { StepCode } from "../workflow/execution.js";
+import type { Attempt } from "../steps/attempt.js";
+import { now, sleep } from "../timers.js";
+import type { Answer, StepCode } from "../workflow/execution.js";
 import { Activity } from "./activity.js";
 
-/** Has the token of the attempt whose stub is running. */
-export const inStub = new AsyncLocalStorage<number>();
+/** Has the attempt whose stub is running. */
+export const inStub = new AsyncLocalStorage<{ token: number; attempt: Attempt }>();
+
+/** How long the end of a test waits for the stubs that have called the engine. */
+const STUBS_MS_MAX = 2000;
+const WARNINGS_MAX = 100;
+
+/** What the seeds of one simulation collect together. */
+export class Notes {
+  /** The names that stubs were given as a text, which no compiler checks. */
+  readonly named = new Set<string>();
+  readonly called = new Set<string>();
+  readonly #warned = new Set<string>();
+
+  warn(text: string): void {
+    if (this.#warned.has(text) || this.#warned.size >= WARNINGS_MAX) return;
+    this.#warned.add(text);
+    console.warn(`fusee: ${text}`);
+  }
+}
 
 export function bodyOf<T>(reply: Response): T {
   if (reply.status >= 300) jsonOf(reply);
@@ -23,9 +43,14 @@ export class Trial implements Transport, Tester {
   readonly #calls: Calls;
   readonly #activity = new Activity();
   readonly #failure = deferred<never>();
+  /** The attempts whose stubs have called the engine. The host no longer waits for them. */
+  readonly #callers = new Set<Attempt>();
   #hasEnded = false;
 
-  constructor(calls: Calls) {
+  constructor(
+    calls: Calls,
+    readonly notes: Notes,
+  ) {
     this.#calls = calls;
   }
 
@@ -33,8 +58,27 @@ export class Trial implements Transport, Tester {
   async run(test: () => unknown): Promise<void> {
     try {
       await this.#activity.watch(() => Promise.race([this.#failure.promise, test()]));
+      await this.#awaitCallers();
     } finally {
       this.#hasEnded = true;
+    }
+  }
+
+  async #awaitCallers(): Promise<void> {
+    const until = now() + STUBS_MS_MAX;
+    for (const attempt of this.#callers) {
+      while (!attempt.life.hasEnded && !attempt.isStopped && now() < until) {
+        await Promise.race([this.#failure.promise, sleep(1)]);
+      }
+    }
+  }
+
+  /** Prints the warnings of workflow code, because only a failed seed shows the engine's log. */
+  note({ commands }: Answer): void {
+    for (const command of commands) {
+      const isWarning =
+        command.type === "log" && (command.level === "warning" || command.level === "error");
+      if (isWarning) this.notes.warn(`a simulated run logs: ${command.text}`);
     }
   }
 
@@ -43,11 +87,12 @@ export class Trial implements Transport, Tester {
   }
 
   stubOf({ name, pool, token }: AttemptMessage): StepCode | undefined {
+    this.notes.called.add(name);
     const stub = this.stubs.get(name);
     if (!stub && !pool) return undefined;
     return async (input, s) => {
       try {
-        if (stub) return await inStub.run(token, stub, input, s);
+        if (stub) return await inStub.run({ token, attempt: s as Attempt }, stub, input, s);
         throw new Error(`the remote step ${name} needs a stub: call sim.stub("${name}", ...)`);
       } catch (error) {
         if (!stub || isAssertion(error)) this.#failure.reject(error as Error);
@@ -57,15 +102,23 @@ export class Trial implements Transport, Tester {
   }
 
   send(request: Request): Promise<Response> {
+    this.#noteCaller();
     return this.#inTime(() => this.#calls.send(request));
   }
 
   open(request: Request): ReturnType<Transport["open"]> {
+    this.#noteCaller();
     return this.#inTime(() => this.#calls.open(request));
   }
 
   ask(message: Question): Promise<Response> {
+    if (message.type !== "skip") this.#noteCaller();
     return this.#inTime(() => this.#calls.ask(message));
+  }
+
+  #noteCaller(): void {
+    const stub = inStub.getStore();
+    if (stub) this.#callers.add(stub.attempt);
   }
 
   /** A call that outlasts its test never settles, so it neither fails nor reaches the next seed. */

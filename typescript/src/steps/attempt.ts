@@ -183,6 +183,14 @@ export class Attempt implements StepContext {
     return this.#items.length >= BATCH_ITEMS_MAX ? this.#writing : Promise.resolve();
   }
 
+  /** Sends the waiting items and the due heartbeat now, because virtual time knows no real gaps. */
+  async flush(): Promise<void> {
+    if (this.#writing) await this.#writing;
+    if (!this.#isHeartbeatDue || this.life.hasEnded) return;
+    this.#isHeartbeatDue = false;
+    void this.#reporter.heartbeat(this.newestDetails);
+  }
+
   /** Releases the details whose earlier items are written, and returns whether there are any. */
   #releaseDetails(): boolean {
     const ready = this.#held.filter(({ count }) => count <= this.#writtenCount);

@@ -235,6 +235,7 @@ export class Context<Input = never> {
       input,
     };
     const code: StepCode = (value, s) => callStep(step, value, s);
+    if (step.schema) code.schema = step.schema;
     return this.#execution.operation(command, signal, code).promise;
   }
 

@@ -1,10 +1,16 @@
 /** The functions of a run's steps, and what `ctx` knows while one of them runs. */
 
+import { check, type Schema } from "../schema.js";
 import type { Attempt, StepContext } from "../steps/attempt.js";
 import { inTrace } from "../tracing.js";
 import { bound, type Place, places } from "./async-context.js";
 
-export type StepCode = (input: unknown, s: StepContext) => unknown;
+export interface StepCode {
+  /** A test's `stub` takes the place of the function. */
+  (input: unknown, s: StepContext, stub?: StepCode): unknown;
+  /** The schema that the function applies to its input. */
+  schema?: Schema<unknown> | undefined;
+}
 
 /**
  * One call of a step's function. A connection that the function opens keeps this in its async
@@ -32,10 +38,12 @@ export class StepCodes {
   /** Keeps the function of an operation, together with the async context of its call. */
   add(id: number, code: StepCode): void {
     const run = this.#run;
-    const call: StepCode = (input, s) => {
+    const call: StepCode = (input, s, stub) => {
       places.enterWith(new StepPlace(run, s.key, (s as Attempt).life));
       // The query of an ORM begins only in `then`, which must see this context too.
-      return inTrace(s.trace, () => Promise.resolve(code(input, s)));
+      return inTrace(s.trace, () =>
+        Promise.resolve(stub ? stub(check(code.schema, input, "input"), s) : code(input, s)),
+      );
     };
     this.#codes.set(id, bound(call));
   }
