@@ -35,7 +35,7 @@ class SkippingClock:
         while True:
             async with self._skipping:
                 if _is_idle(runtime) and any(core.table.awaited.values()):
-                    self._jump(runtime, core.timers.next_due_us() or 0)
+                    self._jump(runtime, self._next_due_us(runtime) or 0)
             await asyncio.sleep(_LOOK_S)
 
     async def skip(self, runtime: Runtime, duration_us: int) -> None:
@@ -45,15 +45,23 @@ class SkippingClock:
             while True:
                 await asyncio.sleep(_LOOK_S)
                 if _is_idle(runtime):
-                    due_us = runtime.core.timers.next_due_us()
+                    due_us = self._next_due_us(runtime)
                     if due_us is None or due_us > until_us:
                         break
                     self._jump(runtime, due_us)
             self._jump(runtime, until_us)
 
+    def _next_due_us(self, runtime: Runtime) -> int | None:
+        """Return the time of the next timer, or of a rate limit's next permit."""
+        times = [runtime.core.timers.next_due_us()]
+        if (due_ns := runtime.runner.permits.next_due_ns) is not None:
+            times.append((due_ns - self.monotonic_ns()) // 1000 + 1 + self.wall_us())
+        return min((one for one in times if one is not None), default=None)
+
     def _jump(self, runtime: Runtime, to_us: int) -> None:
         self._offset_us += max(0, to_us - self.wall_us())
         runtime.core.log.now_us()  # Turns take their time from the last reading.
+        runtime.runner.permits.advance()  # Its own timer runs on the real clock.
         runtime.pump.wake()
 
 

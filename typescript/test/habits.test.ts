@@ -120,3 +120,13 @@ test("an omitted input of a query or an update differs from null", async () => {
   const calls = [run.query(top), run.update(add), run.query(top, null), run.update(add, null)];
   assert.deepEqual(await Promise.all(calls), [10, 1, null, null]);
 });
+
+test("a test engine skips the waits of a rate limit", async () => {
+  const limits = [{ name: "hourly", size: 1, per: "1h" }];
+  const run = await start("any", async (ctx) => {
+    const began = +ctx.now();
+    await ctx.map([1, 2, 3], () => ctx.step("call", () => {}, { limits }));
+    return Math.round((+ctx.now() - began) / 3_600_000);
+  });
+  assert.equal(await run.result(), 2);
+});

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -204,4 +205,15 @@ test("an attempt that has waited past the engine's right to act does not begin",
   const engine = await Engine.open({ workflows: [late], command: [process.execPath, "-e", host] });
   await engine.close();
   assert.equal(calls, 0);
+});
+
+test("a replay takes the key of encrypted runs", async (t) => {
+  const folder = temporaryDirectory(t);
+  const [dir, settings] = [`${folder}/data`, { encryption_key_file: `${folder}/key` }];
+  writeFileSync(settings.encryption_key_file, "ab".repeat(32), { mode: 0o600 });
+  const secret = workflow("secret", (ctx) => ctx.step("read", () => 1));
+  const options = { workflows: [secret], settings };
+  const engine = await Engine.open({ dir, ...options });
+  await engine.run(secret, "a").finally(() => engine.close());
+  assert.equal((await replay(dir, options)).same, 1);
 });
