@@ -36,13 +36,8 @@ _INSTANTS = {"due_us", "start_us", "deadline_us"}
 _FIXED_US = 1_000_000_000_000_000
 """A scenario names only instants before this one, in 2001. They are compared as they are."""
 _PAYLOADS = {"input", "payload", "details", "memo", "headers"}
-_ADVICE_IN_PYTHON = {
-    "the conflict policy 'use_existing'": "ctx.options(on_conflict='use_existing')",
-    "the option reuse set to 'allow'": "ctx.options(reuse='allow')",
-    "the engine's option `workflows`": "Engine.open(workflows=[...])",
-    "the engine's option `queues`": "Engine.open(queues=[...])",
-}
-"""A host words the advice in the refusal of a child for any language. Scenarios have Python's."""
+_ADVICE = "the conflict policy 'use_existing'", "ctx.options(on_conflict='use_existing')"
+"""How a host and Python word the advice of `AlreadyRunning`. Scenarios have Python's."""
 _SEVERAL_FORMS = {"show time": datetime, "show duration": timedelta}
 """The steps whose input has several correct texts, such as PT90S and PT1M30S."""
 _ENUMS: dict[str, Callable[[int], Any]] = {
@@ -172,8 +167,8 @@ def _failure_of(failure: FailureInfo | None) -> Json | None:
     if failure is None:
         return None
     message = failure.message
-    for in_host, in_python in _ADVICE_IN_PYTHON.items():
-        message = message.replace(in_host, in_python)
+    if failure.type == "AlreadyRunning":
+        message = message.replace(*_ADVICE)
     found: Json = {"type": failure.type, "message": message}
     if failure.type == "StepCancelled":
         del found["message"]  # It says whether the function had begun, which a kill changes.

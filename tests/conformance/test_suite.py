@@ -9,10 +9,14 @@ import pytest
 from conformance import scenario
 from conformance.checker import check, check_in
 from conformance.generated import generate
+from conformance.journal import Journals
 from conformance.modes import Group, Server
 from conformance.process import PYTHON, Difference
 from conformance.python.interpreter import Interpreter
+from fusee import AlreadyRunning
 from fusee.host.messages import commands
+from fusee.record import kinds
+from fusee.record.failure.encode import encode_failure
 
 SCENARIOS = scenario.read_all()
 README = (Path(scenario.__file__).parent / "README.md").read_text()
@@ -42,6 +46,49 @@ def test_a_journal_that_differs_in_one_value_is_reported():
 
     with pytest.raises(Difference, match=r"record 3 of @/1 differs\s+expected .*120}\s+found"):
         check(PYTHON, [msgspec.json.decode(text, type=scenario.Scenario)])
+
+
+def compared(record):
+    journals = Journals("root")
+    return journals.by_run[journals.add("root", 1, [record])][0]
+
+
+@pytest.mark.parametrize(
+    ("run", "advice", "is_right"),
+    [
+        ("root-a/1", "the conflict policy 'use_existing'", True),
+        ("root-a/2", "the conflict policy 'use_existing'", False),
+        ("root-a/1", "the conflict policy 'terminate_existing'", False),
+        ("root-a/1", "the option reuse set to 'allow'", False),
+    ],
+)
+def test_the_refusal_of_a_child_needs_the_right_message(run, advice, is_right):
+    error = AlreadyRunning(f"run {run} of this ID is open; use another ID, or {advice}")
+
+    found = compared(kinds.Completed(3, kinds.Outcome.FAILURE, 0, encode_failure(error)))
+
+    assert any(found in one.journals.get("@/1", ()) for one in SCENARIOS) == is_right
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "is_right"),
+    [
+        ("show time", "2030-03-17T18:46:40.12+01:00", True),
+        ("show time", "2030-03-17T17:46:40.12+01:00", False),
+        ("show time", "2030-03-17T17:46:40.12", False),
+        ("show duration", "PT25H1M1.5S", True),
+        ("show duration", "PT25H1M1S", False),
+        ("show duration", 90_061.5, False),
+    ],
+)
+def test_a_time_or_a_duration_may_have_any_text_of_the_right_value(name, value, is_right):
+    given = msgspec.json.encode({"input": value})
+
+    found = compared(
+        kinds.Scheduled(position=4, op=kinds.OpKind.STEP, name=name, at_us=0, input=given)
+    )
+
+    assert any(found in one.journals.get("@/1", ()) for one in SCENARIOS) == is_right
 
 
 def test_the_scenarios_use_every_instruction_and_every_operation_of_the_host():
