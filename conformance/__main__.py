@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import click
@@ -74,11 +75,7 @@ def check_command(
             generated = generate(seeds[first : first + _SEEDS_AT_ONCE]) if seeds else []
             has_written = Standalone.name in modes and not first
             _check(command, [*written, *generated] if has_written else generated)
-        for name in modes:
-            if name == Standalone.name:
-                continue
-            if count := check_in(MODES[name], command or PYTHON, written):
-                click.echo(f"passed with a {name}: {count} scenarios")
+        _check_in([name for name in modes if name != Standalone.name], command, written)
     except (Difference, OSError) as error:
         raise click.ClickException(str(error)) from None
 
@@ -89,6 +86,19 @@ def _check(command: tuple[str, ...], scenarios: list[scenario.Scenario]) -> None
     kills = check(command or PYTHON, scenarios)
     records = sum(one.record_count for one in scenarios)
     click.echo(f"passed: {len(scenarios)} scenarios, {records} records, {kills} kill points")
+
+
+def _check_in(
+    modes: list[str], command: tuple[str, ...], scenarios: list[scenario.Scenario]
+) -> None:
+    """Check the modes side by side, because that of a server mostly waits for a lease."""
+    with ThreadPoolExecutor() as pool:
+        checks = [
+            pool.submit(check_in, MODES[name], command or PYTHON, scenarios) for name in modes
+        ]
+    for name, done in zip(modes, checks, strict=True):
+        if count := done.result():
+            click.echo(f"passed with a {name}: {count} scenarios")
 
 
 @main.command("record")

@@ -146,7 +146,9 @@ def _drive_until_kill(mode: Mode, by_root: dict[str, Copy], rests: bool) -> list
         elif active and time.monotonic() > deadline:
             raise active[0].difference(active[0].awaited())
         elif not rests:
-            time.sleep(POLL_S)
+            # Each look reads the whole log, so look less often while a lease runs out.
+            idle_s = time.monotonic() - (deadline - PATIENCE_S)
+            time.sleep(max(POLL_S, idle_s / 10))
     return kills
 
 
