@@ -49,8 +49,8 @@ class Copy(ABC):
         self.workflows = scenario.workflows
         self.journals = Journals(self.root)
         self.running: list[Step] = []
-        self.tokens: dict[str, str] = {}
-        """The completion tokens that start functions have got, by the name of their operation."""
+        self.tokens: dict[str, dict[str, str]] = {}
+        """The tokens that start functions have got, by their operation's name and then its key."""
         self.is_done = False
 
     def take(self, entry: Entry) -> str | None:
@@ -90,8 +90,21 @@ class Copy(ABC):
         if "step" in call:
             request["key"] = next(step.key for step in self.running if step.name == call["step"])
         if "completion" in call:
-            request["token"] = self.tokens[call["completion"]]
+            request["token"] = self._newest_token(call["completion"])
         return request
+
+    def _newest_token(self, name: str) -> str:
+        """A handler may use a name again, and a kill may have cut off its later completions."""
+        recorded: list[tuple[str, int, str]] = []
+        for key, token in self.tokens[name].items():
+            run, _, position = self.journals.aliased(key).rpartition("/")
+            if any(
+                one.get("position") == int(position)
+                for one in self.journals.by_run.get(run, ())
+                if one.get("op") == "completion"
+            ):
+                recorded.append((run, int(position), token))
+        return max(recorded)[-1]
 
 
 def root_of(text: str) -> str:
@@ -165,4 +178,4 @@ def _look(mode: Mode, by_root: dict[str, Copy]) -> None:
         for key, name in sorted(found["running"].items()):
             by_root[root_of(key)].running.append(Step(name, key))
         for key, (name, token) in found["tokens"].items():
-            by_root[root_of(key)].tokens[name] = token
+            by_root[root_of(key)].tokens.setdefault(name, {})[key] = token
