@@ -19,7 +19,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from conformance.recorder import Recording, record
-from conformance.scenario import ROOT, Scenario
+from conformance.scenario import ROOT, STOPPING, Scenario
 from sim.model.programs import SIGNALS, ProgramGenerator
 
 if TYPE_CHECKING:
@@ -213,6 +213,9 @@ class GeneratedRecording(Recording):
         own = [journal for key, journal in self.journals.by_run.items() if key[1] == "/"]
         kinds = {record["record"] for record in own[-1]}
         if "Closed" in kinds:
+            # The kill of another scenario would give such a step of an open child an outcome.
+            if stopping := [step.name for step in self.running if step.name.endswith(STOPPING)]:
+                return {"call": "finish", "step": min(stopping)}
             return None if self.calls[-1]["call"] == "result" else {"call": "result"}
         if len(self.calls) >= CALLS_MAX:
             return {"call": "control", "action": "terminate", "reason": "enough"}
