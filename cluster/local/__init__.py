@@ -18,5 +18,6 @@ server         starts a server, and polls its workers
 worker         the program of one worker
 fusee_command  the `fusee` command as a child process
 
-typescript_demo  `make demo-typescript`: kills a Fastify shop and its host, alone and in a group
+shop_demo  `make demo-typescript` and `make demo-go`: kill a shop and its host, alone and in a group
+program    runs such a shop so that it ends with the demo
 """

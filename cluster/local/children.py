@@ -23,10 +23,15 @@ CLOSE_S = 15.0
 _PR_SET_PDEATHSIG = 1
 
 
+def request_kill_with_parent() -> None:
+    """Ask Linux for a SIGKILL when the parent exits. That also works in a pause or after `exec`."""
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
 def end_with_parent() -> None:
     """Exit as soon as the parent does. It holds our standard input open until then."""
-    if sys.platform == "linux":  # This also works while the process is paused.
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+    request_kill_with_parent()
     threading.Thread(target=_end_with_input, daemon=True).start()
 
 
@@ -38,13 +43,11 @@ def _end_with_input() -> None:
 class Child:
     """A module that can be started repeatedly, with its output appended to one file."""
 
-    interpreter: tuple[str, ...] = (sys.executable, "-m")
-
     def __init__(
         self, module: str, *arguments: str, log: Path, enter: Sequence[str] = (), **variables: str
     ) -> None:
         """`enter` is a prefix for the command, and `variables` are added to the environment."""
-        self._command = [*enter, *self.interpreter, module, *arguments]
+        self._command = [*enter, sys.executable, "-m", module, *arguments]
         self._environment = os.environ | variables
         self._process: Process | None = None
         self.log = log

@@ -1,8 +1,8 @@
-"""The TypeScript demo: kill a Fastify shop and its host while orders flow, then check the result.
+"""The demo of an SDK: kill a shop and its host while orders flow, then check the result.
 
-    python -m cluster.local.typescript_demo [--dir DIR] [--only alone] [--rounds 1] [--rate 20]
+    python -m cluster.local.shop_demo LANGUAGE [--dir DIR] [--only alone] [--rounds 1] [--rate 20]
 
-It runs the shop of examples/typescript_shop alone, and then as a group of three. The demo takes the
+It runs the shop of examples/LANGUAGE_shop alone, and then as a group of three. The demo takes the
 part of a service manager, and starts a shop again when it has ended.
 
 The exit code is 0 if every check passes, 1 if a check or the demo fails, and 130 on Ctrl-C.
@@ -17,7 +17,7 @@ import signal
 import sys
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from cluster.local.bootstrap import found
 from cluster.local.children import ROOT, Child
@@ -43,20 +43,29 @@ if TYPE_CHECKING:
 
     from cluster.local.layout import Place
 
-SHOP = ROOT / "examples/typescript_shop/dist/main.js"
+
+class Shop(NamedTuple):
+    """The shop of one language. README.md in this folder says what it must do."""
+
+    title: str
+    program: Path
+    """What `make demo-LANGUAGE` builds."""
+    runtime: tuple[str, ...] = ()
+    """The command that runs the program, unless that is an executable."""
+
+
+SHOPS = {
+    "typescript": Shop(
+        "TypeScript: a Fastify shop", ROOT / "examples/typescript_shop/dist/main.js", ("node",)
+    ),
+    "go": Shop("Go: a net/http shop", ROOT / "build/go_shop"),
+}
 TARGETS = ("the program", "the host", "the program and the host")
 ORDERS_BETWEEN_KILLS = 10
-_END_WITH_PARENT = "process.stdin.on('end', () => process.exit(1)).resume().unref()"
-
-
-class NodeChild(Child):
-    """A Node program, which exits when the demo does."""
-
-    interpreter = ("node", "--import", f"data:text/javascript,{_END_WITH_PARENT}")
 
 
 def create_shop(
-    program: Path, place: Place, places: Sequence[Place], directory: Path, payments: str
+    shop: Shop, place: Place, places: Sequence[Place], directory: Path, payments: str
 ) -> Replica:
     """Return one shop. Only its environment says whether it is a replica of a group."""
     variables = {
@@ -69,7 +78,8 @@ def create_shop(
     if len(places) > 1:
         members = ",".join(f"{one.name}={join_address(*one.group)}" for one in places)
         variables |= {"FUSEE_CLUSTER_ME": place.name, "FUSEE_CLUSTER_REPLICAS": members}
-    process = NodeChild(str(program), log=directory / f"{place.name}.log", enter=(), **variables)
+    command, log = (*shop.runtime, str(shop.program)), directory / f"{place.name}.log"
+    process = Child("cluster.local.program", *command, log=log, enter=(), **variables)
     return Replica(place, process, place.directory(directory))
 
 
@@ -144,7 +154,7 @@ async def run_shops(directory: Path, names: Sequence[str], given: argparse.Names
             await shop.process.start()
         for shop in shops:
             host = await host_of(shop)
-            story.tell(f"{shop.place.name}: Node has pid {shop.process.pid}, and its host {host}")
+            story.tell(f"{shop.place.name} has pid {shop.process.pid}, and its host {host}")
         group, customers = Group(shops, Links({}), log), Customers([one.web for one in places])
         async with customers.ordering(given.rate):
             for target in TARGETS * given.rounds:
@@ -165,7 +175,7 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
     assert task is not None
     # `make` and service managers stop a process with SIGTERM.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    say(f"checkout in TypeScript: a Fastify shop and its host, in {shown(directory)}")
+    say(f"checkout in {given.shop.title} and its host, in {shown(directory)}")
     holds = True
     async with asyncio.timeout(DEADLINE_S):
         if given.only != "group":
@@ -180,17 +190,21 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
 def main() -> int:
     """Run the demo; return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("language", choices=SHOPS)
     parser.add_argument("--dir", type=Path, help="an empty directory to work in")
     parser.add_argument("--only", choices=("alone", "group"), help="run one of the two parts")
     parser.add_argument("--rounds", type=int, default=1, help="how often to repeat the kills")
     parser.add_argument("--rate", type=float, default=20, help="orders per second")
-    parser.add_argument("--shop", type=os.path.abspath, default=SHOP, help="the compiled main.js")
+    parser.add_argument("--shop", dest="program", type=Path, help="another build of the shop")
     given = parser.parse_args()
     if not given.rate > 0 or given.rounds < 1:
         parser.error("--rate and --rounds must be positive")
-    if not Path(given.shop).exists():
-        print(f"\n{given.shop} is missing; `make demo-typescript` builds the shop", file=sys.stderr)
+    shop = SHOPS[given.language]
+    program = Path(given.program or shop.program).absolute()
+    if not program.exists():
+        print(f"\n{program} is missing; `make demo-{given.language}` builds it", file=sys.stderr)
         return 1
+    given.shop = shop._replace(program=program)
     return run_demo(given.dir, lambda directory: run(directory, given))
 
 
