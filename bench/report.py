@@ -27,11 +27,13 @@ from bench.stats import p50
 
 RESULTS = ROOT / "bench" / "results"
 SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)
+RUNTIMES = {"typescript": "Node", "go": "Go"}
+"""What runs each SDK. Its results have the version under this name, in lower case."""
 COMMANDS = {
     "engines": 'make bench-engines ARGS="{}"',
     "queue_rates": "python -m bench.engines.queues {}",
     "agent_times": "python -m bench.engines.agents {}",
-    "typescript": "python -m bench.engines.typescript {}",
+    **{language: f"python -m bench.engines.{language} {{}}" for language in RUNTIMES},
     "costs": 'make bench-costs ARGS="{}"',
     "server": 'make bench-server ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
@@ -122,9 +124,12 @@ def advice(costs: Rows) -> str:
     return f"{table}\n\nThe optimized Python was `{python}`." if python else table
 
 
-def typescript(results: Rows) -> str:
-    """Return the figures of the TypeScript SDKs, and name the version of Node."""
-    return f"{tables.plain_table(results.rows)}\n\nNode was `{results.machine['node']}`."
+def sdks(runtime: str, results: Rows) -> str:
+    """Return the figures of one language's SDKs, and the versions that its build has reported."""
+    facts = results.machine
+    others = " and ".join(f"`{text}`" for key, text in facts.items() if key.endswith("_sdk"))
+    versions = f"{runtime} was `{facts[runtime.lower()]}`" + (others and f", with {others}")
+    return f"{tables.plain_table(results.rows)}\n\n{versions}."
 
 
 def _of_rows(table: Callable[[Sequence[Row]], str]) -> Callable[[Rows], str]:
@@ -165,7 +170,7 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "streams": ("features", _of_features("stream")),
         "agents": ("features", _of_features("agent")),
         "agent_times": ("agent_times", _of_rows(tables.plain_table)),
-        "typescript": ("typescript", typescript),
+        **{name: (name, partial(sdks, runtime)) for name, runtime in RUNTIMES.items()},
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {

@@ -32,6 +32,11 @@ class Contender:
     nodes: int = 1
 
     @property
+    def driver(self) -> str:
+        """The first part of the name."""
+        return self.name.partition("-")[0]
+
+    @property
     def components(self) -> list[Component]:
         """Everything that must be installed."""
         return [component for component in (self.sdk, self.server) if component]
@@ -97,10 +102,19 @@ CONTENDERS = (
     Contender("restate-cluster", "Restate, three nodes", _IN_QUORUM, RESTATE_SDK, RESTATE, nodes=3),
 )
 
+PYTHON = Contender("fusee-python", "Fusee in Python", "its log, flushed")
+"""What the SDK of each other language is compared with."""
+
 TYPESCRIPT_CONTENDERS = (
-    Contender("fusee-python", "Fusee in Python", "its log, flushed"),
     Contender("fusee-typescript", "Fusee", "its log, flushed"),
     Contender("dbos-typescript", "DBOS", _IN_POSTGRESQL, DBOS_NODE_SDK, POSTGRESQL),
     Contender("restate-typescript", "Restate", "its log, flushed", RESTATE_NODE_SDK, RESTATE),
 )
-"""The TypeScript SDKs, whose drivers are in `typescript/bench/`, and Python for comparison."""
+"""Their drivers are in `typescript/bench/`."""
+
+GO_CONTENDERS = (
+    Contender("fusee-go", "Fusee", "its log, flushed"),
+    Contender("restate-go", "Restate", "its log, flushed", server=RESTATE),
+    Contender("temporal-go", "Temporal", _IN_SQLITE_WAL, server=TEMPORAL),
+)
+"""Their drivers are in `go/bench/`, where `rivals/go.mod` pins the other SDKs."""

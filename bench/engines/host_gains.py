@@ -10,13 +10,13 @@ import asyncio
 import shutil
 import subprocess
 import sys
-import time
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit
-from bench.engines.typescript_trial import Ask, node
+from bench.engines.sdk_trial import Ask, running
+from bench.engines.usage import process_cpu_us
 from bench.gains import CPU_FLOOR, REFERENCE, Gain
 from bench.rows import Row, progress
 from bench.stats import p50
@@ -47,6 +47,11 @@ QUICK_SIZE = 20
 """The most runs, and steps of a run, in a smoke test."""
 
 
+def node(driver: str, tree: Path = ROOT) -> list[str]:
+    """Return the command that runs one of the drivers in a tree's `typescript/bench/`."""
+    return ["node", str(tree / "typescript" / "bench" / "trial.js"), driver]
+
+
 def build_reference(directory: Path) -> Path:
     """Unpack the reference commit, compile its SDK, and give it this checkout's drivers."""
     package = extract_commit(REFERENCE, directory, "typescript") / "typescript"
@@ -58,17 +63,12 @@ def build_reference(directory: Path) -> Path:
     return directory
 
 
-def _cpu_us(pid: int) -> float:
-    """Return the CPU time of a process, with that of its threads that have ended."""
-    return time.clock_gettime_ns((~pid << 3) | 2) / 1000  # Linux's clock ID of a process.
-
-
 async def _round(ask: Ask, load: Load) -> float:
     """Return the host's CPU time for one step, in µs."""
     pid = await ask("prepare", load.method, load.steps)
-    before_us = _cpu_us(pid)
+    before_us = process_cpu_us(pid)
     steps = await ask(load.method, load.runs, load.steps)
-    spent_us = _cpu_us(pid) - before_us
+    spent_us = process_cpu_us(pid) - before_us
     if steps != load.runs * load.steps:
         raise BenchmarkError(f"of {load.runs * load.steps} steps, {steps} were reported")
     return spent_us / (load.runs * load.steps)
@@ -80,9 +80,8 @@ async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> l
         for number, tree in enumerate(trees):
             command = ["env", f"PYTHONPATH={tree}", sys.executable, "-P", "-m", "fusee.cli"]
             data = place / f"{load.gain.name}-{number}"
-            sides.append(
-                await stack.enter_async_context(node("host", tree, dir=data, command=command))
-            )
+            program = running(node("host", tree), dir=data, command=command)
+            sides.append((await stack.enter_async_context(program)).ask)
         found: list[list[float]] = [[] for _ in sides]
         for number in range(rounds + 1):
             for side in (0, 1) if number % 2 else (1, 0):

@@ -99,6 +99,17 @@ async def run_tool(*command: object, **options: Any) -> str:
     return str(done.stdout).strip()
 
 
+def isolate() -> None:
+    """Leave this process and its later children only loopback. It must have no second thread."""
+    try:
+        keep_only_loopback()
+    except OSError as error:
+        raise ServerError(
+            f"cannot create a network namespace ({error}), without which an engine could check "
+            "for updates; allow user namespaces, or run as root"
+        ) from error
+
+
 POSTGRESQL_SETTINGS = {
     "fsync": "on",
     "synchronous_commit": "on",
@@ -187,13 +198,7 @@ def start_restate(servers: Servers, nodes: int) -> RestateNode:
     Restate flushes its log by default. With three nodes, two flush a record before it counts.
     One partition replaces the default of 24: on a small machine it is faster and takes less memory.
     """
-    try:
-        keep_only_loopback()
-    except OSError as error:
-        raise ServerError(
-            f"cannot create a network namespace ({error}), without which Restate would check for "
-            "updates; allow user namespaces, or run as root"
-        ) from error
+    isolate()
     members = [RestateNode(*free_ports(3)) for _ in range(nodes)]
     peers = [f"http://{HOST}:{member.port}" for member in members]
     for number, member in enumerate(members):
@@ -219,3 +224,36 @@ async def restate_settings(servers: Servers, node: RestateNode) -> dict[str, str
 
 def _restate_program(servers: Servers, name: str) -> Path:
     return servers.cache / f"restate/node_modules/@restatedev/{name}-{RESTATE_PLATFORM}/bin/{name}"
+
+
+TEMPORAL_TUNED_PRAGMAS = ("journal_mode=wal", "synchronous=full")
+TEMPORAL_TUNED_CONFIG = (
+    "system.enableActivityEagerExecution=true",
+    "system.enableEagerWorkflowStart=true",
+    *(
+        f"history.{queue}ProcessorMaxPoll{scope}RPS=100000"
+        for queue in ("transfer", "timer", "visibility")
+        for scope in ("", "Host")
+    ),
+)
+
+
+async def start_temporal(servers: Servers, *, is_tuned: bool) -> tuple[str, dict[str, str]]:
+    """Start Temporal's development server on SQLite. Return its address and its settings."""
+    pragmas, config = (TEMPORAL_TUNED_PRAGMAS, TEMPORAL_TUNED_CONFIG) if is_tuned else ((), ())
+    program = servers.cache / "temporal" / "bin" / "temporal"
+    port, http_port, metrics_port = free_ports(3)
+    command = [
+        program, "server", "start-dev", "--headless", "--log-level=error", f"--ip={HOST}",
+        f"--port={port}", f"--http-port={http_port}", f"--metrics-port={metrics_port}",
+        f"--db-filename={servers.directory / 'temporal.sqlite'}",
+        "--dynamic-config-value=frontend.enableServerVersionCheck=false",
+        *(f"--dynamic-config-value={value}" for value in config),
+        *(f"--sqlite-pragma={pragma}" for pragma in pragmas),
+    ]  # fmt: skip
+    servers.start("temporal", command)
+    address = f"{HOST}:{port}"
+    # This fails until the server has registered its namespace.
+    await servers.until_ready(lambda: run_tool(program, "workflow", "count", "--address", address))
+    version = await run_tool(program, "--version")
+    return address, {"server": version, "pragmas": " ".join(pragmas), "config": " ".join(config)}

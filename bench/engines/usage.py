@@ -6,6 +6,7 @@ A trial starts its servers as child processes, so its process tree is the whole 
 from __future__ import annotations
 
 import os
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -26,6 +27,22 @@ def cpu_s() -> float:
     """Return the user and system time of the process tree, with children that have exited."""
     ticks = sum(int(field) for fields in _process_tree().values() for field in fields[11:15])
     return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def process_cpu_us(pid: int) -> float:
+    """Return the CPU time of one process, with that of its threads that have ended."""
+    return time.clock_gettime_ns((~pid << 3) | 2) / 1000  # Linux's clock ID of a process.
+
+
+def only_child(parent: int) -> int:
+    """Return the ID of the one child of a process in the tree."""
+    (child,) = (pid for pid, fields in _process_tree().items() if int(fields[1]) == parent)
+    return child
+
+
+def threads(pid: int) -> int:
+    """Return the number of threads of a process in the tree."""
+    return int(_process_tree()[pid][17])
 
 
 def memory_mib() -> float:

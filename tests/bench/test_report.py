@@ -127,6 +127,13 @@ def test_both_pages_get_the_published_features(tmp_path: Path) -> None:
     assert "| backup |" not in pages[PAGE]
 
 
+def test_the_section_of_an_sdk_names_the_versions_of_its_build(tmp_path: Path) -> None:
+    versions = {"go": "go1.2", "one_sdk": "one v3", "other_sdk": "other v4"}
+    save(tmp_path / "go.json", MACHINE | versions, [Row("parked", "parked runs", "1.07")])
+
+    assert "1.07 | Go was `go1.2`, with `one v3` and `other v4`." in rewrite(tmp_path)[PAGE]
+
+
 def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
     pages = generate(tmp_path)
 

@@ -5,8 +5,8 @@ import { createRequire } from "node:module";
 /** Twice the default, so that more commits share a flush. */
 const CONNECTIONS = 20;
 
-export async function start({ sdk, url }, countDown) {
-  const { DBOS } = createRequire(`${sdk}/`)("@dbos-inc/dbos-sdk");
+export async function start({ cache, url }, countDown) {
+  const { DBOS } = createRequire(`${cache}/dbos-node-sdk/`)("@dbos-inc/dbos-sdk");
   const counted = DBOS.registerStep(countDown, { name: "count_down" });
   const chain = DBOS.registerWorkflow(
     async (first) => {

@@ -38,9 +38,9 @@ async function untilReady(attempt) {
   }
 }
 
-export async function start({ sdk, host, admin, ingress }, countDown) {
+export async function start({ cache, host, admin, ingress }, countDown) {
   process.env.RESTATE_LOGGING = "ERROR"; // The SDK would log two lines for each run.
-  const restate = createRequire(`${sdk}/`)("@restatedev/restate-sdk");
+  const restate = createRequire(`${cache}/restate-node-sdk/`)("@restatedev/restate-sdk");
   const chain = async (ctx, first) => {
     let steps = 0;
     for (let left = first; left > 0; steps++) {

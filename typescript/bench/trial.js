@@ -1,7 +1,7 @@
 /**
  * The Node side of a trial of `bench.engines.typescript`: node trial.js DRIVER SETTINGS
  *
- * Each line of the input names a method of the driver and its arguments. The answer is one line.
+ * Each line of the input names a method of the driver, as bench/engines/sdk_trial.py describes.
  */
 
 import { createInterface } from "node:readline";

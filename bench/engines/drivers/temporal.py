@@ -19,23 +19,12 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from bench.engines.drivers import Driver
-from bench.engines.servers import HOST, Servers, run_tool
+from bench.engines.servers import Servers, start_temporal
 from bench.engines.step import ORDER, count_down_async, pay_async
 from bench.payloads import State
-from cluster.local.ports import free_ports
 
 QUEUE = "bench"
 ACTIVITY_TIMEOUT = timedelta(seconds=60)
-TUNED_PRAGMAS = ("journal_mode=wal", "synchronous=full")
-TUNED_CONFIG = (
-    "system.enableActivityEagerExecution=true",
-    "system.enableEagerWorkflowStart=true",
-    *(
-        f"history.{queue}ProcessorMaxPoll{scope}RPS=100000"
-        for queue in ("transfer", "timer", "visibility")
-        for scope in ("", "Host")
-    ),
-)
 
 step = activity.defn(count_down_async)
 order_step = activity.defn(pay_async)
@@ -78,19 +67,8 @@ class TemporalDriver(Driver):
 
     async def start(self, variant: str, servers: Servers) -> dict[str, str]:
         self._is_tuned = variant == "tuned"
-        pragmas, config = (TUNED_PRAGMAS, TUNED_CONFIG) if self._is_tuned else ((), ())
-        program = servers.cache / "temporal" / "bin" / "temporal"
-        port, http_port, metrics_port = free_ports(3)
-        command = [
-            program, "server", "start-dev", "--headless", "--log-level=error", f"--ip={HOST}",
-            f"--port={port}", f"--http-port={http_port}", f"--metrics-port={metrics_port}",
-            f"--db-filename={servers.directory / 'temporal.sqlite'}",
-            "--dynamic-config-value=frontend.enableServerVersionCheck=false",
-            *(f"--dynamic-config-value={value}" for value in config),
-            *(f"--sqlite-pragma={pragma}" for pragma in pragmas),
-        ]  # fmt: skip
-        servers.start("temporal", command)
-        self._client = await servers.until_ready(lambda: _connect(f"{HOST}:{port}"))
+        address, settings = await start_temporal(servers, is_tuned=self._is_tuned)
+        self._client = await Client.connect(address, data_converter=pydantic_data_converter)
         worker = Worker(
             self._client,
             task_queue=QUEUE,
@@ -102,8 +80,7 @@ class TemporalDriver(Driver):
         )
         self._worker = asyncio.create_task(worker.run())
         await self.run(-1, 1)
-        version = await run_tool(program, "--version")
-        return {"server": version, "pragmas": " ".join(pragmas), "config": " ".join(config)}
+        return settings
 
     async def run(self, number: int, steps: int) -> int:
         return await self._execute(Chain, number, steps)
@@ -119,12 +96,6 @@ class TemporalDriver(Driver):
             task_queue=QUEUE,
             request_eager_start=self._is_tuned,
         )
-
-
-async def _connect(address: str) -> Client:
-    client = await Client.connect(address, data_converter=pydantic_data_converter)
-    await client.count_workflows()  # Fails until the server has registered its namespace.
-    return client
 
 
 DRIVER = TemporalDriver
