@@ -2,10 +2,11 @@
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
+.PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
+	go-lint go-race go-checks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -29,7 +30,8 @@ SHOP := examples/typescript_shop
 SHOP_MODULES := $(SHOP)/node_modules/.package-lock.json
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
-GO_MODULES := $(dir $(wildcard go/go.mod go/*/go.mod))
+# This leaves out go/bench/rivals, whose dependencies are large.
+GO_MODULES := $(dir $(wildcard go/go.mod go/*/go.mod)) examples/go_shop/
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -77,7 +79,12 @@ demo-agent: $(AGENT) ## serve a chat with an agent, and kill its server in the m
 	@$(BIN)/python -m examples.agent $(ARGS)
 
 demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its host under load, alone and in a group; needs Node 20 or later
-	@$(BIN)/python -m cluster.local.typescript_demo $(ARGS)
+	@$(BIN)/python -m cluster.local.shop_demo typescript $(ARGS)
+
+demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and in a group; needs Go 1.24 or later
+	@command -v go > /dev/null || { echo "the Go shop needs Go 1.24 or later"; exit 1; }
+	@go -C examples/go_shop build -o ../../build/go_shop
+	@$(BIN)/python -m cluster.local.shop_demo go $(ARGS)
 
 soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
 	@$(BIN)/python -m cluster.local.soak $(ARGS)
@@ -329,11 +336,24 @@ test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modul
 test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.package-lock.json ## run the manual's programs for Fastify, NestJS and Next.js on the packed SDK
 	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks
 
-# Go's cache of results does not know the host's code, hence -count=1.
-test-go: $(DEV) $(STATICCHECK) ## lint and test the Go SDK against the real host, with the conformance suite; needs Go 1.26 and a C compiler
-	@! gofmt -l go | sed 's/$$/ needs gofmt/' | grep .
-	@for module in $(GO_MODULES); do (cd $$module && go vet ./... && "$(CURDIR)/$(STATICCHECK)" ./... \
-		&& FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -race -count=1 ./...) || exit; done
+# The linters compute while the tests mostly wait for their hosts.
+test-go: ## lint and test the Go SDK against the real host, with the conformance suite; needs Go 1.26 and a C compiler
+	@$(MAKE) --no-print-directory -j 2 go-lint go-race go-checks
+
+go-lint: $(STATICCHECK)
+	@! gofmt -l go examples/go_shop | sed 's/$$/ needs gofmt/' | grep .
+	@for module in $(GO_MODULES); do (cd $$module && go vet ./... && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
+
+# Go's cache of results does not know the host's code, hence -count=1. go-lint runs vet.
+GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
+
+go-race: $(DEV)
+	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do (cd $$module && $(GO_TEST) -race ./...) || exit; done
+
+# fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
+go-checks: $(DEV)
+	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
+	@cd go/fuseevet && $(GO_TEST)
 
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
@@ -345,11 +365,12 @@ docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anch
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
 
-bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, and the npm packages, in dist; needs micromamba, cc, binutils and Node
+bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, the npm packages and the Go module, in dist; needs micromamba, cc, binutils and Node
 	@$(BIN)/python -m bundle
+	@$(BIN)/python -m bundle.go
 
-test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and its npm packages in a new project
-	@$(BIN)/python -m pytest -q tests/bundle/folder_checks.py tests/bundle/command_checks.py tests/bundle/npm_checks.py
+test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and the npm packages and the Go module in new projects; also needs Go
+	@$(BIN)/python -m pytest -q tests/bundle/folder_checks.py tests/bundle/command_checks.py tests/bundle/npm_checks.py tests/bundle/go_checks.py
 
 WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
