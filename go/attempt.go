@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os/exec"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 const (
 	heartbeatGap = 20 * time.Millisecond
+	signalGrace  = time.Second
 	// A longer step gains nothing from an early turn, and this clock may have left the engine's.
 	earlyMax      = 100 * time.Millisecond
 	earlyBytesMax = 1 << 20
@@ -116,24 +118,46 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 			finish.RetryAfter = wire.Duration(v.delay)
 		}
 	}
+	if a.hasGivenUp(err, finish.Error) {
+		return &wire.FinishMessage{Stopped: true}
+	}
+	return finish
+}
+
+// hasGivenUp reports whether an error is only the result of a request to stop, or of a shutdown.
+func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
 	if a.ctx.Err() == nil {
-		return finish
-	}
-	// Many libraries report the end of a context with an error of their own. Recording that would fail
-	// a run for a shutdown, so only an error that the application has named counts as an outcome.
-	for link := finish.Error; link != nil && !errors.Is(err, context.Canceled); link = link.Cause {
-		if isRegistered(link) {
-			return finish
+		var exit *exec.ExitError
+		if !errors.As(err, &exit) || exit.ExitCode() >= 0 {
+			return false
 		}
+		// A signal to the process group ends a step's child before the program can close its engine.
+		ctx, cancel := context.WithTimeout(a.ctx, signalGrace)
+		defer cancel()
+		return a.awaitClosing(ctx)
 	}
-	return &wire.FinishMessage{Stopped: true}
+	if a.isClosing.Load() || errors.Is(err, context.Canceled) {
+		return true
+	}
+	// Many libraries report the end of a context with an error of their own, so only one that the
+	// application has named counts as an outcome.
+	for failure != nil && !isRegistered(failure) {
+		failure = failure.Cause
+	}
+	return failure == nil
+}
+
+// awaitClosing reports whether the engine begins to close before ctx ends.
+func (a *attempt) awaitClosing(ctx context.Context) bool {
+	for !a.isClosing.Load() && pause(ctx, watchTick) == nil {
+	}
+	return a.isClosing.Load()
 }
 
 func (a *attempt) outcomeOfPanic(recovered any) *wire.FinishMessage {
 	if recovered == nil && a.run != nil && a.run.isDead.Load() {
 		// The function has used the workflow's context. Without an outcome, the fixed one can run.
-		for !a.isClosing.Load() && pause(a.ctx, watchTick) == nil {
-		}
+		a.awaitClosing(a.ctx)
 		return &wire.FinishMessage{Stopped: true}
 	}
 	failure := failureOfPanic(recovered)

@@ -60,6 +60,9 @@ func TestStepsSurviveACloseAndTheDeathOfTheHost(t *testing.T) {
 		switch progress := must(fusee.LastHeartbeat(ctx, "")); {
 		case name == "drains":
 			<-closing
+		case name == "killed" && progress == "":
+			<-closing
+			return "", errors.Join(fusee.Heartbeat(ctx, "again"), exec.Command("sh", "-c", "kill $$").Run())
 		case name == "resumes" && progress == "":
 			for !fusee.Closing(ctx) {
 				time.Sleep(time.Millisecond)
@@ -78,24 +81,24 @@ func TestStepsSurviveACloseAndTheDeathOfTheHost(t *testing.T) {
 		return name, nil
 	}
 	start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-		results, err := fusee.Map(ctx, []string{"drains", "resumes", "stops"}, 3,
+		results, err := fusee.Map(ctx, []string{"drains", "resumes", "stops", "killed"}, 4,
 			func(ctx *fusee.Context, name string) (string, error) { return fusee.Step(ctx, name, step, name) })
 		return fmt.Sprint(results), err
 	})
-	contains(t, <-calls+<-calls+<-calls, "drains", "resumes", "stops")
+	contains(t, <-calls+<-calls+<-calls+<-calls, "drains", "resumes", "stops", "killed")
 	ok(t, engine.Close())
 	equal(t, <-calls, "stopped")
 
 	engine = open(t, config)
-	contains(t, <-calls+<-calls, "resumes", "stops")
+	contains(t, <-calls+<-calls+<-calls, "resumes", "stops", "killed")
 	ok(t, syscall.Kill(engine.HostPID(), syscall.SIGKILL))
 	is(t, errorOf(engine.Get(t.Name()).Result(t.Context())), fusee.ErrEngineStopped)
 	<-engine.Done()
 	is(t, engine.Err(), fusee.ErrEngineStopped)
-	equal(t, <-calls+<-calls, "stoppedstopped")
+	equal(t, <-calls+<-calls+<-calls, "stoppedstoppedstopped")
 
 	close(mayEnd)
-	returns(t, Script.Get(open(t, config), t.Name()), "[drains resumeshalf stops]")
+	returns(t, Script.Get(open(t, config), t.Name()), "[drains resumeshalf stops killedagain]")
 }
 
 func TestAProgramFindsTheBundleAndASignalEndsBoth(t *testing.T) {

@@ -146,6 +146,10 @@ func (x *execution) leave() {
 	for _, order := range slices.Sorted(maps.Keys(x.failed)) {
 		x.warn("an operation or a task has failed, and the workflow has not called its Get", "error", x.failed[order].err)
 	}
+	if count := len(x.main.tasks); count > 0 {
+		x.warn("the workflow ends before some of its tasks, whose further work and cleanup is lost; call Get or"+
+			" Cancel on each", "tasks", count)
+	}
 	if x.next != nil {
 		for _, number := range slices.Sorted(maps.Keys(x.unread)) {
 			x.commands = append(x.commands, &wire.UnreadCommand{Number: number})

@@ -119,7 +119,7 @@ func (f *Future[T]) Cancel() {
 // share variables without a lock. A cancellation of the caller reaches the task too.
 //
 // Like a Go program, a run does not wait for its tasks, except for those in a [Context.Shield] and
-// those that clean up after a cancellation.
+// those that clean up after a cancellation. So call Get on each, or defer its Cancel.
 func Go[T any](ctx *Context, task func(*Context) (T, error)) *Future[T] {
 	return startTask(ctx.act(), task)
 }

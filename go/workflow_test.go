@@ -169,7 +169,7 @@ func TestErrors(t *testing.T) {
 					return 0, fusee.RetryAfter(io.EOF, 5*time.Hour)
 				}
 				return 0, fmt.Errorf("last: %w", fusee.NonRetryable(errSoldOut))
-			}, none{}, fusee.Attempts(fusee.Unlimited))
+			}, none{}, fusee.Attempts(fusee.Unlimited), fusee.StepOptions{Timeout: fusee.Forever})
 			return fmt.Sprint(err, ctx.Now().Sub(began).Round(time.Hour)), nil
 		}), "last: sold out 5h0m0s")
 	})
@@ -211,6 +211,7 @@ func TestAnEvictionPerformsNoStepAndLogsNothing(t *testing.T) {
 			ctx.Logger().Info("stepping")
 			return 0, errSoldOut
 		}, none{})
+		task(ctx, func() error { return ctx.Sleep("", fusee.Forever) })
 		ctx.Logger().With("a", 1).Info("waiting")
 		return "", ctx.Sleep("", time.Hour)
 	})
@@ -219,7 +220,7 @@ func TestAnEvictionPerformsNoStepAndLogsNothing(t *testing.T) {
 	equal(t, len(fuseetest.Calls[none](engine, "undo")), 0)
 	returns(t, run, "")
 	equal(t, len(fuseetest.Calls[none](engine, "undo")), 1)
-	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get"} {
+	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get", "tasks=1"} {
 		if strings.Count(log.String(), line) != 1 {
 			t.Errorf("%q is not there once:\n%s", line, &log)
 		}
