@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os/exec"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,7 +71,7 @@ func (a *attempt) receive(m *wire.HostMessage) {
 	case "closing":
 		a.isClosing.Store(true)
 	case "written":
-		a.written <- errorOf(m.Error, false)
+		a.written <- errorOf(m.Error, nil)
 	}
 }
 
@@ -89,6 +90,9 @@ func (a *attempt) call(code stepCode) {
 		a.finish(finish, time.Since(began))
 	}()
 	ctx := a.ctx
+	if m.Timeout > 0 && m.Timeout < (Forever/2).Seconds() {
+		ctx = withDeadline{ctx, began.Add(time.Duration(m.Timeout * float64(time.Second)))}
+	}
 	if s.config.Propagator != nil && len(m.Trace) > 0 {
 		ctx = s.config.Propagator.Extract(ctx, m.Trace)
 	}
@@ -102,6 +106,15 @@ func (a *attempt) call(code stepCode) {
 	}
 }
 
+// withDeadline tells libraries of a step's timeout. It has no timer, because the host decides when
+// that has passed.
+type withDeadline struct {
+	context.Context
+	at time.Time
+}
+
+func (c withDeadline) Deadline() (time.Time, bool) { return c.at, true }
+
 func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessage {
 	if err == nil { // A step whose items are lost must not count as a success.
 		a.writeLock.Lock()
@@ -111,12 +124,13 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 	if err == nil {
 		return &wire.FinishMessage{Value: value}
 	}
+	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
+		err = NonRetryable(errorf(ErrCode, "the step has returned a nil %T as its error; return a plain nil", err))
+	}
 	finish := &wire.FinishMessage{Error: failureOf(err)}
 	var v *verdict
-	if errors.As(err, &v) {
-		if finish.NonRetryable = v.isFinal; !v.isFinal {
-			finish.RetryAfter = wire.Duration(v.delay)
-		}
+	if finish.NonRetryable = errors.Is(err, errFinal); !finish.NonRetryable && errors.As(err, &v) {
+		finish.RetryAfter = wire.Duration(v.delay)
 	}
 	if a.hasGivenUp(err, finish.Error) {
 		return &wire.FinishMessage{Stopped: true}

@@ -34,6 +34,7 @@ func (c *Context) Info() Info {
 }
 
 // Err returns the cancellation that has reached the calling task, or nil. In a shield it is nil.
+// The task has then got its cancellation, so its later operations work.
 func (c *Context) Err() error {
 	x := c.observe()
 	if x.current == nil {
@@ -47,7 +48,7 @@ func (c *Context) Err() error {
 }
 
 // Shield calls a function that no cancellation reaches, and returns its error. If it succeeds and
-// the caller was cancelled meanwhile, Shield returns [ErrCancelled].
+// the caller was cancelled meanwhile, Shield returns [ErrCancelled]. If it fails, the next call does.
 func (c *Context) Shield(code func() error) error {
 	t := c.act().current
 	outer := t.scope
@@ -56,10 +57,10 @@ func (c *Context) Shield(code func() error) error {
 		defer func() { t.scope = outer }()
 		return code()
 	}()
-	if cancelled := t.takeInterruption(); err == nil {
-		return cancelled
+	if err != nil {
+		return err
 	}
-	return err
+	return t.takeInterruption()
 }
 
 // Sleep waits for a duration. The timer survives a restart. The name may be empty.
@@ -69,7 +70,11 @@ func (c *Context) Sleep(name string, duration time.Duration) error {
 
 // StartSleep is like [Context.Sleep], but does not wait.
 func (c *Context) StartSleep(name string, duration time.Duration) *Future[None] {
-	return &Future[None]{p: c.act().begin(&wire.SleepCommand{Name: name, Duration: wire.Duration(duration)}, nil)}
+	x := c.act()
+	if duration > 0 && duration < time.Microsecond {
+		x.warn("the duration of a sleep seems to lack its unit, as in 30*time.Second", "site", callSite())
+	}
+	return &Future[None]{p: x.begin(&wire.SleepCommand{Name: name, Duration: wire.Duration(duration)}, nil)}
 }
 
 // SleepUntil waits until a time.
@@ -91,7 +96,9 @@ func (c *Context) Condition(holds func() bool, timeout time.Duration) error {
 	if err := t.takeInterruption(); err != nil || x.evaluate(holds) {
 		return err
 	}
-	x.refuseAfterContinue()
+	if len(x.tasks) == 1 { // Otherwise a deferred function may be waiting for the other tasks.
+		x.refuseAfterContinue()
+	}
 	var timer *promise
 	if timeout != Forever {
 		timer = x.begin(&wire.SleepCommand{Name: "condition", Duration: wire.Duration(timeout)}, nil)

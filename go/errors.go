@@ -2,7 +2,9 @@ package fusee
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
@@ -40,7 +42,7 @@ type Error struct {
 	Data    json.RawMessage // The fields of the error.
 	Cause   error
 
-	isInWorkflow bool
+	run *execution // The run whose code has got this copy, if any.
 }
 
 func errorf(kind ErrorKind, format string, args ...any) *Error {
@@ -62,26 +64,30 @@ func (e *Error) Is(target error) bool {
 		}
 		return kind != ""
 	}
-	if name, ok := registeredName(target); ok && name == e.Kind {
-		return true
-	}
 	var own interface{ Is(error) bool } // A registered type may have this method too.
-	if e.As(&own) && own.Is(target) {
+	if e.As(&own) && own.Is(target) || e.Kind == ErrCancelled && target == context.Canceled {
 		return true
 	}
-	return e.Kind == kindOf(target) && e.Message == target.Error()
+	if name, ok := registeredName(target); ok {
+		return name == e.Kind
+	}
+	if name, ok := registeredName(reflect.TypeOf(target)); ok {
+		restored := reflect.New(reflect.TypeOf(target))
+		return name == e.Kind && e.As(restored.Interface()) && reflect.DeepEqual(restored.Elem().Interface(), target)
+	}
+	return e.Kind == kindOf(target) && e.Message == textOf(target)
 }
 
 // As restores an error of a registered type. If workflow code asks for the type of this error and
-// that is not registered, As panics and so holds the run, which would else take the wrong branch.
+// that is not registered, As holds the run, which would else take the wrong branch.
 func (e *Error) As(target any) bool {
 	place := reflect.ValueOf(target).Elem()
 	known, _ := registry.byName.Load(e.Kind)
 	var err error
 	if t, ok := known.(reflect.Type); ok && t.AssignableTo(place.Type()) {
-		restored := reflect.New(t)
-		if err = e.restore(restored.Interface()); err == nil {
-			place.Set(restored.Elem())
+		var restored reflect.Value
+		if restored, err = values.DecodeError(t, e.Data, e.Cause); err == nil {
+			place.Set(restored)
 			return true
 		}
 	} else if sentinel, ok := known.(error); ok && reflect.TypeOf(sentinel).AssignableTo(place.Type()) {
@@ -91,21 +97,10 @@ func (e *Error) As(target any) bool {
 		err = fmt.Errorf("its fields were not recorded; call fusee.RegisterErrorType[%v] and reset the run"+
 			" to before the error, or match it with errors.Is(err, fusee.ErrorKind(%q))", place.Type(), e.Kind)
 	}
-	if err != nil && e.isInWorkflow {
-		panic(errorf(ErrDecode, "errors.As at %s cannot restore the error %s: %v", callSite(), e.Kind, err))
+	if err != nil && e.run != nil && e.run.owner.Load() == goroutineID() {
+		e.run.require(err, "a call of errors.As for", string(e.Kind))
 	}
 	return false
-}
-
-func (e *Error) restore(target any) error {
-	if len(e.Data) == 0 || string(e.Data) == "null" {
-		t := reflect.TypeOf(target).Elem()
-		if t.Size() > 0 && (t.Kind() != reflect.Pointer || t.Elem().Size() > 0) {
-			return fmt.Errorf("the record has no fields for %v", t)
-		}
-		return values.DecodeInto([]byte("{}"), target)
-	}
-	return values.DecodeInto(e.Data, target)
 }
 
 // NonRetryable marks the error of a step so that no further attempt follows. It returns nil for nil.
@@ -133,3 +128,8 @@ type verdict struct {
 }
 
 func (v *verdict) Unwrap() error { return v.error }
+
+// errFinal finds the verdict of NonRetryable anywhere in a tree of errors.
+var errFinal = errors.New("fusee: not retryable")
+
+func (v *verdict) Is(target error) bool { return v.isFinal && target == errFinal }

@@ -52,7 +52,7 @@ type execution struct {
 	readers  map[readerKey]reader
 	checks   []signalCheck
 	unread   map[int]bool            // The numbers of the signals that no Get has returned.
-	putBack  map[string][]wire.Event // By name, the signals of waits that have lost a race.
+	putBack  map[string][]wire.Event // By name, the signals of waits that were cancelled.
 	next     *wire.ContinueCommand
 }
 
@@ -138,7 +138,16 @@ func (x *execution) runWorkflow(input json.RawMessage) wire.Command {
 
 // isCancellation reports whether the current task ends because it was cancelled.
 func (x *execution) isCancellation(err error) bool {
-	return x.current.cancelled != nil && errors.Is(err, ErrCancelled)
+	return x.current.cancelled != nil && isOnlyCancellation(err)
+}
+
+// isOnlyCancellation is false for a cancellation that is joined with, say, the error of a refund.
+func isOnlyCancellation(err error) bool {
+	wrapped := wrappedBy(err)
+	if len(wrapped) == 0 {
+		return errors.Is(err, ErrCancelled)
+	}
+	return !slices.ContainsFunc(wrapped, func(err error) bool { return !isOnlyCancellation(err) })
 }
 
 // leave deals with the outcomes that the workflow has not looked at before its end.
@@ -154,6 +163,8 @@ func (x *execution) leave() {
 		for _, number := range slices.Sorted(maps.Keys(x.unread)) {
 			x.commands = append(x.commands, &wire.UnreadCommand{Number: number})
 		}
+	} else if len(x.unread) > 0 {
+		x.warn("the workflow ends without having read some signals that its waits have taken", "signals", len(x.unread))
 	}
 }
 
@@ -168,7 +179,7 @@ func (x *execution) deliver(event *wire.Event) {
 	switch {
 	case p == nil:
 	case event.Error != nil:
-		p.settle(errorOf(event.Error, true))
+		p.settle(errorOf(event.Error, x))
 	case event.TimedOut:
 		p.settle(errorf(ErrTimeout, "the wait for the signal %q has timed out", p.signal))
 	case p.signal != "" && x.next != nil && p.root == x.main:
@@ -177,6 +188,7 @@ func (x *execution) deliver(event *wire.Event) {
 	default:
 		if p.value, p.signalNumber = event.Value, event.Number; p.signal != "" {
 			x.unread[event.Number] = true
+			x.warnIfForgotten(p)
 		}
 		p.settle(nil)
 	}
@@ -200,6 +212,9 @@ func (x *execution) begin(command operation, code stepCode) *promise {
 	p := x.newWait()
 	if p.isDone() {
 		return p
+	}
+	if t := x.current; t.cancelled != nil && t.root.end != nil && !t.isShielded() && code == nil {
+		x.warn("a cancelled task goes on, and keeps its run open; a loop must return at ErrCancelled", "site", callSite())
 	}
 	x.lastID++
 	p.id, x.operations[x.lastID] = x.lastID, p

@@ -2,7 +2,10 @@ package fusee
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"os"
 	"reflect"
 	"runtime/debug"
 	"slices"
@@ -41,11 +44,11 @@ func RegisterError(name string, sentinel error) error {
 }
 
 // RegisterErrorType has the fields of an error type recorded, so that [errors.As] can restore them.
-// Call it in an init function. Tag a field that holds a wrapped error `json:"-"`.
+// Call it in an init function. An exported field of the type error gets the copy of its error.
 //
 // It panics if the name is taken, or if the type would not come back equal from JSON.
 func RegisterErrorType[E error](name string) {
-	if err := values.Check(reflect.TypeFor[E]()); err != nil {
+	if err := values.CheckError(reflect.TypeFor[E]()); err != nil {
 		panic(fmt.Sprintf("fusee: cannot register the error %s: %v", name, err))
 	}
 	register(ErrorKind(name), reflect.TypeFor[E]())
@@ -84,11 +87,10 @@ func kindOf(err error) ErrorKind {
 }
 
 func kindOfType(t reflect.Type) ErrorKind {
-	name := strings.TrimPrefix(t.String(), "*")
 	if t.Kind() == reflect.Pointer && (t.Elem().PkgPath() == "errors" || t.Elem().PkgPath() == "fmt") {
 		return kindPlain
 	}
-	return ErrorKind(name)
+	return ErrorKind(t.String())
 }
 
 // failureOf returns the recorded form of an error: its tree as one chain, in the order of errors.Is.
@@ -96,7 +98,7 @@ func failureOf(err error) *wire.Error {
 	var chain []*wire.Error
 	for left, visits := []error{err}, 0; len(left) > 0 && visits < treeMax; visits++ {
 		next, wrapped := left[0], wrappedBy(left[0])
-		left = append(wrapped, left[1:]...)
+		left = slices.Concat(wrapped, equivalentsOf(next), left[1:])
 		if _, ok := next.(*verdict); !ok {
 			chain = append(chain, linkOf(next))
 		}
@@ -126,6 +128,36 @@ func failureOf(err error) *wire.Error {
 	return chain[0]
 }
 
+var standardSentinels = []error{
+	context.Canceled, context.DeadlineExceeded, os.ErrDeadlineExceeded,
+	os.ErrExist, os.ErrNotExist, os.ErrPermission, errors.ErrUnsupported,
+}
+
+// equivalentsOf returns the known sentinels that an error's own method Is accepts. Its copy has no
+// such method, so they are recorded as its causes.
+func equivalentsOf(err error) []error {
+	own, ok := err.(interface{ Is(error) bool })
+	if _, isCopy := err.(*Error); !ok || isCopy {
+		return nil
+	}
+	known := slices.Clone(standardSentinels)
+	for _, what := range registry.byName.Range {
+		if sentinel, ok := what.(error); ok {
+			known = append(known, sentinel)
+		}
+	}
+	if slices.Contains(known, err) {
+		return nil
+	}
+	return slices.DeleteFunc(known, func(sentinel error) bool { return !own.Is(sentinel) })
+}
+
+// textOf returns the message of an error, or "" for one that is only a pattern and cannot give any.
+func textOf(err error) string {
+	defer func() { _ = recover() }()
+	return err.Error()
+}
+
 func isRegistered(link *wire.Error) bool {
 	_, ok := registry.byName.Load(ErrorKind(link.Type))
 	return ok
@@ -137,27 +169,33 @@ func wrappedBy(err error) (wrapped []error) {
 		wrapped = []error{err.Unwrap()}
 	case interface{ Unwrap() []error }:
 		wrapped = slices.Clone(err.Unwrap())
+	case error:
+		if _, ok := registeredName(reflect.TypeOf(err)); ok {
+			wrapped = []error{values.CauseOf(err)}
+		}
 	}
 	return slices.DeleteFunc(wrapped, func(err error) bool { return err == nil })
 }
 
 func linkOf(err error) *wire.Error {
 	link := &wire.Error{Type: string(kindOf(err)), Message: shortened(err.Error())}
-	var fields any
+	var loss error
 	if name, ok := registeredName(err); ok {
 		link.Type = string(name)
 	} else if own, ok := err.(*Error); ok {
-		link.Message, link.Stack = shortened(own.Message), shortened(own.Stack)
-		if own.Data != nil {
-			fields = own.Data
+		if link.Message, link.Stack = shortened(own.Message), shortened(own.Stack); own.Data != nil {
+			link.Data, loss = values.Encode(own.Data)
 		}
 	} else if _, ok := registeredName(reflect.TypeOf(err)); ok {
-		fields = err
+		link.Data, loss = values.EncodeError(err)
 	}
-	// Fields that cannot be stored must not hide the error itself. Error.As reports their loss.
-	if data, err := values.EncodeDynamic(fields); fields != nil && err == nil && len(data) <= dataBytesMax {
-		link.Data, link.Exact = data, isRegistered(link)
+	if len(link.Data) > dataBytesMax {
+		loss = errors.New("they have over 63 KiB")
 	}
+	if loss != nil { // That must not hide the error itself.
+		link.Data, link.Message = nil, fmt.Sprintf("%s (its fields are not recorded: %v)", link.Message, loss)
+	}
+	link.Exact = link.Data != nil && isRegistered(link)
 	return link
 }
 
@@ -178,11 +216,11 @@ func failureOfPanic(recovered any) *wire.Error {
 }
 
 // errorOf returns the copy of a recorded error, or nil.
-func errorOf(failure *wire.Error, isInWorkflow bool) error {
+func errorOf(failure *wire.Error, run *execution) error {
 	if failure == nil {
 		return nil
 	}
-	err := &Error{ErrorKind(failure.Type), failure.Message, failure.Stack, nil, errorOf(failure.Cause, isInWorkflow), isInWorkflow}
+	err := &Error{ErrorKind(failure.Type), failure.Message, failure.Stack, nil, errorOf(failure.Cause, run), run}
 	if string(failure.Data) != "null" {
 		err.Data = failure.Data
 	}

@@ -21,19 +21,19 @@ func (s *spy) Errorf(format string, args ...any) { s.failures += fmt.Sprintf(for
 
 func TestTheTestEngineFindsMistakes(t *testing.T) {
 	t.Parallel()
-	found := &spy{TB: t}
-	t.Cleanup(func() { contains(t, found.failures, "/map/1", "/clock/1", `"far" needs a stub`) })
-	engine := fuseetest.Open(found, newConfig())
-	for name, mistake := range map[string]func(*fusee.Context){
-		"map": func(ctx *fusee.Context) {
+	for step, mistake := range map[string]func(*fusee.Context){
+		"pay": func(ctx *fusee.Context) {
 			for account := range map[int]none{1: {}, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {}} {
 				must(fusee.Step(ctx, "pay", echo, account))
 			}
 		},
-		"clock":  func(ctx *fusee.Context) { must(fusee.Step(ctx, "stamp", echo, time.Now())) },
-		"remote": func(ctx *fusee.Context) { _, _ = fusee.RemoteStep[int, int]{Pool: "p", Name: "far"}.Call(ctx, 1) },
+		"stamp": func(ctx *fusee.Context) { must(fusee.Step(ctx, "stamp", echo, time.Now())) },
+		"far":   func(ctx *fusee.Context) { _, _ = fusee.RemoteStep[int, int]{Pool: "p", Name: "far"}.Call(ctx, 1) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run("", func(t *testing.T) {
+			found := &spy{TB: t}
+			t.Cleanup(func() { contains(t, found.failures, step) })
+			engine := fuseetest.Open(found, newConfig())
 			returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) { mistake(ctx); return "", nil }), "")
 		})
 	}

@@ -18,6 +18,7 @@ type promise struct {
 	value       json.RawMessage
 	err         error
 	isCancelled bool
+	hasLost     bool // A race has cancelled it.
 	abort       func(err error, reason string)
 	release     func()
 	watchers    []*watcher
@@ -40,7 +41,7 @@ func (p *promise) settle(err error) {
 	if p.release != nil {
 		p.release()
 	}
-	if err != nil && !errors.Is(err, ErrCancelled) && !errors.Is(err, ErrTimeout) {
+	if err != nil && !isOnlyCancellation(err) && !errors.Is(err, ErrTimeout) {
 		x.failed[p.order] = p
 	}
 	for _, w := range p.watchers {
@@ -62,10 +63,12 @@ func (p *promise) await() error {
 	if !p.isDone() {
 		return t.takeInterruption()
 	}
-	if p.isCancelled && p.err != nil {
-		_ = t.takeInterruption()
-	}
 	delete(p.x.failed, p.order)
+	if p.isCancelled && p.err != nil {
+		if cancelled := t.takeInterruption(); cancelled != nil && !errors.Is(p.err, ErrCancelled) {
+			return errors.Join(p.err, cancelled)
+		}
+	}
 	if p.signal != "" && p.err == nil {
 		delete(p.x.unread, p.signalNumber)
 	}
@@ -107,12 +110,24 @@ func (f *Future[T]) Ready() bool {
 }
 
 // Cancel cancels an operation that has no outcome yet, which then fails with [ErrCancelled]. A step
-// that has begun may still have its effect. A task is cancelled like a run, and can clean up.
+// that has begun may still have its effect. A task is cancelled like a run, and can clean up. A wait
+// whose Get has not returned its signal leaves that to the next reader.
 func (f *Future[T]) Cancel() {
 	f.p.x.ctx.act()
-	if !f.p.isDone() {
-		f.p.abort(cancellation("", "the workflow has cancelled this call"), "")
+	f.p.cancel(cancellation("", "the workflow has cancelled this call"))
+}
+
+func (p *promise) cancel(err error) {
+	if !p.isDone() {
+		p.abort(err, "")
+	} else if p.hasUnreadSignal() {
+		p.err = err
+		p.x.giveBack(p.signal, wire.Event{Value: p.value, Number: p.signalNumber})
 	}
+}
+
+func (p *promise) hasUnreadSignal() bool {
+	return p.signal != "" && p.isDone() && p.err == nil && p.x.unread[p.signalNumber]
 }
 
 // Go starts a task, which begins once the caller waits. The tasks of a run take turns, so they can
@@ -149,15 +164,11 @@ func Race(ctx *Context, futures ...AnyFuture) (int, error) {
 	x := ctx.act()
 	promises := promisesOf(x, futures)
 	winner, err := x.first(promises)
-	lost := cancellation("", "this call has lost a race")
-	for _, p := range promises {
-		hasSignal := p.signal != "" && p.isDone() && p.err == nil && x.unread[p.signalNumber]
-		if hasSignal && (winner < 0 || p != promises[winner]) {
-			p.err = lost
-			x.giveBack(p.signal, wire.Event{Value: p.value, Number: p.signalNumber})
-		}
+	losers := slices.DeleteFunc(slices.Clone(promises), func(p *promise) bool { return winner >= 0 && p == promises[winner] })
+	for _, p := range losers {
+		p.hasLost = !p.isDone() || p.hasUnreadSignal()
 	}
-	x.stopAll(promises, lost)
+	x.stopAll(losers, cancellation("", "this call has lost a race"))
 	return winner, err
 }
 
@@ -174,6 +185,9 @@ func promisesOf[F AnyFuture](x *execution, futures []F) []*promise {
 func (x *execution) first(promises []*promise) (int, error) {
 	if len(promises) == 0 {
 		x.refuse("a race without futures")
+	}
+	if slices.ContainsFunc(promises, func(p *promise) bool { return p.hasLost }) {
+		x.refuse("a race with a future that an earlier Race has cancelled; begin it anew, or use First")
 	}
 	t := x.current
 	x.waitUntil(promises, nil, func() bool {
@@ -194,8 +208,8 @@ func (x *execution) first(promises []*promise) (int, error) {
 // stopAll cancels the promises that no cancellation has reached, and waits for the end of all.
 func (x *execution) stopAll(promises []*promise, err error) {
 	for _, p := range promises {
-		if !p.isDone() && !p.isCancelled {
-			p.abort(err, "")
+		if !p.isCancelled {
+			p.cancel(err)
 		}
 	}
 	for i, p := range promises {
@@ -243,11 +257,14 @@ func (x *execution) all(promises []*promise) error {
 }
 
 // Map calls a function for each item, in at most limit tasks at a time, and returns the results in
-// the order of the items. It treats errors as [All] does, and then begins no further item.
+// the order of the items. It treats errors as [All] does, and then begins no further item. With
+// an error, it returns the results so far, for cleanup. The limit may be [Unlimited].
 func Map[I, O any](ctx *Context, items []I, limit int, call func(*Context, I) (O, error)) ([]O, error) {
 	x := ctx.act()
-	if limit < 1 {
-		x.refuse("a Map with the limit %d, which must be at least 1", limit)
+	if limit == Unlimited || len(items) == 0 {
+		limit = len(items)
+	} else if limit < 1 {
+		x.refuse("a Map with the limit %d, which must be at least 1 or fusee.Unlimited", limit)
 	}
 	results, next := make([]O, len(items)), 0
 	work := func(ctx *Context) (_ None, err error) {
@@ -265,8 +282,5 @@ func Map[I, O any](ctx *Context, items []I, limit int, call func(*Context, I) (O
 	for i := range workers {
 		workers[i] = startTask(x, work).p
 	}
-	if err := x.all(workers); err != nil {
-		return nil, err
-	}
-	return results, nil
+	return results, x.all(workers)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -31,7 +32,7 @@ func (c *Context) observe() *execution {
 		site := callSite()
 		x.logger().Error("fusee: a step or a foreign goroutine has used a workflow's context", "site", site)
 		x.hold("a call of its context from a step or a foreign goroutine at "+site+
-			"; use fusee.Go instead of `go`, and pass a step what it needs as its input", site)
+			"; use fusee.Go instead of `go`, range instead of iter.Pull, and pass a step what it needs as its input", site)
 	}
 	if x.isDead.Load() {
 		runtime.Goexit()
@@ -46,8 +47,16 @@ func (c *Context) act() *execution {
 		panic(errorf(ErrReadOnlyViolation,
 			"a query handler, a validator or a predicate must not wait or change the run, as at %s", callSite()))
 	}
+	// If a deferred function recorded an operation, the fixed code could not continue the run.
+	var counters [48]uintptr
+	stack := counters[:runtime.Callers(2, counters[:])]
+	if i := slices.IndexFunc(stack, isInPanic); i >= 0 {
+		x.refuse("a panic at %s, and then a call in a deferred function", siteIn(stack[i:]))
+	}
 	return x
 }
+
+func isInPanic(counter uintptr) bool { return runtime.FuncForPC(counter-1).Name() == "runtime.gopanic" }
 
 // hold has the host hold the run. The text continues "the code has made". Any goroutine may call it.
 func (x *execution) hold(what, site string) {
@@ -131,7 +140,11 @@ func isOwn(file string) bool {
 // callSite returns the nearest line of the application on the stack, or "".
 func callSite() string {
 	var counters [24]uintptr
-	frames := runtime.CallersFrames(counters[:runtime.Callers(2, counters[:])])
+	return siteIn(counters[:runtime.Callers(2, counters[:])])
+}
+
+func siteIn(stack []uintptr) string {
+	frames := runtime.CallersFrames(stack)
 	for more := true; more; {
 		var frame runtime.Frame
 		frame, more = frames.Next()

@@ -83,6 +83,10 @@ func (x *execution) callHandler(event *wire.Event) {
 		x.commands = append(x.commands, &wire.UnreadCommand{Number: event.Number}, end)
 		return
 	}
+	if event.Type == "signal" && x.main.end != nil {
+		x.warn("a handler gets a signal after the workflow has returned, so the result lacks its effect;"+
+			" to take buffered signals at once, use Wait with the timeout 0", "signal", event.Name)
+	}
 	x.handlers[event.Handler] = x.spawnRoot(func() wire.Command {
 		value, err := x.read(event)
 		if end.Value, end.Cancelled = value, x.isCancellation(err); err != nil && !end.Cancelled {
@@ -122,8 +126,22 @@ func callRecorded[I, O any](
 	return result, nil
 }
 
-// giveBack leaves a signal that the code has not read to the next wait that begins.
+// giveBack leaves a signal that the code has not read to the next wait or handler that begins.
 func (x *execution) giveBack(name string, signal wire.Event) {
 	x.putBack[name] = append(x.putBack[name], signal)
 	slices.SortFunc(x.putBack[name], func(a, b wire.Event) int { return a.Number - b.Number })
+}
+
+// warnIfForgotten warns of a wait that takes a signal while the code awaits only a later one.
+func (x *execution) warnIfForgotten(wait *promise) {
+	if len(wait.watchers) > 0 {
+		return
+	}
+	for _, other := range x.operations {
+		if other.signal == wait.signal && len(other.watchers) > 0 {
+			x.warn("an earlier wait has taken the signal that the code awaits; cancel that wait, or use Race"+
+				" instead of First", "signal", wait.signal)
+			return
+		}
+	}
 }

@@ -38,11 +38,21 @@ func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 		"Now in a predicate": func(ctx *fusee.Context) {
 			_ = ctx.Condition(func() bool { return ctx.Now().IsZero() }, fusee.Forever)
 		},
+		"deferred function": func(ctx *fusee.Context) {
+			defer mark(ctx, "release")
+			panic("a bug")
+		},
+		"an earlier Race": func(ctx *fusee.Context) {
+			for deadline := ctx.StartSleep("", time.Hour); ; {
+				must(fusee.Race(ctx, fusee.StartStep(ctx, "a", echo, 1), deadline))
+			}
+		},
 		"must not wait": func(ctx *fusee.Context) {
 			calls := 0
 			_ = ctx.Condition(func() bool { calls++; return calls > 1 && ctx.Sleep("", 0) == nil }, fusee.Forever)
 		},
 		"RegisterErrorType": func(ctx *fusee.Context) {
+			defer func() { _ = recover() }()
 			errors.As(failWith(ctx, &fs.PathError{Err: fs.ErrClosed}), new(*fs.PathError))
 		},
 	} {

@@ -15,7 +15,7 @@ type StepOptions struct {
 	OnCancel  OnCancel      // By default, a cancelled run stays open until the function has returned.
 }
 
-// Attempts returns the options of a step with n attempts and the default delays. It panics unless n
+// Attempts returns the options of a step with n attempts. It panics unless n
 // is positive or [Unlimited].
 func Attempts(n int) StepOptions {
 	if n < 1 && n != Unlimited {
@@ -32,7 +32,7 @@ type Retry struct {
 	Factor   float64       // By which each further delay grows. The default is 2.
 	Max      time.Duration // The longest delay. The default is 100 times Initial.
 	Jitter   float64       // The fraction by which a delay varies, or [NoJitter]. The default is 0.1.
-	Within   time.Duration // No attempt begins later than this after the first.
+	Within   time.Duration // No attempt begins later than this after the first. Attempts still applies.
 }
 
 // Values for the fields of [Retry] whose zero means the default.

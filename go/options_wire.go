@@ -21,6 +21,10 @@ func merged[T any](options []T) (result T) {
 	for _, one := range options {
 		for i := range into.NumField() {
 			if field := reflect.ValueOf(one).Field(i); !field.IsZero() {
+				if earlier, _ := into.Field(i).Interface().(*Retry); earlier != nil {
+					both := merged([]Retry{*earlier, *field.Interface().(*Retry)})
+					field = reflect.ValueOf(&both)
+				}
 				into.Field(i).Set(field)
 			}
 		}

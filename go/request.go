@@ -171,7 +171,7 @@ func errorOfAnswer(status int, body []byte) error {
 		answer.Error.Type = string(ErrPayloadTooLarge)
 	}
 	answer.Error.Cause = answer.Cause
-	return errorOf(answer.Error, false)
+	return errorOf(answer.Error, nil)
 }
 
 func pause(ctx context.Context, d time.Duration) error {

@@ -60,7 +60,7 @@ func (r *Run[O]) Result(ctx context.Context) (zero O, _ error) {
 		case failure == nil:
 			return zero, errorf(ErrEngine, "the answer about run %s has the status %q and no error", r.ID, answer.Status)
 		case answer.Status == report.RunStatusFailed:
-			cause := errorOf(failure, false)
+			cause := errorOf(failure, nil)
 			return zero, &Error{Kind: ErrWorkflowFailed, Message: fmt.Sprintf("run %s failed: %v", r.ID, cause), Cause: cause}
 		default:
 			text := fmt.Sprintf("run %s has the status %s: %s", r.ID, answer.Status, failure.Message)

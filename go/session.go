@@ -120,7 +120,7 @@ func (s *session) receive(m *wire.HostMessage) {
 	case "replayed":
 		s.hasClosed, s.test.Replayed = true, m
 	case "fatal":
-		if s.err = errorOf(m.Error, false); isClosed(s.opened) {
+		if s.err = errorOf(m.Error, nil); isClosed(s.opened) {
 			s.err = &Error{Kind: ErrEngineStopped, Message: "the engine has stopped: " + s.err.Error(), Cause: s.err}
 		}
 	case "turn":

@@ -49,6 +49,13 @@ func (s Signal[T]) Handle(ctx *Context, handler func(*Context, T) error) {
 	x.readers[readerKey{"signal", name}] = func(value json.RawMessage) (json.RawMessage, error) {
 		return callRecorded(ctx, name, code, value)
 	}
+	for len(x.putBack[name]) > 0 && x.next == nil && x.current.interruption() == nil {
+		wait := s.StartWait(ctx, 0) // The host has delivered this one to a wait, and will not do so again.
+		startTask(x, func(ctx *Context) (None, error) {
+			value, _ := wait.get()
+			return code(ctx, value)
+		})
+	}
 }
 
 // SendTo sends the signal from workflow code to the newest run of an ID.

@@ -18,6 +18,11 @@ const detailsBytesMax = 16 << 10
 // merge payments. In a unit test, use fuseetest.StepContext.
 func Key(ctx context.Context) string { return attemptIn(ctx).message.Key }
 
+// InStep reports whether ctx stems from a step's function, for code that also runs elsewhere.
+func InStep(ctx context.Context) bool {
+	return ctx.Value(attemptKey{}) != nil || ctx.Value(bridge.AttemptKey{}) != nil
+}
+
 // An Attempt is one call of a step's function.
 type Attempt struct {
 	Step    string            // The name of the step.

@@ -56,6 +56,9 @@ func (w Workflow[I, O]) ContinueAsNew(ctx *Context, input I, options ...Continue
 		x.warn("handlers still run at ContinueAsNew, and the next input lacks what they change; first call"+
 			" ctx.DeferUpdates() and ctx.Condition(ctx.HandlersDone, fusee.Forever)", "site", callSite())
 	}
+	if x.current.cancelled != nil && x.current.unseen == nil {
+		x.warn("a cancelled run continues as new, and the next run is not cancelled; return ctx.Err()", "site", callSite())
+	}
 	x.next = &wire.ContinueCommand{Input: data, Version: merged(options).Version, Site: callSite()}
 	x.give(&wire.DeferUpdatesCommand{})
 	return zero, nil

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
+	"net/url"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -103,6 +106,27 @@ func TestTasks(t *testing.T) {
 		ok(t, Poke.Send(t.Context(), run, 7))
 		returns(t, run, "1 7")
 	})
+	t.Run("a cancelled wait leaves its signal to a handler", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, got int) (string, error) {
+			wait := Poke.StartWait(ctx, fusee.Forever)
+			_ = ctx.Sleep("", time.Hour)
+			wait.Cancel()
+			Poke.Handle(ctx, func(_ *fusee.Context, n int) error { got = 10*got + n; return nil })
+			err := ctx.Sleep("", time.Hour)
+			return fmt.Sprint(got), err
+		})
+		ok(t, cmp.Or(Poke.Send(t.Context(), run, 1), Poke.Send(t.Context(), run, 2)))
+		returns(t, run, "12")
+	})
+	t.Run("a cancellation and the failure of a shield do not hide each other", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			err := ctx.Shield(func() error { return cmp.Or(ctx.Sleep("", time.Hour), errSoldOut) })
+			return "", errors.Join(mark(ctx, "second card"), err)
+		})
+		ok(t, run.Cancel(t.Context(), ""))
+		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowFailed, errSoldOut, context.Canceled)
+		equal(t, stepsOf(t, run), "")
+	})
 	t.Run("an empty signal is no timeout and a wrong one stays unread", func(t *testing.T) {
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			empty := errorOf(fusee.Signal[none]("go").Wait(ctx, time.Hour))
@@ -158,6 +182,15 @@ func TestErrors(t *testing.T) {
 		equal(t, errors.As(err, &found) && !errors.Is(err, io.ErrClosedPipe), true)
 		equal(t, found.Code, 1<<63-1)
 	})
+	t.Run("a copy matches what its original does", func(t *testing.T) {
+		fusee.RegisterErrorType[*url.Error]("URLError")
+		original := errors.Join(&url.Error{Op: "Get", Err: syscall.ENOENT}, errors.New("sold out"))
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			err, found := failWith(ctx, original), &url.Error{}
+			errors.As(err, &found)
+			return fmt.Sprint(found.Op, errors.Is(found.Err, fs.ErrNotExist), errors.Is(err, errSoldOut), errors.Is(err, &url.Error{})), nil
+		}), "Gettrue false false")
+	})
 	t.Run("a panic is retried and verdicts steer the retries", func(t *testing.T) {
 		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			began := ctx.Now()
@@ -168,10 +201,10 @@ func TestErrors(t *testing.T) {
 				case 2:
 					return 0, fusee.RetryAfter(io.EOF, 5*time.Hour)
 				}
-				return 0, fmt.Errorf("last: %w", fusee.NonRetryable(errSoldOut))
-			}, none{}, fusee.Attempts(fusee.Unlimited), fusee.StepOptions{Timeout: fusee.Forever})
+				return 0, fmt.Errorf("%w: %w", fusee.RetryAfter(io.EOF, 0), fusee.NonRetryable(errSoldOut))
+			}, none{}, fusee.StepOptions{Retry: &fusee.Retry{Initial: time.Hour}}, fusee.Attempts(fusee.Unlimited), fusee.StepOptions{Timeout: fusee.Forever})
 			return fmt.Sprint(err, ctx.Now().Sub(began).Round(time.Hour)), nil
-		}), "last: sold out 5h0m0s")
+		}), "EOF: sold out 6h0m0s")
 	})
 	t.Run("the error within RetryAfter is kept", func(t *testing.T) {
 		is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
@@ -179,7 +212,12 @@ func TestErrors(t *testing.T) {
 		}).Result(t.Context())), errSoldOut)
 	})
 	t.Run("later options add to earlier ones", func(t *testing.T) {
-		slow := func(ctx context.Context, _ none) (string, error) { return "", fuseetest.Sleep(ctx, time.Hour) }
+		slow := func(ctx context.Context, _ none) (string, error) {
+			if _, hasDeadline := ctx.Deadline(); !hasDeadline || !fusee.InStep(ctx) {
+				return "", io.EOF
+			}
+			return "", fuseetest.Sleep(ctx, time.Hour)
+		}
 		is(t, errorOf(start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			return fusee.Step(ctx, "slow", slow, none{}, fusee.StepOptions{Timeout: time.Minute}, fusee.Attempts(2))
 		}).Result(t.Context())), fusee.ErrRetriesExhausted, fusee.ErrStepTimeout)

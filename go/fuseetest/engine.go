@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -114,6 +115,11 @@ func (e *Engine) begin(t testing.TB) {
 		defer e.mu.Unlock()
 		for text := range e.misuses {
 			t.Errorf("fuseetest: %s", text)
+		}
+		for name := range e.stubs {
+			if !slices.ContainsFunc(report.Calls, func(call wire.StepCall) bool { return call.Name == name }) {
+				t.Logf("fuseetest: no step has used the stub %q", name)
+			}
 		}
 		if len(report.Problems) > 0 {
 			t.Errorf("fuseetest: %s", strings.Join(report.Problems, "\n"))

@@ -61,6 +61,7 @@ func (b branch) control(it fields) (value, error) {
 	case "try":
 		return nil, b.try(it)
 	case "shield":
+		defer b.ctx.Err() // The instruction drops a cancellation if its body fails.
 		return nil, b.ctx.Shield(func() error { return b.block(it, "body") })
 	case "all", "race", "any":
 		return b.combine(it, b.start(it))

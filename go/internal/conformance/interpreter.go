@@ -81,7 +81,10 @@ func doomed(message string) error { return &fusee.Error{Kind: "Doomed", Message:
 
 // namesOf returns the kind of an error, and those of its causes.
 func namesOf(err error) string {
-	e := err.(*fusee.Error)
+	var e *fusee.Error
+	if !errors.As(err, &e) {
+		panic(err)
+	}
 	if e.Cause != nil && (e.Kind == fusee.ErrRetriesExhausted || e.Kind == fusee.ErrWorkflowFailed) {
 		return string(e.Kind) + " < " + namesOf(e.Cause)
 	}

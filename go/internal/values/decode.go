@@ -8,12 +8,18 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 )
+
+var timeType = reflect.TypeFor[time.Time]()
 
 // Decode reads JSON as a T. Absent JSON counts as null.
 func Decode[T any](data []byte) (T, error) {
 	var value T
-	err := DecodeInto(data, &value)
+	if err := Check(reflect.TypeFor[T]()); err != nil || reflect.TypeFor[T]() == none {
+		return value, err
+	}
+	err := decodeInto(data, &value)
 	return value, err
 }
 
@@ -23,15 +29,13 @@ func TakesAnything[T any]() bool {
 	return t == none || t == reflect.TypeFor[any]() || t == reflect.TypeFor[json.RawMessage]()
 }
 
-// DecodeInto is like [Decode], for a pointer to a zero value.
-func DecodeInto(data []byte, target any) error {
+// decodeInto takes a pointer to a zero value.
+func decodeInto(data []byte, target any) error {
 	v := reflect.ValueOf(target).Elem()
 	t := v.Type()
-	if err := Check(t); err != nil || t == none {
-		return err
-	}
+	defer fixZones(v)
 	if len(data) == 0 || string(data) == "null" {
-		if data = []byte("null"); !isNullable(t) && !shapeOf(t).isOpaque {
+		if data = []byte("null"); !isNullable(t) && (!shapeOf(t).isOpaque || t == timeType) {
 			return fmt.Errorf("the value is missing or null, but must have the type %v", t)
 		}
 	}
@@ -49,6 +53,37 @@ func DecodeInto(data []byte, target any) error {
 		return err
 	}
 	return checkRenamed(t, plain)
+}
+
+// fixZones replaces the zone time.Local, which a decoded time gets if its offset happens to match.
+// Calendar arithmetic would otherwise differ between machines.
+func fixZones(v reflect.Value) {
+	switch kind := v.Kind(); {
+	case !v.IsValid():
+	case v.Type() == timeType:
+		if at := v.Interface().(time.Time); at.Location() == time.Local {
+			_, offset := at.Zone()
+			v.Set(reflect.ValueOf(at.In(time.FixedZone("", offset))))
+		}
+	case shapeOf(v.Type()).isOpaque:
+	case kind == reflect.Pointer:
+		fixZones(v.Elem())
+	case kind == reflect.Slice || kind == reflect.Array:
+		for i := 0; i < v.Len() && hasParts(v); i++ {
+			fixZones(v.Index(i))
+		}
+	case kind == reflect.Map && hasParts(v):
+		for key, item := range v.Seq2() {
+			item = copyOf(item)
+			fixZones(item)
+			v.SetMapIndex(key, item)
+		}
+	case kind == reflect.Struct:
+		for _, f := range shapeOf(v.Type()).fields {
+			part, _ := v.FieldByIndexErr(f.Index) // It is not valid behind a nil pointer.
+			fixZones(part)
+		}
+	}
 }
 
 // Unmarshal is like [json.Unmarshal], but keeps the digits of a number within `any`.

@@ -63,13 +63,26 @@ func encode(v reflect.Value) (json.RawMessage, error) {
 	if err == nil && found.needsScan {
 		err = scan(data)
 	}
+	if err == nil && found.oneWay != nil && !comesBack(v.Type(), data) {
+		err = fmt.Errorf("%v does not read what it writes; give it both a Marshal and an Unmarshal method", found.oneWay)
+	}
 	return data, err
+}
+
+func comesBack(t reflect.Type, data []byte) bool {
+	restored := reflect.New(t)
+	if Unmarshal(data, restored.Interface()) != nil {
+		return false
+	}
+	again, err := wire.Marshal(fill(restored.Elem()).Addr().Interface())
+	return err == nil && bytes.Equal(data, again)
 }
 
 // An inspection finds what the type of a value does not show.
 type inspection struct {
-	hasNil    bool // A slice or a map is nil.
-	needsScan bool // The value is deep, or a part of it writes its own JSON.
+	oneWay    reflect.Type // A part that only writes or only reads itself.
+	hasNil    bool         // A slice or a map is nil.
+	needsScan bool         // The value is deep, or a part of it writes its own JSON.
 }
 
 func (found *inspection) visit(v reflect.Value, depth int) error {
@@ -77,7 +90,10 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 		return errDepth
 	}
 	s := shapeOf(v.Type())
-	found.needsScan = found.needsScan || s.isOpaque || depth >= depthMax
+	found.needsScan = found.needsScan || s.isOpaque || s.isOneWay || depth >= depthMax
+	if s.isOneWay {
+		found.oneWay = v.Type()
+	}
 	if s.isOpaque {
 		if s.needsAddress && !v.CanAddr() {
 			return fmt.Errorf("%v cannot marshal itself within a map; use a pointer to it", v.Type())
@@ -120,8 +136,11 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 	return err
 }
 
-// hasParts reports whether the items of a list are more than booleans and numbers.
-func hasParts(list reflect.Value) bool { return list.Type().Elem().Kind() > reflect.Float64 }
+// hasParts reports whether the items of a list are more than plain booleans and numbers.
+func hasParts(list reflect.Value) bool {
+	item := list.Type().Elem()
+	return item.Kind() > reflect.Float64 || item.PkgPath() != ""
+}
 
 func isPlain(value any) bool {
 	switch value.(type) {

@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"fmt"
+	"math/big"
 	"reflect"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 type shape struct {
 	isOpaque     bool // The type writes and reads itself.
 	needsAddress bool // Only its pointer writes it.
+	isOneWay     bool // It only writes or only reads itself, so the two may not fit.
 	fields       []field
 	err          error // Why the type itself cannot be stored, whatever its parts are.
 }
@@ -37,10 +39,13 @@ func shapeOf(t reflect.Type) *shape {
 	}
 	s, pointer := &shape{}, reflect.PointerTo(t)
 	reads := implements[json.Unmarshaler](pointer) || implements[encoding.TextUnmarshaler](pointer)
+	s.isOneWay = reads != writesItself(pointer)
 	switch kind := t.Kind(); {
+	case t == reflect.TypeFor[big.Float]():
+		s.err = fmt.Errorf("JSON would round a %v to 64 bits; use a big.Rat or a string", t)
 	case reads && writesItself(pointer):
 		s.isOpaque, s.needsAddress = true, !writesItself(t)
-	case writesItself(pointer):
+	case writesItself(pointer) && kind != reflect.Struct:
 		s.err = fmt.Errorf("%v marshals itself, so it needs the matching Unmarshal method", t)
 	case kind == reflect.Struct:
 		s.err = s.addFields(t, nil)

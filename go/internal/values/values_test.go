@@ -22,6 +22,22 @@ type oneWay int
 
 func (oneWay) MarshalText() ([]byte, error) { return []byte("one"), nil }
 
+type dollars int
+
+func (d *dollars) UnmarshalJSON(data []byte) error {
+	err := json.Unmarshal(data, (*int)(d))
+	*d *= 100
+	return err
+}
+
+func TestATimeDoesNotGetTheZoneOfTheMachine(t *testing.T) {
+	now := time.Now().Truncate(time.Second)
+	got, err := values.Decode[map[string][]struct{ At *time.Time }]([]byte(now.Format(`{"a":[{"At":"2006-01-02T15:04:05-07:00"}]}`)))
+	if err != nil || got["a"][0].At.Location() == time.Local || !got["a"][0].At.Equal(now) {
+		t.Error(got, err)
+	}
+}
+
 func TestValuesThatWouldChangeAreRefused(t *testing.T) {
 	cycle := &node{}
 	cycle.Next = cycle
@@ -35,6 +51,8 @@ func TestValuesThatWouldChangeAreRefused(t *testing.T) {
 		"Unmarshal method": oneWay(1),
 		"UTF-8":            map[string]int{"\xff": 1},
 		"surrogate":        json.RawMessage(`"\\\ud83d"`),
+		"what it writes":   []dollars{990},
+		"would round":      big.NewFloat(1),
 		"NaN":              math.NaN(),
 		"cycle":            cycle,
 		"60 levels":        json.RawMessage(strings.Repeat("[", 61) + strings.Repeat("]", 61)),
