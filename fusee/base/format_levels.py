@@ -159,6 +159,8 @@ class FormatLevel(IntEnum):
     """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
     EXACT_ERROR_FIELDS = 6
     """A hosted run gets the fields of the application's own errors without masks."""
+    HANDLER_STEPS = 6
+    """A hosted run that continues as new waits for the steps of its handlers."""
     SHRINKING = 6
     """A member table may be smaller than the one before it, and give a member another slot."""
     CLOCK_CORRECTIONS = 6

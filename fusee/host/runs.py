@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, cast
 from msgspec import Raw
 
 from fusee.base.errors import FuseeError, ReadOnlyViolation, Reject
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.lifecycle import hold
 from fusee.engine.program import RELOAD, RunOutcome
 from fusee.engine.run_state import Hold
@@ -60,8 +61,6 @@ if TYPE_CHECKING:
 _MAIN = 0
 """The number of the workflow's own function among its handlers."""
 _UNBATCHED_MAX = 1000
-_HANDLER_STEPS_LEVEL = 6
-"""A run below this format level may have failed for a handler's step, and must replay so."""
 _WAIT = OpKind.WAIT
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
 
@@ -216,7 +215,8 @@ class HostedRun:
         if isinstance(end, commands.Continue):
             context: Any = self._context
             arguments = arguments_of(self._runs.codecs.checked(end.input))
-            if None in self._ends.values() and self.activation.format_level >= _HANDLER_STEPS_LEVEL:
+            has_handlers = None in self._ends.values()
+            if has_handlers and self.activation.format_level >= FormatLevel.HANDLER_STEPS:
                 self._leave_steps_to_handlers()
             return context.continue_as_new(*arguments, version=end.version)
         if isinstance(end, commands.Fail):
