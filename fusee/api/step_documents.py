@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Meta, Raw
 
 from fusee.base.durations import LATEST_US, seconds
-from fusee.base.errors import DecodeError, StepFailed
+from fusee.base.errors import DecodeError, RetryAfter, StepFailed
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
 from fusee.record.codec.payload import too_large
@@ -76,6 +76,17 @@ class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True
         if self.cause is not None:
             error.__cause__ = self.cause.error()
         return error
+
+
+def delayed(error: Exception, delay: float | str, message: str) -> RetryAfter:
+    """Return the error of an attempt in another language that has set its next delay."""
+    retry = RetryAfter(delay, message)
+    retry.__cause__ = error
+    if isinstance(error, StepFailed) and error.type == RetryAfter.__name__:
+        retry.__cause__ = error.__cause__  # It is the same error, so record only one.
+        for note in getattr(error, "__notes__", ()):
+            retry.add_note(note)
+    return retry
 
 
 class StepResult(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):

@@ -17,6 +17,7 @@ import asyncio
 from collections import Counter, OrderedDict, defaultdict, deque
 from contextvars import Context
 from dataclasses import dataclass
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -24,6 +25,7 @@ import msgspec
 from msgspec import Raw
 from msgspec.structs import replace
 
+from fusee.api.plain_values import read_or_untag
 from fusee.api.requests import OfferEventsRequest, OffersRequest
 from fusee.api.step_documents import (
     ABSENT,
@@ -32,6 +34,7 @@ from fusee.api.step_documents import (
     StepFailure,
     StepResult,
     decrypted,
+    delayed,
     encrypted,
     payload_in,
     read_write,
@@ -42,7 +45,6 @@ from fusee.base.errors import (
     EngineStopped,
     FuseeError,
     PayloadError,
-    RetryAfter,
     StepCancelled,
     StepWorkerLost,
     UpgradeRequired,
@@ -606,14 +608,15 @@ def _result_in(document: bytes) -> StepResult:
 def _error_in(failure: StepFailure) -> Exception:
     if failure.retry_after is None or failure.non_retryable:
         return failure.error()
-    delayed = RetryAfter(failure.retry_after, failure.message)
-    delayed.__cause__ = failure.error()
-    return delayed
+    return delayed(failure.error(), failure.retry_after, failure.message)
 
 
 def _value_in(attempt: Attempt, result: StepResult) -> Any:
     """Return the value of an outcome. Raises `DecodeError`, which names the wrong field."""
-    spec, payload = spec_of(attempt.spec.fn), payload_in(result.value)
+    return read_or_untag(partial(_decoded, spec_of(attempt.spec.fn)), payload_in(result.value))
+
+
+def _decoded(spec: StepSpec, payload: bytes) -> Any:
     if spec.is_elsewhere and rewrite_wide(spec.result.plan, payload) is None:
         # A misspelled field must not silently take its default.
         spec.result.decode_from(JsonSource.OPERATOR, payload)

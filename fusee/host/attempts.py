@@ -17,8 +17,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 from msgspec import Raw
 
+from fusee.api.step_documents import delayed
 from fusee.base.clock import FOREVER_NS
-from fusee.base.errors import FuseeError, RetryAfter
+from fusee.base.errors import FuseeError
 from fusee.base.names import check_name
 from fusee.engine.ops.step import is_lost
 from fusee.executor.attempt import MayNotAct
@@ -253,10 +254,5 @@ def value_of(finish: Finish, codecs: Codecs) -> Any:
     if finish.non_retryable:
         vars(error)["non_retryable"] = True
     elif finish.retry_after is not None:
-        retry = RetryAfter(finish.retry_after, error.message)
-        if error.type != RetryAfter.__name__:
-            raise retry from error
-        for note in getattr(error, "__notes__", ()):  # It is the same error, so record only one.
-            retry.add_note(note)
-        raise retry from error.__cause__
+        raise delayed(error, finish.retry_after, error.message)
     raise error

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from msgspec import Raw
 
+from fusee.api.plain_values import TAG_KEYS, without_tags
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, ITEM_BYTES_MAX, PAYLOAD_BYTES_MAX
-from fusee.host.plain_values import TAG_KEYS, without_tags
 from fusee.record.codec.exact import MARK, escaped, may_have_tag, parse_with_digits
 from fusee.record.codec.payload import Codec, codec_for, encode_error, too_large
 from fusee.record.codec.tags import ANY

@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
+from fusee.api.plain_values import read_or_untag
 from fusee.api.step_documents import (
     GIVEN_BACK,
     StepCall,
@@ -357,7 +358,8 @@ class StepWorker:
         try:
             arguments = _arguments_of(spec, call)
             spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
-            args, kwargs = spec.signature.decode_step_call(arguments, {}, is_input=True)
+            read = partial(spec.signature.decode_step_call, layout={}, is_input=True)
+            args, kwargs = read_or_untag(read, arguments)
             function = spec.fn
             if self._interceptors is not None:
                 function = self._interceptors.around_step(function, is_async=spec.is_async)

@@ -12,6 +12,7 @@ import threading
 import time
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import datetime
 from decimal import Decimal
 
 import pytest
@@ -170,6 +171,13 @@ async def nesting(ctx: Context) -> list:
 
 
 @workflow
+async def sending_tags(ctx: Context) -> list:
+    tags = [["bigint", str(2**53 + 1)], ["date", "2030-01-01T00:00:00.000Z"], ["bytes", "aGk="]]
+    steps = [fusee.remote_step[list, object](name, pool="shop") for name in ("show", "count_tags")]
+    return [await ctx.step(step, [{"$js": tag} for tag in tags]) for step in steps]
+
+
+@workflow
 async def doubling(ctx: Context, count: int) -> list[int]:
     return list(await asyncio.gather(*(ctx.step(double, n) for n in range(count))))
 
@@ -218,7 +226,7 @@ async def archiving(ctx: Context, module: str = __name__) -> str:
 
 
 WORKFLOWS = [talking, filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
-WORKFLOWS += [exporting, archiving]
+WORKFLOWS += [exporting, archiving, sending_tags]
 PATIENT = {"step_lease": "10m"}
 
 
@@ -262,6 +270,23 @@ def test_values_errors_and_details_arrive_as_they_do_from_a_local_step():
 def test_a_step_worker_skips_a_dead_address_and_runs_the_function_of_a_remote_step():
     with served() as (engine, client), working(*free_ports(1), client.port, slots=3):
         assert engine.start(doubling, "a", 40).result() == [2 * n for n in range(40)]
+
+
+@fusee.step(pool="shop")
+def show(values: tuple[int, datetime, bytes]) -> str:
+    return " ".join(map(str, values))
+
+
+@fusee.step(pool="shop")
+def count_tags(values: list[dict]) -> int:
+    return sum("$js" in value for value in values)
+
+
+def test_typescripts_tags_become_the_declared_types_unless_those_take_them():
+    with served() as (engine, client), working(client.port):
+        shown, tags = engine.run(sending_tags, "a")
+
+    assert (shown, tags) == ("9007199254740993 2030-01-01 00:00:00+00:00 b'hi'", 3)
 
 
 @fusee.step(pool="store")

@@ -217,6 +217,17 @@ async def test_a_result_of_the_wrong_type_fails_the_step_and_names_the_field(val
 
 
 @with_manual_time
+async def test_a_bigint_from_typescript_is_read_as_an_int():
+    async with opened() as engine:
+        run, worker = await engine.start(rendering, "a"), ScriptedWorker(engine)
+        value = {"number": {"$js": ["bigint", str(2**53 + 1)]}}
+
+        await worker.finish((await worker.take())[0], value=value)
+
+        assert await run.result() == Invoice(2**53 + 1)
+
+
+@with_manual_time
 async def test_a_wrong_result_is_not_retried():
     async with opened() as engine:
         run, worker = await started(engine, attempts=3), ScriptedWorker(engine)

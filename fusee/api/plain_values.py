@@ -1,14 +1,20 @@
-"""Replace the tags of Python and of TypeScript by plain JSON, for a program that knows neither."""
+"""Replace the tags of Python and of TypeScript by plain JSON, for a reader without them."""
 
 from __future__ import annotations
 
 import re
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 from msgspec import Raw
 
+from fusee.base.errors import DecodeError
 from fusee.record.codec.exact import KEY, parse_with_digits
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+T = TypeVar("T")
 
 _JS_KEY = "$js"
 TAG_KEYS = (KEY, _JS_KEY)
@@ -19,6 +25,19 @@ _INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
 def without_tags(data: bytes) -> bytes:
     """Return a JSON text in which each tag is replaced by its plain form."""
     return msgspec.json.encode(_plain(parse_with_digits(data)))
+
+
+def read_or_untag(read: Callable[[bytes], T], data: bytes) -> T:
+    """Read a payload. If its type refuses TypeScript's tags, read their plain forms instead.
+
+    The tags come first, because Python code that takes a dict may be reading them itself.
+    """
+    try:
+        return read(data)
+    except DecodeError:
+        if b'{"$js":' not in data:
+            raise
+    return read(without_tags(data))
 
 
 def _plain(tree: Any) -> Any:
