@@ -48,7 +48,8 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 	a := &attempt{session: s, message: m, written: make(chan error, 1)}
 	code := s.pooled[wire.PoolStepFields{Pool: m.Pool, Name: m.Name}]
 	s.turnLock.Lock()
-	if a.run = s.runs[m.Run]; a.run != nil {
+	a.run = s.runs[m.Run]
+	if a.run != nil {
 		code, a.turns = a.run.codeOf(m.ID), a.run.turns
 	}
 	s.turnLock.Unlock()
@@ -129,7 +130,8 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 	}
 	finish := &wire.FinishMessage{Error: failureOf(err)}
 	var v *verdict
-	if finish.NonRetryable = errors.Is(err, errFinal); !finish.NonRetryable && errors.As(err, &v) {
+	finish.NonRetryable = errors.Is(err, errFinal)
+	if !finish.NonRetryable && errors.As(err, &v) {
 		finish.RetryAfter = wire.Duration(v.delay)
 	}
 	if a.hasGivenUp(err, finish.Error) {
@@ -203,7 +205,8 @@ func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 func (a *attempt) heartbeat(details json.RawMessage) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.isDue = a.session != nil; details != nil {
+	a.isDue = a.session != nil
+	if details != nil {
 		a.details = details
 	}
 	if a.gap == nil {
@@ -213,7 +216,8 @@ func (a *attempt) heartbeat(details json.RawMessage) {
 
 // beat sends a heartbeat that is due, and begins a gap. The caller holds mu.
 func (a *attempt) beat() {
-	if a.gap = nil; a.sendHeartbeat() {
+	a.gap = nil
+	if a.sendHeartbeat() {
 		a.gap = time.AfterFunc(heartbeatGap, func() {
 			a.mu.Lock()
 			defer a.mu.Unlock()
@@ -255,7 +259,8 @@ func (a *attempt) write(stream string, item json.RawMessage) error {
 	}
 	select {
 	case err := <-a.written:
-		if a.lostWrite = err; errors.Is(err, ErrPayload) || errors.Is(err, ErrStreamLimitExceeded) {
+		a.lostWrite = err
+		if errors.Is(err, ErrPayload) || errors.Is(err, ErrStreamLimitExceeded) {
 			a.lostWrite = NonRetryable(err)
 		}
 	case <-s.done:

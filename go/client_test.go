@@ -151,7 +151,8 @@ func testClient(t *testing.T, client *fusee.Client) {
 		})
 		var kept []fusee.Entry[int]
 		for entry, err := range Items.Read(ctx, run, 0) {
-			if kept = slices.DeleteFunc(kept, must(entry, err).Voids); !entry.IsRestart {
+			kept = slices.DeleteFunc(kept, must(entry, err).Voids)
+			if !entry.IsRestart {
 				kept = append(kept, entry)
 			}
 			if entry.Value == 10 {

@@ -54,7 +54,8 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 		if d.err != nil {
 			return nil, errorf(ErrConfig, "the workflow %q cannot be defined: %v", d.fields.Name, d.err)
 		}
-		if open.Workflows = append(open.Workflows, d.fields); d.check != nil {
+		open.Workflows = append(open.Workflows, d.fields)
+		if d.check != nil {
 			open.Checked = append(open.Checked, i)
 		}
 	}

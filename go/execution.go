@@ -186,7 +186,8 @@ func (x *execution) deliver(event *wire.Event) {
 		delete(x.operations, id)
 		x.commands = append(x.commands, &wire.UnreadCommand{Number: event.Number})
 	default:
-		if p.value, p.signalNumber = event.Value, event.Number; p.signal != "" {
+		p.value, p.signalNumber = event.Value, event.Number
+		if p.signal != "" {
 			x.unread[event.Number] = true
 			x.warnIfForgotten(p)
 		}

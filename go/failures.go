@@ -183,7 +183,8 @@ func linkOf(err error) *wire.Error {
 	if name, ok := registeredName(err); ok {
 		link.Type = string(name)
 	} else if own, ok := err.(*Error); ok {
-		if link.Message, link.Stack = shortened(own.Message), shortened(own.Stack); own.Data != nil {
+		link.Message, link.Stack = shortened(own.Message), shortened(own.Stack)
+		if own.Data != nil {
 			link.Data, loss = values.Encode(own.Data)
 		}
 	} else if _, ok := registeredName(reflect.TypeOf(err)); ok {

@@ -175,7 +175,8 @@ func Race(ctx *Context, futures ...AnyFuture) (int, error) {
 func promisesOf[F AnyFuture](x *execution, futures []F) []*promise {
 	promises := make([]*promise, len(futures))
 	for i, f := range futures {
-		if promises[i] = f.untyped(); promises[i].x != x {
+		promises[i] = f.untyped()
+		if promises[i].x != x {
 			x.refuse("a wait for a future of another run")
 		}
 	}
@@ -236,7 +237,8 @@ func (x *execution) all(promises []*promise) error {
 	var failed *promise
 	t, left := x.current, len(promises)
 	onEnd := func(p *promise) {
-		if left--; p.err != nil && (failed == nil || p.order < failed.order) {
+		left--
+		if p.err != nil && (failed == nil || p.order < failed.order) {
 			failed = p
 		}
 	}

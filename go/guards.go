@@ -65,7 +65,8 @@ func (x *execution) hold(what, site string) {
 	if x.isDead.Swap(true) {
 		return
 	}
-	if x.held = what; !x.isInTurn {
+	x.held = what
+	if !x.isInTurn {
 		x.session.send(&wire.StrayMessage{Run: x.number, Site: site + " (in a step or a foreign goroutine)"})
 	}
 }

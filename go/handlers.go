@@ -89,7 +89,8 @@ func (x *execution) callHandler(event *wire.Event) {
 	}
 	x.handlers[event.Handler] = x.spawnRoot(func() wire.Command {
 		value, err := x.read(event)
-		if end.Value, end.Cancelled = value, x.isCancellation(err); err != nil && !end.Cancelled {
+		end.Value, end.Cancelled = value, x.isCancellation(err)
+		if err != nil && !end.Cancelled {
 			end.Error = failureForCaller(err)
 		}
 		return end

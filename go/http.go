@@ -184,7 +184,8 @@ func (t *httpTransport) read(ctx context.Context, from wire.ReadMessage, yield f
 				}
 				isOver = !yield(entry)
 			}
-			if isOver = isOver || event["event"] == "end"; isOver {
+			isOver = isOver || event["event"] == "end"
+			if isOver {
 				break
 			}
 			if event["id"] != "" {

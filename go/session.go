@@ -44,7 +44,8 @@ type session struct {
 func openSession(
 	ctx context.Context, config Config, open *wire.OpenMessage, pooled map[wire.PoolStepFields]stepCode,
 ) (*session, error) {
-	if config.Workflows = slices.Clone(config.Workflows); config.HostLog == nil {
+	config.Workflows = slices.Clone(config.Workflows)
+	if config.HostLog == nil {
 		config.HostLog = os.Stderr
 	}
 	process, err := host.Start(host.Command(config.Command), config.HostLog)
@@ -64,7 +65,8 @@ func openSession(
 		done:   make(chan struct{}),
 	}
 	s.calls.session = s
-	if s.test, _ = ctx.Value(bridge.TestKey{}).(*bridge.Test); s.test != nil {
+	s.test, _ = ctx.Value(bridge.TestKey{}).(*bridge.Test)
+	if s.test != nil {
 		s.test.Ask = s.calls.askForBody
 		s.test.Prepare(open)
 	}
@@ -120,7 +122,8 @@ func (s *session) receive(m *wire.HostMessage) {
 	case "replayed":
 		s.hasClosed, s.test.Replayed = true, m
 	case "fatal":
-		if s.err = errorOf(m.Error, nil); isClosed(s.opened) {
+		s.err = errorOf(m.Error, nil)
+		if isClosed(s.opened) {
 			s.err = &Error{Kind: ErrEngineStopped, Message: "the engine has stopped: " + s.err.Error(), Cause: s.err}
 		}
 	case "turn":

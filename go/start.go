@@ -98,7 +98,8 @@ func (w Workflow[I, O]) start(
 	body.Workflow, body.Input = string(w), argumentsOf(data, o.NamedArguments)
 	r := newRequest("POST", body, "runs")
 	r.key, r.waits, r.withoutWorker = o.RequestID, body.Update != nil, o.WithoutWorker
-	if o.RequestID, o.Version = "", ""; reflect.ValueOf(o).IsZero() {
+	o.RequestID, o.Version = "", ""
+	if reflect.ValueOf(o).IsZero() {
 		r.direct = &wire.StartMessage{Workflow: string(w), WorkflowID: body.ID, Version: body.Version, Input: data}
 	}
 	answer, err := call[struct {

@@ -40,7 +40,8 @@ func TestThePublicSurfaceIsTheRecordedOne(t *testing.T) {
 			t.Errorf("this is new; promise it with `go test -run Surface . -record`: %s", line)
 		}
 	}
-	if slices.Sort(present); *record && !t.Failed() {
+	slices.Sort(present)
+	if *record && !t.Failed() {
 		ok(t, os.WriteFile("testdata/api.txt", []byte(strings.Join(present, "")), 0o644))
 	}
 }

@@ -124,7 +124,8 @@ func (x *execution) spawn(r *root, parent *scope, code func() error) *task {
 func (x *execution) spawnRoot(code func() wire.Command) *root {
 	r := &root{tasks: map[*task]bool{}}
 	r.first = x.spawn(r, nil, func() error {
-		if r.end = code(); r != x.main && len(r.tasks) == 1 {
+		r.end = code()
+		if r != x.main && len(r.tasks) == 1 {
 			x.endRoot(r)
 		} else if i := slices.Index(x.ending, x.main); i >= 0 { // The workflow's end comes last.
 			x.ending = slices.Insert(x.ending, i, r)

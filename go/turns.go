@@ -34,7 +34,8 @@ func (s *session) takeTurns(turn *wire.HostMessage) {
 	for next := turn.Next; ; event, next = &next[0], next[1:] {
 		answer := s.takeTurn(x, turn, event)
 		answer.More = len(next) > 0 && x.awaits(next[0].Operation()) && !slices.ContainsFunc(answer.Commands, endsBatch)
-		if s.answer(answer); !answer.More {
+		s.answer(answer)
+		if !answer.More {
 			return
 		}
 	}
@@ -72,7 +73,8 @@ func (s *session) takeTurn(x *execution, turn *wire.HostMessage, event *wire.Eve
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.isInTurn = false; x.held != "" {
+	x.isInTurn = false
+	if x.held != "" {
 		answer.Commands, answer.Hold = nil, x.held
 	}
 	return answer

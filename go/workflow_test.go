@@ -142,7 +142,8 @@ func TestTasks(t *testing.T) {
 		run := start(t, engine, func(ctx *fusee.Context, sum int) (string, error) {
 			Poke.Handle(ctx, func(_ *fusee.Context, n int) error { sum += n; return nil })
 			wait := other.StartWait(ctx, 24*time.Hour)
-			if _ = ctx.Sleep("", time.Hour); ctx.Info().Ordinal > 1 {
+			_ = ctx.Sleep("", time.Hour)
+			if ctx.Info().Ordinal > 1 {
 				return fmt.Sprint(sum, must(wait.Get())), nil
 			}
 			defer ctx.Sleep("cleanup", time.Hour)

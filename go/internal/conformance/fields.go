@@ -64,7 +64,8 @@ func translated(given fields) map[string]any {
 	result := map[string]any{}
 	for name, raw := range given {
 		key := strings.ReplaceAll(name, "_", "")
-		switch result[key] = raw; {
+		result[key] = raw
+		switch {
 		case name == "pool":
 			delete(result, key)
 		case name == "retry":

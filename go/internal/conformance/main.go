@@ -109,7 +109,8 @@ func start[I any](ctx context.Context, it fields, input I) (err error) {
 
 func changeQueue(ctx context.Context, it fields) error {
 	queue := optionsOf[fusee.Queue](get[fields](it, "options"))
-	switch queue.Name = it.text("name"); it.text("action") {
+	queue.Name = it.text("name")
+	switch it.text("action") {
 	case "pause":
 		return engine.Queues().Pause(ctx, queue.Name, "")
 	case "resume":

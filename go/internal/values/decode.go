@@ -35,7 +35,8 @@ func decodeInto(data []byte, target any) error {
 	t := v.Type()
 	defer fixZones(v)
 	if len(data) == 0 || string(data) == "null" {
-		if data = []byte("null"); !isNullable(t) && (!shapeOf(t).isOpaque || t == timeType) {
+		data = []byte("null")
+		if !isNullable(t) && (!shapeOf(t).isOpaque || t == timeType) {
 			return fmt.Errorf("the value is missing or null, but must have the type %v", t)
 		}
 	}

@@ -242,7 +242,8 @@ func scan(data []byte) error {
 		switch c := data[i]; {
 		case c == '\\':
 			if first := escapedAt(data[i:]); utf16.IsSurrogate(first) {
-				if i += 6; utf16.DecodeRune(first, escapedAt(data[i:])) == utf8.RuneError {
+				i += 6
+				if utf16.DecodeRune(first, escapedAt(data[i:])) == utf8.RuneError {
 					return errors.New("a string has half of a surrogate pair")
 				}
 			}
@@ -253,7 +254,8 @@ func scan(data []byte) error {
 		case c == ']' || c == '}':
 			depth--
 		case c == '[' || c == '{':
-			if depth++; depth > depthMax {
+			depth++
+			if depth > depthMax {
 				return errDepth
 			}
 		}
