@@ -38,6 +38,9 @@ type Config struct {
 	// TurnTimeout is how long workflow code may run without waiting for its context, while all other
 	// runs stand still. Its run is then held. The default is two seconds; a debugger needs [Forever].
 	TurnTimeout time.Duration
+	// LoadedMax is how many runs may be in memory before the engine evicts those that only wait. The
+	// default is 1,000. Raise it if more runs are active at a time, because each eviction costs a replay.
+	LoadedMax int
 }
 
 // An Engine is this program's workflows together with the host that makes them durable.
@@ -49,7 +52,7 @@ type Engine struct {
 // Open starts a host, and returns once its engine is open and continues its runs. The context only
 // limits that wait. The engine runs until Close, and installs no signal handler.
 func Open(ctx context.Context, config Config) (*Engine, error) {
-	open := &wire.OpenMessage{Dir: config.Dir, Config: config.File}
+	open := &wire.OpenMessage{Dir: config.Dir, Config: config.File, LoadedMax: cmp.Or(config.LoadedMax, 1000)}
 	for i, d := range config.Workflows {
 		if d.err != nil {
 			return nil, errorf(ErrConfig, "the workflow %q cannot be defined: %v", d.fields.Name, d.err)
@@ -67,7 +70,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	if config.TurnTimeout != 0 && config.TurnTimeout < watchTick {
 		return nil, errorf(ErrConfig, "TurnTimeout must be at least %v, not %v", watchTick, config.TurnTimeout)
 	}
-	open.Features = []string{"batches", "plain_values", "read", "run_calls"}
+	open.Features = []string{"batches", "loaded_max", "plain_values", "read", "run_calls"}
 	s, err := openSession(ctx, config, open, nil)
 	if err != nil {
 		return nil, err

@@ -178,7 +178,7 @@ def _report_field(field: Field, records: set[str]) -> tuple[str, ...]:
 
 
 def _errors(model: Model) -> Iterable[str]:
-    constants = []
+    constants: list[str] = []
     for error in model.errors:
         if error.base and error.name not in _ONLY_IN_PYTHON:
             name = "Err" + re.sub("Id$", "ID", error.name.removesuffix("Error"))
