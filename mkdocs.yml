@@ -77,6 +77,7 @@ nav:
           - examples/ledger/README.md
           - examples/agent/README.md
           - examples/typescript_shop/README.md
+          - examples/go_shop/README.md
           - examples/node_step/README.md
       - docs/from-temporal.md
       - docs/from-dbos.md
