@@ -34,6 +34,7 @@ ALWAYS = (
     Stage("compat", 3.0, "make test-compat"),
     Stage("fixed-seeds", 3.1, "make sim-quick"),
     Stage("typescript", 4.2, "make test-typescript"),
+    Stage("go", 3.0, "make test-go"),
     Stage("demo", 0.3, "make demo"),
 )
 
@@ -76,8 +77,8 @@ ROTATING = (
     Stage(
         "demos",
         2.0,
-        "make demo-cluster demo-server demo-agent demo-typescript",
-        "cluster/local examples typescript fusee/host fusee/node fusee/server fusee/worker",
+        "make demo-cluster demo-server demo-agent demo-typescript demo-go",
+        "cluster/local examples go typescript fusee/host fusee/node fusee/server fusee/worker",
     ),
     Stage(
         "node-frameworks",
@@ -101,8 +102,8 @@ ROTATING = (
     Stage(
         "bundle",
         4.0,
-        "if command -v micromamba; then make test-bundle;"
-        " else echo 'not checked: there is no micromamba'; fi",
+        "if command -v micromamba && command -v cargo; then make test-bundle;"
+        " else echo 'not checked: it needs micromamba and Cargo'; fi",
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts",
     ),
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
