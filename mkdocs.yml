@@ -95,6 +95,7 @@ nav:
       - docs/queues.md
       - docs/remote-steps.md
       - docs/step-protocol.md
+      - docs/languages.md
       - docs/typescript.md
       - docs/typescript-tools.md
       - docs/typescript-threads.md
