@@ -24,6 +24,7 @@ def _modules(names: str) -> tuple[str, ...]:
 
 LATE_MODULES = _modules("""
     admin.error_mapping admin.handler admin.messages admin.run_tree admin.socket.connection
+    api.plain_values base.iso_times base.measurements base.worker_report client.audit
     api.step_documents base.iso_times base.measurements base.worker_report client.audit
     client.broker_service client.bulk client.code_types client.marker_bounds client.reset_source
     client.schedules client.start_check client.streams embed.bulk embed.queues embed.schedules
