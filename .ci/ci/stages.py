@@ -104,7 +104,8 @@ ROTATING = (
         4.0,
         "if command -v micromamba && command -v cargo; then make test-bundle;"
         " else echo 'not checked: it needs micromamba and Cargo'; fi",
-        "bundle tests/bundle typescript/package.json typescript/src/host/command.ts",
+        "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
+        " go/internal/host docs/go.md",
     ),
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
     Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
