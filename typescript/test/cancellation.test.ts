@@ -17,7 +17,13 @@ import { logged, logOf, workbench } from "./workbench.js";
 
 const idle = workflow("idle", async () => {});
 const { start } = workbench(
-  { stops: { stopOnCancel: true }, goesOn: { stopOnCancel: false }, plain: {}, racing: {} },
+  {
+    stops: { stopOnCancel: true },
+    goesOn: { stopOnCancel: false },
+    plain: {},
+    racing: {},
+    queued: { stopOnCancel: true },
+  },
   { others: [idle] },
 );
 const [go, state] = [signal("go"), query<void, unknown>("state")];
@@ -213,4 +219,51 @@ test("ctx.map and the option refuse bad arguments", async () => {
     const run = await start("plain", (ctx) => ctx.map(...(given as [never, never])));
     assert.match((await causeOf(run.result())).message, message);
   }
+});
+
+/** Waits, and then cleans up with two steps, each inside `wrap`. */
+async function job(ctx: Context<unknown>, done: string[], wrap = ctx.shield.bind(ctx)) {
+  try {
+    await ctx.waitFor(go);
+  } finally {
+    for (const name of ["refund", "release"])
+      await wrap(() => ctx.step(name, () => done.push(name)));
+  }
+}
+
+test("all shields of a cleanup run, although the cancellation also ends their race", async () => {
+  for (const kind of ["stops", "goesOn"] as const) {
+    const done: string[] = [];
+    const run = await start(kind, (ctx) => {
+      ctx.onQuery(state, () => "replayed");
+      return ctx.race(() => [job(ctx, done), ctx.sleep("2h")]);
+    });
+    await cancel(run);
+    assert.deepEqual([...done, await run.query(state)], ["refund", "release", "replayed"]);
+  }
+});
+
+test("a run stays open for the cleanup of a failed map", async () => {
+  const done: string[] = [];
+  const run = await start("goesOn", (ctx) =>
+    ctx.map([1, 2], (item) => (item === 1 ? job(ctx, done, (code) => code()) : assert.fail("no"))),
+  );
+  assert.deepEqual([(await causeOf(run.result())).message, ...done], ["no", "refund", "release"]);
+});
+
+test("the log warns of a shield whose work runs outside it, but not of a refused handler", async () => {
+  const late = signal("late");
+  const run = await start("queued", async (ctx) => {
+    ctx.onSignal(late, () => ctx.sleep("1ms"));
+    await ctx.waitFor(go).catch(() => ctx.shield(() => ctx.waitFor(signal("end"))));
+    const queued = Promise.resolve().then(() => ctx.step("refund", () => {}));
+    await ctx.shield(() => queued);
+  });
+  await pending(run, "go");
+  await run.cancel();
+  await pending(run, "end");
+  await run.signal(late);
+  await run.signal(signal("end"));
+  await logged(run, /ctx.shield whose function was cancelled/);
+  assert.equal(logOf(run).length, 1);
 });

@@ -204,9 +204,9 @@ export class Execution {
     return !!this.#end && !this.scopes.shieldsWorkflow() && !this.#awaitsCleanup(this.#end);
   }
 
-  /** `Promise.all` rejects with its first branch, while the others may still be cleaning up. */
+  /** `Promise.all` and `ctx.map` reject with one branch, while the others may still be cleaning up. */
   #awaitsCleanup(end: Command): boolean {
-    if (!this.#main.cancellation || (end.type === "fail" && end.hold)) return false;
+    if (end.type === "fail" && end.hold) return false;
     return [...this.#main.waits].some((wait) => wait.isCleanup) && this.patched(CLEANUP_PATCH);
   }
 
@@ -402,7 +402,8 @@ export class Execution {
     const { cancel } = wait;
     wait.id = id;
     wait.type = command.type;
-    if (this.#main.cancellation) wait.isCleanup = CLEANUP_TYPES.includes(command.type);
+    if (this.#main.cancellation || this.scopes.current.isInFailedMap)
+      wait.isCleanup = CLEANUP_TYPES.includes(command.type);
     wait.cancel = (error, reason) => {
       if (!this.#operations.has(id) || !this.mayAct()) return;
       this.command({ type: "cancel", id, reason: reason?.toWellFormed() });

@@ -91,7 +91,11 @@ export class Handlers {
       const result = await this.#codes.get(`${type} ${name}`)?.(scope, decode(value ?? null));
       outcome = type === "update" ? { value: encode(result, "result") } : {};
     } catch (thrown) {
-      outcome = scope.hasCancelled(thrown) ? { cancelled: true } : { error: failureOf(thrown) };
+      const stop = type === "signal" && this.#execution.scopes.stopOf(scope);
+      outcome =
+        scope.hasCancelled(thrown) || (stop && thrown === stop)
+          ? { cancelled: true }
+          : { error: failureOf(thrown) };
     }
     this.running[type]--;
     this.#scopes.delete(handler);

@@ -10,6 +10,8 @@ import { atCallSite } from "./site.js";
 
 /** The patch that marks where `stopOnCancel` has refused a call. */
 const STOP_PATCH = "fusee-stop";
+/** The patch that marks where a shield has returned although its cancellation has come again. */
+const SHIELD_PATCH = "fusee-shield";
 /** A journal has at most this many operations, so more refusals in one turn come from a loop. */
 const REFUSALS_MAX = 100_000;
 
@@ -40,6 +42,10 @@ export class Scope implements Place {
   readonly waits = new Set<Wait>();
   /** The scope of the workflow or the handler whose code this is. */
   readonly owner: Scope;
+  /** The cancellation that the parent already had when this scope began. */
+  readonly inherited: CancelledError | undefined;
+  /** Whether this is the scope of a map, and one of its items has failed. */
+  hasFailedItem = false;
   #cancellation: CancelledError | undefined;
 
   constructor(
@@ -49,6 +55,11 @@ export class Scope implements Place {
     owner: Scope | undefined = parent?.owner,
   ) {
     this.owner = owner ?? this;
+    this.inherited = parent?.cancellation;
+  }
+
+  get isInFailedMap(): boolean {
+    return this.hasFailedItem || !!this.parent?.isInFailedMap;
   }
 
   get cancellation(): CancelledError | undefined {
@@ -118,13 +129,17 @@ export class Scopes {
     return [...this.#shields].some(({ owner }) => owner === handler);
   }
 
+  /** Returns the cancellation that stops the code of a scope under `stopOnCancel`, if any. */
+  stopOf(scope: Scope): CancelledError | undefined {
+    if (!this.#execution.workflow.options.stopOnCancel) return undefined;
+    return scope.cancellation ?? (scope.isShielded ? undefined : this.main.cancellation);
+  }
+
   /** Returns the cancellation for which `stopOnCancel` refuses the caller's next call, if any. */
   refusal(): CancelledError | undefined {
     const execution = this.#execution;
-    const { workflow, turn } = execution;
-    if (!workflow.options.stopOnCancel) return undefined;
-    const scope = this.current;
-    const error = scope.cancellation ?? (scope.isShielded ? undefined : this.main.cancellation);
+    const { turn } = execution;
+    const error = this.stopOf(this.current);
     if (!error) return undefined;
     // A run that has gone on before a deploy added the option replays as it ran.
     if (this.#stop?.turn !== turn) {
@@ -182,17 +197,35 @@ export class Scopes {
     if (!this.#execution.mayAct()) return result.promise;
     const outer = this.current;
     const earlier = outer.cancellation;
+    // One cancellation reaches a scope again when it ends a race, or the workflow of a handler.
+    const isCleanup = !!this.stopOf(outer) || earlier !== outer.inherited;
     const scope = new Scope(this.#execution, undefined, true, outer.owner);
     this.#shields.add(scope);
     places
       .run(scope, async () => code())
-      .then((value) => {
-        if (outer.cancellation === earlier) return value;
-        throw outer.cancellation;
-      })
+      .then(
+        (value) => {
+          if (outer.cancellation === earlier) return value;
+          if (isCleanup && this.#execution.patched(SHIELD_PATCH)) return value;
+          throw outer.cancellation;
+        },
+        (error) => {
+          this.#checkScope(error);
+          throw error;
+        },
+      )
       .finally(() => this.#shields.delete(scope))
       .then(result.resolve, result.reject);
     return result.promise;
+  }
+
+  /** Warns if the function of a shield has met a refusal, which belongs to the code around it. */
+  #checkScope(error: unknown): void {
+    if (this.#stop?.turn !== this.#execution.turn || !isCancellation(error)) return;
+    const text = () =>
+      "has a ctx.shield whose function was cancelled; if a queue or a limiter runs its work, wrap" +
+      " each job in AsyncResource.bind";
+    warnOnce(this.#execution, "cancelled shield", text);
   }
 
   /** Settles as the first of the promises does, and cancels what `begin` still has pending then. */
@@ -232,6 +265,7 @@ export class Scopes {
         next = items.length;
         result.reject(error);
         const isFirst = scope.cancellation === earlier;
+        scope.hasFailedItem ||= isFirst;
         if (isFirst && this.#execution.mayAct()) scope.cancel("another item of ctx.map has failed");
       }
     };
