@@ -65,7 +65,7 @@ test("the types are the same for import and require, under each module resolutio
 const underFakes = (load: (name: string) => string) => `
   test("a run with heartbeats, a stream and an unhandled rejection", async () => {
     const { stream, workflow } = ${load("fusee")};
-    const { TestEngine } = ${load("fusee/testing")};
+    const { simulate, TestEngine } = ${load("fusee/testing")};
     const lines = stream("lines");
     const job = workflow("job", (ctx) => {
       Promise.reject(new Error("left alone"));
@@ -78,6 +78,11 @@ const underFakes = (load: (name: string) => string) => `
     const engine = await TestEngine.open({ workflows: [job] });
     expect((await engine.run(job, "a")).at.getTime()).toBe(5);
     await engine.close();
+    const simulation = simulate({ workflows: [job] }, (sim) => {
+      sim.stub("get", (missing) => expect(missing).toBeGreaterThan(0));
+      return sim.start(job, "a");
+    });
+    await expect(simulation).rejects.toThrow(/value must be/);
   }, 60000);`;
 
 test("Jest runs workflows with its defaults and under its fake timers", async () => {

@@ -132,7 +132,13 @@ export class Trial implements Transport, Tester {
   }
 }
 
+/** A matcher throws a plain error for a value of the wrong type, so only its first frame tells. */
+const MATCHER_FRAME = /node_modules[\\/](@?vitest|chai|expect|jest-matcher-utils)[\\/]/;
+
 /** Knows the errors of `node:assert`, Chai, Vitest and Jest. */
 function isAssertion(error: unknown): boolean {
-  return Object(error).name === "AssertionError" || "matcherResult" in Object(error);
+  const { name, message, stack } = Object(error);
+  if (name === "AssertionError" || "matcherResult" in Object(error)) return true;
+  const [frame = ""] = /^ +at .*/m.exec(String(stack)) ?? [];
+  return MATCHER_FRAME.test(frame) || String(message).includes("Matcher error");
 }
