@@ -5,15 +5,17 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"os"
 	"time"
 
+	"fusee.invalid/fusee/internal/bridge"
 	"fusee.invalid/fusee/internal/wire"
 )
 
 // Config has the options of [Open].
 type Config struct {
-	// Dir is a directory, ":memory:" or the URL of a server. The default comes from the file
-	// fusee.toml and the FUSEE_* variables.
+	// Dir is a directory, ":memory:" or the URL of a server. Without Dir and File, the engine reads
+	// the file fusee.toml and the FUSEE_* variables.
 	Dir string
 	// Workflows has every version that an open run needs. Leave it empty for the client of a server.
 	Workflows []Definition
@@ -69,6 +71,11 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	}
 	if config.TurnTimeout != 0 && config.TurnTimeout < watchTick {
 		return nil, errorf(ErrConfig, "TurnTimeout must be at least %v, not %v", watchTick, config.TurnTimeout)
+	}
+	ignoresVariables := config.Dir != "" && config.Dir != ":memory:" && config.File == "" && ctx.Value(bridge.TestKey{}) == nil
+	if ignoresVariables && os.Getenv("FUSEE_ENCRYPTION_KEY_FILE") != "" && open.Settings["encryption_key_file"] == nil {
+		return nil, errorf(ErrConfig, "with Dir, the engine would ignore FUSEE_ENCRYPTION_KEY_FILE and store plain text;"+
+			" use FUSEE_DIR instead of Dir, or put encryption_key_file into Settings")
 	}
 	open.Features = []string{"batches", "loaded_max", "plain_values", "read", "run_calls"}
 	s, err := openSession(ctx, config, open, nil)

@@ -125,17 +125,23 @@ func TestOpenSaysWhatIsWrong(t *testing.T) {
 	older := `echo '{"type":"hello","protocol":1,"version":"0.3.0"}'; read line`
 	bad := fusee.Workflow[private, int]("bad").Define(func(*fusee.Context, private) (int, error) { return 0, nil })
 	for want, config := range map[string]fusee.Config{
-		"make bundle":      {Command: []string{filepath.Join(t.TempDir(), "fusee")}},
-		"of Fusee 0.3.0":   {Command: []string{"sh", "-c", older}},
-		"last words":       {Command: []string{"sh", "-c", "echo last words >&2"}},
-		"no_such_setting":  {Settings: map[string]any{"no_such_setting": 1}},
-		"unexported field": {Workflows: []fusee.Definition{bad}},
+		"make bundle":          {Command: []string{filepath.Join(t.TempDir(), "fusee")}},
+		"of Fusee 0.3.0":       {Command: []string{"sh", "-c", older}},
+		"last words":           {Command: []string{"sh", "-c", "echo last words >&2"}},
+		"no_such_setting":      {Settings: map[string]any{"no_such_setting": 1}},
+		"must not be negative": {Workflows: []fusee.Definition{Counter.Define(counter, fusee.WorkflowOptions{Retention: -1})}},
+		"unexported field":     {Workflows: []fusee.Definition{bad}},
 	} {
 		config.Dir, config.HostLog = ":memory:", io.Discard
 		_, err := fusee.Open(t.Context(), config)
 		is(t, err, fusee.ErrEngine)
 		contains(t, err, want)
 	}
+}
+
+func TestAKeyThatWouldBeIgnoredIsRefused(t *testing.T) {
+	t.Setenv("FUSEE_ENCRYPTION_KEY_FILE", "keys")
+	contains(t, errorOf(fusee.Open(t.Context(), fusee.Config{Dir: t.TempDir()})), "plain text")
 }
 
 // The conformance suite has the replicas of a group.

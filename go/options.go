@@ -37,8 +37,8 @@ type Retry struct {
 
 // Values for the fields of [Retry] whose zero means the default.
 const (
-	Unlimited = -1
-	NoJitter  = -1.0
+	Unlimited int     = -1
+	NoJitter  float64 = -1
 )
 
 // A Limit bounds the attempts of all steps that name it.

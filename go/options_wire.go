@@ -92,6 +92,10 @@ func assignParts(to, from reflect.Value) error {
 				continue
 			}
 			name := from.Type().Field(i).Name
+			// The time until a deadline may be negative, and then counts as zero.
+			if d, _ := from.Field(i).Interface().(time.Duration); d < 0 && name != "Delay" && name != "Timeout" {
+				return fmt.Errorf("%s is %v, but must not be negative", name, d)
+			}
 			if field := to.FieldByName(name); field.IsValid() {
 				if err := assign(field, from.Field(i)); err != nil {
 					return fmt.Errorf("%s %w", name, err)
