@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os/exec"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,21 +16,26 @@ import (
 )
 
 const (
-	heartbeatGap = 20 * time.Millisecond
-	signalGrace  = time.Second
+	heartbeatGap  = 20 * time.Millisecond
+	signalGrace   = time.Second
+	deadlineSlack = 5 * time.Millisecond
 	// A longer step gains nothing from an early turn, and this clock may have left the engine's.
 	earlyMax      = 100 * time.Millisecond
 	earlyBytesMax = 1 << 20
 )
 
+// signalCodes are the exit codes after any unhandled signal, and after SIGHUP, SIGINT, SIGKILL and SIGTERM.
+var signalCodes = []int{-1, 129, 130, 137, 143}
+
 // An attempt is one call of a step's function.
 type attempt struct {
-	session *session
-	message *wire.HostMessage
-	run     *execution // It is nil on a step worker.
-	turns   int        // The run's turns before the attempt. Another withdraws the offer of an early turn.
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
+	session  *session
+	message  *wire.HostMessage
+	run      *execution // It is nil on a step worker.
+	turns    int        // The run's turns before the attempt. Another withdraws the offer of an early turn.
+	ctx      context.Context
+	deadline time.Time
+	cancel   context.CancelCauseFunc
 
 	isClosing, hasSeenClosing atomic.Bool
 
@@ -92,7 +98,8 @@ func (a *attempt) call(code stepCode) {
 	}()
 	ctx := a.ctx
 	if m.Timeout > 0 && m.Timeout < (Forever/2).Seconds() {
-		ctx = withDeadline{ctx, began.Add(time.Duration(m.Timeout * float64(time.Second)))}
+		a.deadline = began.Add(time.Duration(m.Timeout * float64(time.Second)))
+		ctx = withDeadline{ctx, a.deadline}
 	}
 	if s.config.Propagator != nil && len(m.Trace) > 0 {
 		ctx = s.config.Propagator.Extract(ctx, m.Trace)
@@ -142,9 +149,12 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 
 // hasGivenUp reports whether an error is only the result of a request to stop, or of a shutdown.
 func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
+	if !a.deadline.IsZero() && time.Until(a.deadline) < deadlineSlack {
+		_ = pause(a.ctx, signalGrace) // A library has kept the deadline, and the host is about to as well.
+	}
 	if a.ctx.Err() == nil {
 		var exit *exec.ExitError
-		if !errors.As(err, &exit) || exit.ExitCode() >= 0 {
+		if !errors.As(err, &exit) || !slices.Contains(signalCodes, exit.ExitCode()) {
 			return false
 		}
 		// A signal to the process group ends a step's child before the program can close its engine.
@@ -185,6 +195,9 @@ func (a *attempt) outcomeOfPanic(recovered any) *wire.FinishMessage {
 func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 	s, m := a.session, a.message
 	isUndisturbed := a.ctx.Err() == nil && !a.isClosing.Load() && took < earlyMax
+	if a.run == nil && a.ctx.Err() != nil && a.isClosing.Load() { // An engine drops this outcome itself.
+		finish = &wire.FinishMessage{Stopped: true}
+	}
 	a.cancel(nil)
 	a.writeLock.Lock()
 	a.mu.Lock()

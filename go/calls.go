@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -51,7 +52,11 @@ func (c *hostCalls) ask(ctx context.Context, question bridge.Question) (*wire.Ho
 		answer = <-answers
 	}
 	status, _ := strconv.Atoi(string(answer.Status)) // That of a page is a text, and no error.
-	return answer, errorOfAnswer(status, answer.Body)
+	err := errorOfAnswer(status, answer.Body)
+	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok && a.session == s && errors.Is(err, ErrEngineStopped) {
+		a.hasSeenClosing.Store(true) // The step must run again, whatever it makes of this error.
+	}
+	return answer, err
 }
 
 func (c *hostCalls) askForBody(ctx context.Context, question bridge.Question) (json.RawMessage, error) {

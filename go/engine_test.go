@@ -62,7 +62,7 @@ func TestStepsSurviveACloseAndTheDeathOfTheHost(t *testing.T) {
 			<-closing
 		case name == "killed" && progress == "":
 			<-closing
-			return "", errors.Join(fusee.Heartbeat(ctx, "again"), exec.Command("sh", "-c", "kill $$").Run())
+			return "", errors.Join(fusee.Heartbeat(ctx, "again"), exec.Command("sh", "-c", "exit 143").Run())
 		case name == "resumes" && progress == "":
 			for !fusee.Closing(ctx) {
 				time.Sleep(time.Millisecond)
@@ -99,6 +99,34 @@ func TestStepsSurviveACloseAndTheDeathOfTheHost(t *testing.T) {
 
 	close(mayEnd)
 	returns(t, Script.Get(open(t, config), t.Name()), "[drains resumeshalf stops killedagain]")
+}
+
+func TestStepsThatADeadlineOrACloseDisturbs(t *testing.T) {
+	t.Parallel()
+	config := newConfig()
+	config.Dir = t.TempDir()
+	first := open(t, config)
+	is(t, errorOf(start(t, first, func(ctx *fusee.Context, _ int) (string, error) {
+		return fusee.Step(ctx, "socket", func(ctx context.Context, _ none) (string, error) {
+			deadline, _ := ctx.Deadline()
+			time.Sleep(time.Until(deadline) - 4*time.Millisecond)
+			return "", os.ErrDeadlineExceeded
+		}, none{}, fusee.StepOptions{Timeout: 100 * time.Millisecond})
+	}).Result(t.Context())), fusee.ErrStepTimeout)
+
+	begun := make(chan none)
+	start(t, first, func(ctx *fusee.Context, _ int) (string, error) {
+		return fusee.Step(ctx, "notify", func(ctx context.Context, _ none) (string, error) {
+			close(begun)
+			for errorOf(first.Count(ctx, "")) == nil {
+			}
+			return "", errors.New("cannot notify")
+		}, none{})
+	})
+	<-begun
+	ok(t, first.Close())
+	scripts.Store(t.Name(), func(ctx *fusee.Context, _ int) (string, error) { return "again", mark(ctx, "notify") })
+	returns(t, Script.Get(open(t, config), t.Name()), "again")
 }
 
 func TestAProgramFindsTheBundleAndASignalEndsBoth(t *testing.T) {
@@ -166,19 +194,30 @@ func TestAWorkerAClientAndAStepWorkerEncrypt(t *testing.T) {
 	fail := func(context.Context, none) (none, error) { return none{}, fmt.Errorf("bank: %w", &declined{51}) }
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
+	slow := fusee.RemoteStep[string, string]{Pool: "go", Name: "slow"}
+	partial := func(ctx context.Context, _ string) (string, error) {
+		stop()
+		<-ctx.Done()
+		return "partial", nil
+	}
+	next, stopNext := context.WithCancel(t.Context())
+	defer stopNext()
 	ended := make(chan error, 1)
 	go func() {
-		steps := []fusee.StepDefinition{remote.Define(echo), failing.Define(fail)}
-		ended <- fusee.Work(ctx, fusee.WorkerConfig{URLs: []string{"http://" + address}, Steps: steps, KeyFile: keys})
+		steps := []fusee.StepDefinition{remote.Define(echo), failing.Define(fail), slow.Define(partial)}
+		config := fusee.WorkerConfig{URLs: []string{"http://" + address}, Steps: steps, KeyFile: keys, Drain: time.Millisecond}
+		err := fusee.Work(ctx, config)
+		steps[2] = slow.Define(echo)
+		ended <- errors.Join(err, fusee.Work(next, config))
 	}()
 	returns(t, start(t, client, func(ctx *fusee.Context, _ int) (string, error) {
 		var found *declined
 		if _, err := failing.Call(ctx, none{}); !errors.As(err, &found) {
 			return "", err
 		}
-		return remote.Call(ctx, fmt.Sprint("classified ", found.Code))
+		return slow.Call(ctx, must(remote.Call(ctx, fmt.Sprint("classified ", found.Code))))
 	}), "classified 51")
-	stop()
+	stopNext()
 	ok(t, errors.Join(<-ended, client.Close(), worker.Close()))
 	stopServer()
 
