@@ -86,7 +86,8 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 }
 
 // Close waits for running steps, up to the setting "drain" (10 seconds), and ends the host. Open runs
-// go on at the next Open, or on another replica or worker. Close returns what [Engine.Err] does.
+// go on at the next Open, or on another replica or worker. Close kills a host that takes 30 seconds
+// longer than the steps, and returns what [Engine.Err] does.
 func (e *Engine) Close() error { return e.session.close("") }
 
 // Done is closed when the host has ended, by Close or otherwise.

@@ -18,6 +18,9 @@ import (
 // closeGrace is how long Close waits for goroutines after the host's end. Go cannot end one by force.
 const closeGrace = time.Second
 
+// exitTimeout is how long a closing host may take beyond the drain of its steps.
+var exitTimeout = 30 * time.Second
+
 // A session is the life of one host. Its goroutine reads the host's messages, and takes the turns.
 type session struct {
 	host       *host.Process
@@ -178,7 +181,7 @@ func (s *session) spawn(code func()) {
 func (s *session) close(drain string) error {
 	s.closing.Do(func() {
 		s.send(&wire.CloseMessage{Drain: drain})
-		<-s.done
+		s.awaitExit()
 		ended := make(chan struct{})
 		go func() {
 			s.goroutines.Wait()
@@ -191,6 +194,25 @@ func (s *session) close(drain string) error {
 		}
 	})
 	return s.err
+}
+
+// awaitExit waits for the end of a closing host. It kills one that neither drains a step nor exits.
+func (s *session) awaitExit() {
+	for idle := time.Duration(0); idle < exitTimeout; idle += watchTick {
+		select {
+		case <-s.done:
+			return
+		case <-time.After(watchTick):
+		}
+		for _, running := range s.attempts.Range {
+			if a := running.(*attempt); a.isClosing.Load() && a.ctx.Err() == nil {
+				idle = 0
+			}
+		}
+	}
+	s.logger.Error("fusee: the host does not close, so the SDK kills it")
+	s.host.Kill()
+	<-s.done
 }
 
 func (s *session) definitionOf(info Info) Definition {
