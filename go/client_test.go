@@ -45,7 +45,7 @@ func counter(ctx *fusee.Context, total int64) (int64, error) {
 	return total + int64(n), err
 }
 
-// lossyProxy drops the first answer to each POST, and ends each stream within its third event.
+// lossyProxy drops the first answer to each POST and DELETE, and ends each stream within its third event.
 func lossyProxy(t *testing.T, address string) string {
 	var seen sync.Map
 	proxy := &httputil.ReverseProxy{
@@ -54,6 +54,9 @@ func lossyProxy(t *testing.T, address string) string {
 		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ModifyResponse: func(answer *http.Response) error {
 			key := answer.Request.Header.Get("Idempotency-Key")
+			if answer.Request.Method == "DELETE" {
+				key = answer.Request.URL.Path
+			}
 			if _, isRepeat := seen.LoadOrStore(key, true); key != "" && !isRepeat {
 				return io.EOF
 			}
@@ -78,6 +81,16 @@ func TestClients(t *testing.T) {
 	t.Run("host", func(t *testing.T) { testClient(t, engine.Client) })
 	t.Run("http", func(t *testing.T) {
 		testClient(t, must(fusee.Connect(fusee.ClientConfig{URLs: []string{lossyProxy(t, address)}})))
+	})
+	t.Run("another server", func(t *testing.T) {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
+		defer server.Close()
+		client := must(fusee.Connect(fusee.ClientConfig{URLs: []string{server.URL}}))
+		contains(t, errorOf(Counter.Start(t.Context(), client, "a", 1)), "not from Fusee")
+		var last error
+		for _, last = range Items.Read(t.Context(), client.Get("a"), 0) {
+		}
+		contains(t, last, "not from Fusee")
 	})
 	t.Run("an outage", func(t *testing.T) {
 		try := func(retryFor time.Duration, urls ...string) error {

@@ -93,6 +93,9 @@ func (t *httpTransport) repeat(ctx context.Context, r request, consume func(io.R
 	for delay := 25 * time.Millisecond; ; delay = min(2*delay, backoffMax) {
 		index := t.current.Load()
 		status, err := t.try(ctx, t.bases[index]+r.target(wait), r, consume)
+		if r.method == "DELETE" && mayHaveArrived && errors.Is(err, ErrRunNotFound) {
+			return consume(strings.NewReader("{}")) // The earlier request has deleted it.
+		}
 		if status != 0 && (status < http.StatusBadGateway || status > http.StatusGatewayTimeout) {
 			return err
 		}
@@ -164,6 +167,9 @@ func (t *httpTransport) try(ctx context.Context, address string, r request, cons
 		}
 		return answer.StatusCode, errorOfAnswer(answer.StatusCode, body)
 	}
+	if kind := answer.Header.Get("Content-Type"); r.isStream && !strings.HasPrefix(kind, "text/event-stream") {
+		return answer.StatusCode, errorf(ErrEngine, "the answer of the type %q is not from Fusee", kind)
+	}
 	if err := consume(answer.Body); err != nil {
 		return 0, err
 	}
@@ -172,7 +178,7 @@ func (t *httpTransport) try(ctx context.Context, address string, r request, cons
 
 func (t *httpTransport) read(ctx context.Context, from wire.ReadMessage, yield func(wire.StreamEntry) bool) error {
 	r := newRequest("GET", nil, "runs", from.WorkflowID, "streams", from.Stream)
-	r.ordinal, r.waits = from.Ordinal, true
+	r.ordinal, r.waits, r.isStream = from.Ordinal, true, true
 	r.query = url.Values{"all_restarts": {"true"}, "after": {strconv.Itoa(from.After)}}
 	isOver, err := false, r.err
 	consume := func(answer io.Reader) error {

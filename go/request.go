@@ -42,6 +42,7 @@ type request struct {
 	withoutWorker bool
 	body          json.RawMessage
 	key           string // It makes a POST safe to repeat.
+	isStream      bool
 	lastEvent     string // Where a stream resumes.
 	trace         map[string]string
 	direct        bridge.Question // The same request as a message that costs a host less.

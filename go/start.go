@@ -103,6 +103,7 @@ func (w Workflow[I, O]) start(
 		r.direct = &wire.StartMessage{Workflow: string(w), WorkflowID: body.ID, Version: body.Version, Input: data}
 	}
 	answer, err := call[struct {
+		ID           string
 		Ordinal      int
 		Started      bool
 		InputDiffers bool `json:"input_differs"`
@@ -110,6 +111,9 @@ func (w Workflow[I, O]) start(
 	}](ctx, c, r)
 	if err != nil {
 		return nil, nil, err
+	}
+	if answer.ID == "" {
+		return nil, nil, errorf(ErrEngine, "the answer to the start names no run, so it is not from Fusee")
 	}
 	return &Run[O]{body.ID, answer.Ordinal, answer.Started, answer.InputDiffers, c}, answer.Result, nil
 }
