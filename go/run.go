@@ -13,6 +13,9 @@ import (
 )
 
 // A Run is the handle of a run, for callers outside workflow code.
+//
+// The handle of a start names one run. Results and messages follow it through continue-as-new, but
+// Describe, Journal, Retry, Reset and Delete do not; [Workflow.Get] reaches the newest run.
 type Run[O any] struct {
 	ID           string
 	Ordinal      int  // With 0, each call goes to the newest run of the ID. Set it to reach another.

@@ -42,7 +42,8 @@ type Entry[T any] struct {
 	codeVoidAfter *int
 }
 
-// Voids reports whether this entry is a restart that takes an item back.
+// Voids reports whether this entry is a restart that takes an item back. That is every earlier
+// item of its step, so do not use it for a step that resumes from a heartbeat.
 func (e Entry[T]) Voids(item Entry[T]) bool {
 	if !e.IsRestart || item.Offset >= e.Offset {
 		return false
