@@ -11,7 +11,9 @@ import shutil
 import subprocess
 import sys
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from pathlib import Path
+from time import perf_counter
 from typing import Any, NamedTuple
 
 from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit
@@ -29,18 +31,27 @@ class Load(NamedTuple):
     method: str
     runs: int
     steps: int
+    has_elapsed_row: bool = False
+    """Whether the elapsed time, which includes the SDK's share, has the same bound."""
+
+
+class Cost(NamedTuple):
+    """The times of one step."""
+
+    host_cpu_us: float
+    elapsed_us: float
 
 
 def _load(name: str, title: str, bound: float, aim: float, *work: Any) -> Load:
-    return Load(Gain(f"host_{name}", f"The host's CPU for {title}", bound, aim), *work)
+    return Load(Gain(f"host_{name}", title, bound, aim), *work)
 
 
 LOADS = (
     _load("one_step", "a run of one step", 1.3, 2, "count", 1_000, 1),
     _load("large", "a step with 10 KB each way", 2.5, 4, "edit", 100, 10),
-    _load("replay", "a step of a replay of 5,000", 2, 5, "replay", 1, 5_000),
-    _load("chain", "a step of a chain", CPU_FLOOR, 1.5, "count", 1, 1_000),
-    _load("ten_steps", "a step in runs of ten", CPU_FLOOR, 1.5, "count", 1_000, 10),
+    _load("replay", "a step of a replay of 5,000", 2, 5, "replay", 1, 5_000, True),
+    _load("chain", "a step of a chain", CPU_FLOOR, 1.5, "count", 1, 1_000, True),
+    _load("ten_steps", "a step in runs of ten", CPU_FLOOR, 1.5, "count", 1_000, 10, True),
 )
 ROUNDS, QUICK_ROUNDS = 7, 1
 QUICK_SIZE = 20
@@ -63,18 +74,17 @@ def build_reference(directory: Path) -> Path:
     return directory
 
 
-async def _round(ask: Ask, load: Load) -> float:
-    """Return the host's CPU time for one step, in µs."""
+async def _round(ask: Ask, load: Load) -> Cost:
     pid = await ask("prepare", load.method, load.steps)
-    before_us = process_cpu_us(pid)
+    before_us, began_s = process_cpu_us(pid), perf_counter()
     steps = await ask(load.method, load.runs, load.steps)
-    spent_us = process_cpu_us(pid) - before_us
+    spent_us, elapsed_s = process_cpu_us(pid) - before_us, perf_counter() - began_s
     if steps != load.runs * load.steps:
         raise BenchmarkError(f"of {load.runs * load.steps} steps, {steps} were reported")
-    return spent_us / (load.runs * load.steps)
+    return Cost(spent_us / steps, elapsed_s * 1e6 / steps)
 
 
-async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> list[float]:
+async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> list[Cost]:
     async with AsyncExitStack() as stack:
         sides: list[Ask] = []
         for number, tree in enumerate(trees):
@@ -82,11 +92,12 @@ async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> l
             data = place / f"{load.gain.name}-{number}"
             program = running(node("host", tree), dir=data, command=command)
             sides.append((await stack.enter_async_context(program)).ask)
-        found: list[list[float]] = [[] for _ in sides]
+        found: list[list[Cost]] = [[] for _ in sides]
         for number in range(rounds + 1):
             for side in (0, 1) if number % 2 else (1, 0):
                 found[side].append(await _round(sides[side], load))
-    return [p50(figures[1:]) for figures in found]  # The first round warms up.
+    # The first round warms up.
+    return [Cost(*map(p50, zip(*costs[1:], strict=True))) for costs in found]
 
 
 def measure(place: Path, *, is_quick: bool) -> list[Row]:
@@ -100,5 +111,10 @@ def measure(place: Path, *, is_quick: bool) -> list[Row]:
         load, rounds = (short, QUICK_ROUNDS) if is_quick else (full, ROUNDS)
         with progress(load.gain.name):
             current, baseline = asyncio.run(_compare(trees, place, load, rounds))
-        rows.append(load.gain.row(current, baseline, is_reference=True))
+        name, title = load.gain.name, load.gain.title
+        cpu = replace(load.gain, title=f"The host's CPU for {title}")
+        rows.append(cpu.row(current.host_cpu_us, baseline.host_cpu_us, is_reference=True))
+        if load.has_elapsed_row:
+            elapsed = replace(load.gain, name=f"{name}_elapsed", title=f"The time of {title}")
+            rows.append(elapsed.row(current.elapsed_us, baseline.elapsed_us, is_reference=True))
     return rows
