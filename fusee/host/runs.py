@@ -61,6 +61,8 @@ if TYPE_CHECKING:
 _MAIN = 0
 """The number of the workflow's own function among its handlers."""
 _UNBATCHED_MAX = 1000
+_SITES_MAX = 100
+"""A longer replay asks for no sites of steps, because stack traces would take most of its time."""
 _WAIT = OpKind.WAIT
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
 
@@ -75,6 +77,7 @@ class Runs:
         workflow_named: Callable[[str, str | None], Workflow[Any, Any]],
         *,
         has_batches: bool,
+        is_test: bool,
     ) -> None:
         self.pipe = pipe
         self.attempts = attempts
@@ -85,6 +88,7 @@ class Runs:
         self.by_program: dict[object, HostedRun] = {}
         self.first_turns = FirstTurns(pipe, self.numbers, self.codecs.value)
         self.has_batches = has_batches
+        self.is_test = is_test
         self.unbatched: dict[str, None] = {}
         """The keys of the latest runs for which the engine has not confirmed a batch."""
         self.on_load: Callable[[], None] = lambda: None
@@ -157,9 +161,16 @@ class HostedRun:
         self._batch: Batch | None = None
         """Set while the program has taken results that the engine has not delivered yet."""
         self._batch_size = RESULTS_MIN
-        self._may_batch = runs.has_batches and not (
-            runs.unbatched and activation.run_state.key in runs.unbatched
+        run, history = activation.run_state, activation.machine.history
+        # The engine clears `skips_inputs` when it repeats a replay, which then takes no short cuts.
+        self._may_batch = (
+            runs.has_batches
+            and (run.skips_inputs or runs.is_test)
+            and not (runs.unbatched and run.key in runs.unbatched)
         )
+        is_long = history is not None and history.position_last > _SITES_MAX
+        # A test must report a rare mismatch, which a second replay might not repeat.
+        self._omits_sites = is_long and self._may_batch and not runs.is_test
         self._last_id = self._batched_id = 0
         """The newest operation, and the latest one whose result may begin a batch."""
         self._has_handlers = False
@@ -423,8 +434,15 @@ class HostedRun:
         activation = self.activation
         machine = activation.machine
         is_replay, patches = machine.history is not None, self._patches.applied(activation)
-        now_us = self._now_us()
-        return outgoing.Turn(self._number, event, now_us, is_replay, patches, machine.has_enough)
+        return outgoing.Turn(
+            self._number,
+            event,
+            self._now_us(),
+            is_replay,
+            patches,
+            machine.has_enough,
+            is_replay and self._omits_sites,
+        )
 
     def offer_turn(self, operation: int, task: StepTask) -> Offer | None:
         """See `Runs.offer_turn`."""
@@ -473,6 +491,10 @@ class HostedRun:
             pass  # A call has contradicted the journal, and the engine holds the run.
         finally:
             self._is_applying = False
+        if self._omits_sites and not self._site:
+            machine = self.activation.machine
+            if machine.mismatch is not None and machine.history is not None:
+                self._reload()  # The message of the hold needs the site.
 
     def _apply_all(self, given: list[commands.AnyCommand]) -> None:
         for command in given:

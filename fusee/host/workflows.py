@@ -66,7 +66,8 @@ def define(pipe: Pipe, attempts: Attempts, opening: Open) -> tuple[Runs, list[Wo
         known = by_name.get(name) if version is None else by_version.get((name, version))
         return known or HostedWorkflow(runs, WorkflowFields(name, version or "1"))
 
-    runs = Runs(pipe, attempts, named, has_batches="batches" in opening.features)
+    is_test = opening.simulation is not None or opening.replay is not None
+    runs = Runs(pipe, attempts, named, has_batches="batches" in opening.features, is_test=is_test)
     workflows: list[Workflow[Any, Any]] = [
         HostedWorkflow(runs, fields, index if index in opening.checked else None)
         for index, fields in enumerate(opening.workflows or ())

@@ -90,7 +90,7 @@ class Run:
         self.ops, self.functions, self.handlers, self.tasks, self.commands = {}, {}, {}, [], []
 
     def do(self, kind, **fields):
-        if self.turn.get("replaying"):
+        if self.turn.get("replaying") and not (kind == "step" and self.turn.get("omit_sites")):
             fields["site"] = "app:1 in flow"
         given = {name: value for name, value in fields.items() if value is not ABSENT}
         self.commands.append({"type": kind, **given})

@@ -110,8 +110,11 @@ def test_an_event_that_the_journal_lacks_reaches_a_replay_in_its_place(program, 
     assert len(turns(program, "begin")) <= 2
 
 
-def test_changed_code_is_held_at_its_own_call_within_a_batch(open_host, tmp_path):
-    names = ["add"] * STEPS
+@pytest.mark.parametrize(("steps", "omits_sites"), [(STEPS, False), (2 * STEPS, True)])
+def test_changed_code_is_held_at_its_own_call_within_a_batch(
+    open_host, tmp_path, steps, omits_sites
+):
+    names = ["add"] * steps
 
     async def code(ctx):
         for name in names:
@@ -120,13 +123,29 @@ def test_changed_code_is_held_at_its_own_call_within_a_batch(open_host, tmp_path
 
     first = open_host([flow], dir=str(tmp_path))
     run_id = start(first, code)
-    wait_until(lambda: len(turns(first, "result")) == STEPS)
+    wait_until(lambda: len(turns(first, "result")) == steps)
     first.close()
     names[40] = "changed"
     second = open_host([flow], dir=str(tmp_path), features=["batches"])
     second.call("POST", f"/runs/{run_id}/signals/other")
 
     assert "position 41" in held(second, run_id)
+    assert "app:1 in flow" in held(second, run_id)
+    assert ("omit_sites" in turns(second, "begin")[0]) == omits_sites
+
+
+def test_a_query_of_a_long_finished_run_names_the_call_that_has_changed(program):
+    names = ["add"] * 2 * STEPS
+
+    async def code(ctx):
+        for name in names:
+            await ctx.step(name, add_one, 0)
+
+    program.result(run_id := start(program, code))
+    names[40] = "changed"
+    _, refusal = program.ask("call", method="POST", path=f"/runs/{run_id}/queries/any")
+
+    assert "app:1 in flow" in refusal["error"]["message"]
 
 
 class Together:

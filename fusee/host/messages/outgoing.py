@@ -55,6 +55,8 @@ class Turn(Message, tag="turn"):
     patches: list[str] | None = None
     """The patches that apply in this turn. Without the field, all do."""
     should_continue: bool = False
+    omit_sites: bool = False
+    """The steps of this replay need no `site`. After a mismatch, the host replays the run again."""
     next: list[Result] = []
     """With the feature `batches`: the events of further turns, which have the same fields."""
 

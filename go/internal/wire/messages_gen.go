@@ -26,6 +26,7 @@ type HostMessage struct {
 	Replaying      bool              `json:"replaying,omitzero"`
 	Patches        []string          `json:"patches,omitzero"`
 	ShouldContinue bool              `json:"should_continue,omitzero"`
+	OmitSites      bool              `json:"omit_sites,omitzero"`
 	Next           []Event           `json:"next,omitzero"`
 	Token          int               `json:"token,omitzero"`
 	ID             int               `json:"id,omitzero"`

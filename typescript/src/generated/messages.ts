@@ -99,6 +99,8 @@ export interface TurnMessage {
   /** The patches that apply in this turn. Without the field, all do. */
   patches?: string[];
   should_continue?: boolean;
+  /** The steps of this replay need no `site`. After a mismatch, the host replays the run again. */
+  omit_sites?: boolean;
   /** With the feature `batches`: the events of further turns, which have the same fields. */
   next?: ResultEvent[];
 }

@@ -355,7 +355,8 @@ export class Execution {
   /** Adds a command to the turn. */
   command(command: Command): void {
     if (!this.mayAct()) return;
-    if (this.turn.replaying) command.site = callSite();
+    const { replaying, omit_sites } = this.turn;
+    if (replaying && !(omit_sites && command.type === "step")) command.site = callSite();
     this.#commands?.push(command);
   }
 
