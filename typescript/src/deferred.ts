@@ -6,13 +6,20 @@ export interface Deferred<T> {
   reject(error: unknown): void;
 }
 
+const unhandled = new WeakSet<object>();
+
+/** Lets Node report the rejection of a deferred promise that nobody awaits. */
+export function leaveUnhandled(promise: Promise<unknown>): void {
+  unhandled.add(promise);
+}
+
 /** Returns a new deferred promise. Its rejection does not end the process if nobody awaits it. */
 export function deferred<T>(): Deferred<T> {
   const parts = {} as Deferred<T>;
   parts.promise = new Promise<T>((resolve, reject) => {
     parts.resolve = resolve;
     parts.reject = (error) => {
-      parts.promise.catch(() => {});
+      if (!unhandled.has(parts.promise)) parts.promise.catch(() => {});
       reject(error);
     };
   });

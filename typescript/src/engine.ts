@@ -63,6 +63,11 @@ export async function openSession(options: EngineOptions, more: object = {}): Pr
   return session;
 }
 
+/** Lets a supervisor restart a program that runs out of work because its host has died. */
+function failProcess(): void {
+  process.exitCode ??= 1;
+}
+
 export class Engine extends Client {
   readonly #session: Session;
   #isClosing = false;
@@ -71,8 +76,11 @@ export class Engine extends Client {
   protected constructor(session: Session, { handleSignals = true }: EngineOptions) {
     super(session.calls);
     this.#session = session;
+    process.off("beforeExit", failProcess);
     session.stopped.promise.catch(({ message }) => {
-      if (!this.#isWatched) console.error(`fusee: no run goes on, because ${message}`);
+      if (this.#isWatched) return;
+      console.error(`fusee: no run goes on, because ${message}`);
+      if (!this.#isClosing) process.off("beforeExit", failProcess).on("beforeExit", failProcess);
     });
     if (!handleSignals) return;
     const release = drainOnSignal(() => {
@@ -90,6 +98,7 @@ export class Engine extends Client {
   /** Resolves when the engine has closed. Rejects with `EngineStopped` if its host has died. */
   get stopped(): Promise<void> {
     this.#isWatched = true;
+    process.off("beforeExit", failProcess);
     return this.#session.stopped.promise;
   }
 
@@ -103,6 +112,7 @@ export class Engine extends Client {
     if (drain !== undefined) durationOf(drain, "drain");
     if (!this.#isClosing) this.#session.host.send({ type: "close", drain });
     this.#isClosing = true;
+    process.off("beforeExit", failProcess);
     // Its calls and `stopped` report the host's death, but only this call knows of a bad `drain`.
     await this.#session.stopped.promise.catch(({ cause }) => {
       if (drain !== undefined && cause?.name === "ValueError") throw cause;

@@ -96,7 +96,7 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     }
   };
   const prototype = Object.getPrototypeOf(value);
-  const builtin = prototype === Object.prototype || !prototype ? "Object" : builtinOf(prototype);
+  const builtin = prototype === Object.prototype ? "Object" : kindOf(prototype);
   if (builtin === "Object") {
     if (Object.getOwnPropertySymbols(value).some((key) => isEnumerable(value, key))) {
       throw new Refusal("it has a symbol as a key; use a string");
@@ -138,6 +138,21 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
   if (types.isPromise(value)) throw new Refusal("it is a Promise; await it first");
   const name = prototype.constructor?.name || "a class";
   throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
+}
+
+let hasWarnedOfPrototype = false;
+
+/** An object without a prototype gets no tag, because other languages read it as plain JSON. */
+function kindOf(prototype: object | null): string | undefined {
+  if (prototype) return builtinOf(prototype);
+  if (!hasWarnedOfPrototype) {
+    hasWarnedOfPrototype = true;
+    console.warn(
+      "fusee: an object without a prototype, as from Object.groupBy, comes back as an ordinary object," +
+        ' which inherits keys such as "constructor"; pass a Map, or { ...object } if that does no harm',
+    );
+  }
+  return "Object";
 }
 
 function isEnumerable(value: object, key: symbol): boolean {

@@ -12,7 +12,7 @@ const [go, paid, pay] = [signal("go"), signal<number>("paid"), update<void, unkn
 test("a handler's shield delays the workflow's end only if the run had no stopOnCancel", async (t) => {
   const dir = temporaryDirectory(t);
   const names = ["never", "added", "always"];
-  const open = (...options: (true | undefined)[]) => {
+  const open = (...options: (false | undefined)[]) => {
     const workflows = names.map((name, index) =>
       workflow(
         name,
@@ -25,7 +25,7 @@ test("a handler's shield delays the workflow's end only if the run had no stopOn
     );
     return Promise.all([Engine.open({ dir, workflows }), workflows]);
   };
-  let [engine, workflows] = await open(undefined, undefined, true);
+  let [engine, workflows] = await open(undefined, undefined, false);
   t.after(() => engine.close());
   for (const one of workflows) {
     const run = await engine.start(one, one.name);
@@ -35,7 +35,7 @@ test("a handler's shield delays the workflow's end only if the run had no stopOn
   }
   await engine.close();
 
-  [engine] = await open(undefined, true, true);
+  [engine] = await open(undefined, false, false);
   const outcomes = names.map(async (name) => {
     const run = engine.get(name);
     await run.signal(paid, 5);

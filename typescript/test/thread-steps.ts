@@ -34,7 +34,18 @@ function spinUntil(isDone: () => boolean): void {
   while (!isDone()) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2);
 }
 
+let trap: "unset" | "set" | "sprung" = "unset";
+
 const actions = {
+  leaveTimer() {
+    trap = "set";
+    setInterval(() => trap === "sprung" && JSON.parse("{"), 1);
+  },
+  meetTimer({ attempt }: StepContext) {
+    if (trap === "unset") return attempt;
+    trap = "sprung";
+    return new Promise(() => {});
+  },
   thread: () => threadId,
   report: (s: StepContext) => report(s.key),
   declined() {

@@ -56,6 +56,14 @@ test("steps in threads", async (t) => {
       assert.deepEqual([ids.size, ids.has(0)], [1, false]);
     });
 
+    await t.test(
+      `${where} does not count an attempt that an earlier step's error ends`,
+      async () => {
+        await run("leaveTimer");
+        assert.equal(await run("meetTimer"), 1);
+      },
+    );
+
     await t.test(`${where} gets errors with their class and their meaning`, async () => {
       const options = { retry: SLOW_RETRY };
       const declined = await causeOf(run("declined", options));

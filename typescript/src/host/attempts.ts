@@ -79,8 +79,12 @@ export class Attempts {
     };
     const tookMs = now() - clock;
     const isUndisturbed = !attempt.isStopped && !attempt.isClosing && tookMs < EARLY_MS_MAX;
-    if (early === undefined || fields.value === undefined || !isUndisturbed) finish();
-    else take(fields.value, early + Math.floor(tookMs * 1000), finish);
+    if (early === undefined || fields.value === undefined || !isUndisturbed) {
+      if (attempt.isStopped && "value" in outcome) code.onLateReturn?.(message.name);
+      finish();
+    } else {
+      take(fields.value, early + Math.floor(tookMs * 1000), finish);
+    }
   }
 
   #heartbeat(token: number, details: unknown): void {

@@ -452,7 +452,10 @@ export class Context<Input = never> {
     return externalRun(this.#execution, id);
   }
 
-  /** Lets a function finish even if the run is cancelled meanwhile, and only then throws `CancelledError`. */
+  /**
+   * Lets a function finish even if the run is cancelled meanwhile. With `stopOnCancel: true`, the next
+   * operation then throws `CancelledError`. Otherwise this call does, in place of its result.
+   */
   shield<Output>(code: () => Promise<Output>): Promise<Output> {
     return this.#execution.scopes.shield(code);
   }

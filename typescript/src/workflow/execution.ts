@@ -24,6 +24,7 @@ import { Schemas } from "./schemas.js";
 import { idleWait, Scopes, type Wait } from "./scopes.js";
 import { atCallSite, callSite } from "./site.js";
 import { type StepCode, StepCodes } from "./steps.js";
+import { UnawaitedFailures } from "./unawaited.js";
 
 export type { StepCode };
 
@@ -93,6 +94,8 @@ export class Execution {
   #hold: string | undefined;
   /** The time that predicates get in the open turn, once one has asked. */
   #predicateTime: number | undefined;
+  /** Present once a step has failed. */
+  #failures: UnawaitedFailures | undefined;
   #lastId = 0;
   #isReadOnly = false;
   #isDead = false;
@@ -137,6 +140,7 @@ export class Execution {
     return isolated<Answer>(
       (end) => this.#asyncContext.runInAsyncScope(this.#runCode, this, commands, event, end),
       (unhandled) => {
+        this.#failures?.endTurn(unhandled);
         // A library such as Node's streams may take several ticks, and call `ctx` after the rest.
         const goesOn = !this.#isAtRest && !this.#isDead;
         if (!goesOn) this.#endTurn(commands);
@@ -185,8 +189,9 @@ export class Execution {
     warnOnce(this, "stuck", text);
   }
 
-  /** Warns of branches that the workflow's end leaves waiting. */
+  /** Warns of the failures and the waiting branches that the workflow's end drops. */
   #checkDropped(end: Command): void {
+    if (end.type === "return" || end.type === "continue") this.#failures?.report(this);
     if (end.type !== "return" && (end.type !== "fail" || end.hold)) return;
     if (![...this.#main.waits].some(({ type }) => type === "sleep" || type === "wait")) return;
     const text = () =>
@@ -275,6 +280,10 @@ export class Execution {
       if (event.error) throw errorOf(event.error);
       wait?.resolve(event.timed_out ? TIMED_OUT : decode(event.value ?? null));
     } catch (error) {
+      if (wait?.type === "step") {
+        this.#failures ??= new UnawaitedFailures();
+        this.#failures.add(wait.promise, error);
+      }
       wait?.reject(error);
     }
   }
@@ -303,6 +312,13 @@ export class Execution {
   patched(name: string, retired?: true): boolean {
     const value = this.turn.patches?.includes(name) ?? true;
     this.command({ type: "patched", name, value, retired });
+    return value;
+  }
+
+  /** Like `patched`, but also records the time, because a replay lists a patch only if a call follows it. */
+  patchedAlone(name: string): boolean {
+    const value = this.patched(name);
+    if (value) this.now();
     return value;
   }
 
@@ -403,16 +419,32 @@ export class Execution {
     const { cancel } = wait;
     wait.id = id;
     wait.type = command.type;
-    if (this.#main.cancellation || this.scopes.current.isInFailedMap)
+    if (this.#main.cancellation || this.scopes.current.isInFailedMap) {
       wait.isCleanup = CLEANUP_TYPES.includes(command.type);
+      this.scopes.cleanups++;
+    }
     wait.cancel = (error, reason) => {
       if (!this.#operations.has(id) || !this.mayAct()) return;
       this.command({ type: "cancel", id, reason: reason?.toWellFormed() });
+      this.#watchCancelled(id);
       cancel(error);
     };
     this.#operations.set(id, wait);
     if (code) this.steps.add(id, code);
     return wait;
+  }
+
+  /** Warns if the function of a cancelled step succeeds after cleanup has begun. */
+  #watchCancelled(id: number): void {
+    const code = this.steps.get(id);
+    if (!code) return;
+    const { cleanups } = this.scopes;
+    code.onLateReturn = (name) => {
+      const text = () =>
+        `has begun its cleanup while the cancelled step ${name} still ran, and that step has now` +
+        " succeeded; put a step that cleanup must undo into ctx.shield, or let it throw when s.signal aborts";
+      if (this.scopes.cleanups > cleanups) warnOnce(this, "early cleanup", text);
+    };
   }
 
   /** Waits until a predicate holds. `timerOf` may begin an operation that ends it with `false`. */

@@ -102,6 +102,12 @@ export class Handlers {
     this.#kinds.delete(scope);
     const end: Command = { type: "handled", handler, ...outcome };
     const execution = this.#execution;
+    if (scope.cancellation && scope.waits.size > 0) {
+      const text = () =>
+        `ends the cancelled handler of ${name} while one of its branches still cleans up, and does not` +
+        " wait for that branch; put the cleanup into ctx.shield";
+      warnOnce(execution, "cleanup of a handler", text);
+    }
     if (execution.hasEnded && execution.scopes.shieldsHandler(scope) && this.followProtocol()) {
       this.#delayedEnds.set(scope, end);
     } else {
@@ -156,8 +162,7 @@ export class Handlers {
     if (this.#hasOrderPatch || (begin.format_level ?? 0) < ORDER_LEVEL) return false;
     const hasOption = workflow.options.stopOnCancel !== undefined;
     if (hasOption && !turn.patches?.includes(ORDER_PATCH)) return true;
-    this.#hasOrderPatch = execution.patched(ORDER_PATCH);
-    if (this.#hasOrderPatch) execution.now(); // A replay lists a patch only if a call follows it.
+    this.#hasOrderPatch = execution.patchedAlone(ORDER_PATCH);
     return false;
   }
 

@@ -8,6 +8,11 @@ import { encode } from "../values.js";
 import { inputOf, mapped, nothing, textOf } from "./calls.js";
 import type { ChildOptions } from "./context.js";
 import type { Execution } from "./execution.js";
+import { warnOnce } from "./log.js";
+import { onAwait } from "./unawaited.js";
+
+/** The patch that marks where a race has left the child of its winner running. */
+const WINNER_PATCH = "fusee-winner";
 
 /** Another run, as workflow code sees it. */
 export interface ExternalRun {
@@ -47,9 +52,29 @@ export function startChild<Output>(
     },
     signal,
   );
-  // A child that was refused has no operation, and its calls fail as it has.
-  const perform = (command: Operation) =>
-    wait.id === undefined ? mapped(wait.promise, nothing) : begin(execution, command);
+  let newestCall: number | undefined;
+  const perform = (command: Operation) => {
+    // A child that was refused has no operation, and its calls fail as it has.
+    const call = wait.id === undefined ? wait : execution.operation(command);
+    newestCall = call.id;
+    return mapped(call.promise, nothing);
+  };
+  if (execution.scopes.current.parent) {
+    // A branch that still awaits the child's result has lost.
+    onAwait(wait.promise, () => delete wait.outlivesRace);
+    wait.outlivesRace = () => {
+      const { event } = execution.turn;
+      const hasWon = event.type === "result" && event.id === newestCall;
+      if (hasWon && execution.workflow.options.stopOnCancel)
+        return execution.patchedAlone(WINNER_PATCH);
+      const text = () =>
+        `has a ctx.race that cancels the child ${id}, whose result no branch awaits; if the child` +
+        " must go on, start it before the race";
+      const mayBeWanted = !execution.isPending(newestCall) && options.onCancel !== "abandon";
+      if (mayBeWanted) warnOnce(execution, "child of a race", text);
+      return false;
+    };
+  }
   const child = { child: wait.id as number };
   return Object.assign(wait.promise as Promise<Output>, {
     id,

@@ -10,10 +10,11 @@ import { atCallSite } from "./site.js";
 
 /** The patch that marks where `stopOnCancel` has refused a call. */
 const STOP_PATCH = "fusee-stop";
-/** The patch that marks where a shield has returned although its cancellation has come again. */
+/** The patch that marks where a shield has returned although a cancellation has come meanwhile. */
 const SHIELD_PATCH = "fusee-shield";
 /** A journal has at most this many operations, so more refusals in one turn come from a loop. */
 const REFUSALS_MAX = 100_000;
+const LOST_RACE = "the operation has lost a race";
 
 /** Something that code awaits, and that a cancellation can end. */
 export interface Wait extends Deferred<unknown> {
@@ -23,6 +24,8 @@ export interface Wait extends Deferred<unknown> {
   type?: string;
   /** Whether it began after its cancellation, and the run's end should wait for it. */
   isCleanup?: boolean;
+  /** Called when its race has a winner. Returns whether the race must not cancel it. */
+  outlivesRace?(): boolean;
   /** A child that is cancelled gets `reason`. Without one, the engine names the run that asks. */
   cancel(error: CancelledError, reason?: string): void;
 }
@@ -99,6 +102,8 @@ export class Scope implements Place {
  */
 export class Scopes {
   readonly main: Scope;
+  /** How often cancelled code has begun an operation or a shield. */
+  cleanups = 0;
   readonly #execution: Execution;
   /** The scopes of the running functions of `shield`. */
   readonly #shields = new Set<Scope>();
@@ -160,6 +165,7 @@ export class Scopes {
     if (execution.workflow.options.stopOnCancel !== undefined) return;
     const error = this.current.cancellation;
     if (!error) return;
+    this.cleanups++;
     const text = () =>
       `begins an operation${atCallSite()} in code that is cancelled (${error.message}); to stop` +
       " such work, give the workflow the option stopOnCancel: true and put its cleanup into" +
@@ -191,7 +197,7 @@ export class Scopes {
     return wait;
   }
 
-  /** Runs code in a scope that nothing cancels. A cancellation meanwhile is thrown after its end. */
+  /** Runs code in a scope that nothing cancels. A cancellation meanwhile takes effect after its end. */
   shield<T>(code: () => Promise<T>): Promise<T> {
     const result = deferred<T>();
     if (!this.#execution.mayAct()) return result.promise;
@@ -201,12 +207,17 @@ export class Scopes {
     const isCleanup = !!this.stopOf(outer) || earlier !== outer.inherited;
     const scope = new Scope(this.#execution, undefined, true, outer.owner);
     this.#shields.add(scope);
+    if (earlier) this.cleanups++;
     places
       .run(scope, async () => code())
       .then(
         (value) => {
           if (outer.cancellation === earlier) return value;
           if (isCleanup && this.#execution.patched(SHIELD_PATCH)) return value;
+          // The caller's next operation is refused, so the cancellation is not lost.
+          if (!isCleanup && this.stopOf(outer) && this.#execution.patchedAlone(SHIELD_PATCH))
+            return value;
+          if (value !== undefined) this.#warnOfDiscarded();
           throw outer.cancellation;
         },
         (error) => {
@@ -217,6 +228,23 @@ export class Scopes {
       .finally(() => this.#shields.delete(scope))
       .then(result.resolve, result.reject);
     return result.promise;
+  }
+
+  #warnOfDiscarded(): void {
+    const text = () =>
+      "discards the result of a ctx.shield for a cancellation, so its cleanup cannot use that result;" +
+      " give the workflow the option stopOnCancel: true, or assign the result inside the shield";
+    warnOnce(this.#execution, "discarded", text);
+  }
+
+  /** Warns if a race that nothing has cancelled fails with the cancellation of another one. */
+  #checkRace(scope: Scope, error: unknown): void {
+    if (scope.cancellation || !(error instanceof CancelledError) || error.message !== LOST_RACE)
+      return;
+    const text = () =>
+      "has a ctx.race that fails because another race has cancelled its work; begin shared work before" +
+      " both, and if a queue or a limiter runs it, wrap each job in AsyncResource.bind";
+    warnOnce(this.#execution, "cancelled race", text);
   }
 
   /** Warns if the function of a shield has met a refusal, which belongs to the code around it. */
@@ -233,10 +261,14 @@ export class Scopes {
     const result = deferred<unknown>();
     if (!this.#execution.mayAct()) return result.promise;
     const scope = new Scope(this.#execution, this.current);
-    places
-      .run(scope, async () => Promise.race(begin()))
-      .finally(() => scope.cancel("the operation has lost a race"))
-      .then(result.resolve, result.reject);
+    const first = places.run(scope, async () => Promise.race(begin()));
+    first.then(
+      () => {
+        for (const wait of scope.waits) if (wait.outlivesRace?.()) scope.waits.delete(wait);
+      },
+      (error) => this.#checkRace(scope, error),
+    );
+    first.finally(() => scope.cancel(LOST_RACE)).then(result.resolve, result.reject);
     return result.promise;
   }
 

@@ -10,6 +10,8 @@ export interface StepCode {
   (input: unknown, s: StepContext, stub?: StepCode): unknown;
   /** The schema that the function applies to its input. */
   schema?: Schema<unknown> | undefined;
+  /** Called if the function succeeds although it was asked to stop. */
+  onLateReturn?: (name: string) => void;
 }
 
 /**

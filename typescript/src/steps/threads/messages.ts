@@ -50,7 +50,11 @@ export type Ending =
   { type: "returned"; value: Json } | { type: "threw"; verdict: Verdict } | { type: "expired" };
 
 export type FromThread =
-  { type: "heartbeat"; details: Json | undefined } | { type: "write"; item: Item } | Ending;
+  | { type: "heartbeat"; details: Json | undefined }
+  | { type: "write"; item: Item }
+  /** The thread is about to die of an error that an earlier attempt has left behind. */
+  | { type: "lateError"; step: string }
+  | Ending;
 
 /** Returns the URL of the module that the option `thread` of a step names. */
 export function threadModule(thread: string | URL | undefined): string | undefined {

@@ -43,7 +43,11 @@ export function callStep(step: AnyStep, input: unknown, s: StepContext): unknown
 interface Task {
   job: Job;
   attempt: Attempt;
-  ending: Deferred<Ending>;
+  /** Resolves without a value if the attempt must begin again in another thread. */
+  ending: Deferred<Ending | undefined>;
+  hasWritten?: boolean;
+  /** The step whose late error ends the thread during this attempt. */
+  culprit?: string;
 }
 
 /**
@@ -90,6 +94,7 @@ export class ThreadPool {
     else this.#waiting.add(task);
     this.#dispatch();
     const ending = await task.ending.promise;
+    if (!ending) return this.run(module, step, input, attempt);
     if (ending.type === "expired") throw new Expired();
     if (ending.type === "threw") throw errorOfVerdict(ending.verdict);
     return decode(ending.value);
@@ -203,7 +208,11 @@ class StepThread {
         // A later attempt must not resume behind an item that is lost.
         task.attempt.takeHeartbeat(this.#writeError ? undefined : message.details);
         break;
+      case "lateError":
+        task.culprit = message.step;
+        break;
       case "write":
+        task.hasWritten = true;
         void this.#write(task, message.item);
         break;
       case "returned":
@@ -243,6 +252,14 @@ class StepThread {
     const cause = this.#crash;
     if (this.#task?.attempt.isStopped) {
       this.#task.ending.reject(new StepCancelled("the step's thread was terminated"));
+    } else if (this.#task?.culprit !== undefined) {
+      const text =
+        `a thread has died of an error that step ${this.#task.culprit} has thrown after its end;` +
+        " let that step await its timers and promises";
+      console.warn(`fusee: ${text}:`, cause);
+      // Only a new attempt tells the readers of a stream to drop the items so far.
+      if (this.#task.hasWritten) this.#task.ending.reject(new Error(text, { cause }));
+      else this.#task.ending.resolve(undefined);
     } else if (this.#task) {
       const how = cause === undefined ? `has exited with code ${code}` : `has died of ${cause}`;
       const text = `the thread of step ${this.#task.job.step} ${how}`;

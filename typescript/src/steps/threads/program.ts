@@ -1,5 +1,6 @@
 /** The program of a step thread: it loads the modules of steps, and calls their functions. */
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { StepCancelled } from "../../errors.js";
 import { check } from "../../schema.js";
@@ -25,6 +26,15 @@ let current: ThreadContext | undefined;
 
 const post = (message: FromThread): void => port.postMessage(message);
 
+/** The attempt from which a callback stems. */
+const origins = new AsyncLocalStorage<{ step: string; hasEnded: boolean }>();
+
+process.on("uncaughtExceptionMonitor", () => {
+  const origin = origins.getStore();
+  const isFatal = process.listenerCount("uncaughtException") === 0;
+  if (isFatal && origin?.hasEnded) post({ type: "lateError", step: origin.step });
+});
+
 async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
   let hasReturned = false;
   try {
@@ -49,7 +59,9 @@ port.on("message", async (message: ToThread) => {
   switch (message.type) {
     case "job": {
       current = new ThreadContext(message, state, post);
-      const ending = await endingOf(message, current);
+      const origin = { step: message.step, hasEnded: false };
+      const ending = await origins.run(origin, endingOf, message, current);
+      origin.hasEnded = true;
       current.end();
       current = undefined;
       return post(ending);

@@ -1,0 +1,65 @@
+/** Finds the operations whose promises workflow code never awaits. */
+
+import { leaveUnhandled } from "../deferred.js";
+import { failureOf } from "../failures.js";
+import { sharedInProcess } from "./async-context.js";
+import type { Execution } from "./execution.js";
+import { warnOnce } from "./log.js";
+
+const FAILURES_MAX = 100;
+const listeners = new WeakMap<object, () => void>();
+
+/** Both `await` and `then` read `constructor`. An own property would slow all of V8's promises. */
+const watching = Object.create(Promise.prototype, {
+  constructor: {
+    get(this: object) {
+      listeners.get(this)?.();
+      return Promise;
+    },
+  },
+});
+
+/** Calls `listener` when code awaits a promise from now on. The order of callbacks stays the same. */
+export function onAwait(promise: Promise<unknown>, listener: () => void): void {
+  listeners.set(promise, listener);
+  Object.setPrototypeOf(promise, watching);
+}
+
+/** Returns whether Node has reported a promise as unhandled, which rejections.ts records. */
+function wasUnhandled(promise: object): boolean {
+  return sharedInProcess("rejections", () => ({ claimed: new WeakSet() })).claimed.has(promise);
+}
+
+/** The failed steps of a run that its code has not awaited yet. */
+export class UnawaitedFailures {
+  readonly #errors = new Map<object, unknown>();
+  #newest: { promise: object; error: unknown } | undefined;
+
+  /** Takes the promise of a step just before its rejection. */
+  add(promise: Promise<unknown>, error: unknown): void {
+    if (this.#errors.size >= FAILURES_MAX) return;
+    this.#newest = { promise, error };
+    this.#errors.set(promise, error);
+    leaveUnhandled(promise);
+    onAwait(promise, () => this.#errors.delete(promise));
+  }
+
+  /** Removes that rejection from the unhandled ones of its turn, because the code may await it later. */
+  endTurn(unhandled: unknown[]): void {
+    if (!this.#newest) return;
+    const { promise, error } = this.#newest;
+    this.#newest = undefined;
+    const index = unhandled.indexOf(error);
+    if (index >= 0 && wasUnhandled(promise)) unhandled.splice(index, 1);
+    else this.#errors.delete(promise);
+  }
+
+  report(execution: Execution): void {
+    if (this.#errors.size === 0) return;
+    const { type, message } = failureOf(this.#errors.values().next().value);
+    const text = () =>
+      `ends although a step that nothing awaits has failed (${type}: ${message}); await each` +
+      " ctx.step, or add a catch to one that may fail";
+    warnOnce(execution, "unawaited", text);
+  }
+}
