@@ -293,6 +293,9 @@ class Session:
             case incoming.Close():
                 if not self._close.done():
                     self._close.set_result(message)
+            case incoming.Waiting() if self._clock is not None:
+                if (runtime := self._runtime()) is not None:
+                    self._clock.skip_once(runtime)
             case incoming.Waiting() | incoming.Crash() | incoming.Report() | incoming.Reseed():
                 self._pipe.refuse(f"`{message.__struct_config__.tag}` outside a simulation")
             case _:

@@ -5,6 +5,7 @@ import type { AnyWorkflow } from "./definitions.js";
 import { Engine, type EngineOptions, openSession } from "./engine.js";
 import type { Replayed } from "./host/protocol.js";
 import { Session } from "./host/session.js";
+import { skipWhileWaiting } from "./host/waiting.js";
 import { type Duration, durationOf } from "./options.js";
 
 export {
@@ -15,13 +16,14 @@ export {
 } from "./simulation/simulate.js";
 export type { Simulation, StepCall } from "./simulation/simulation.js";
 
-/** An engine in memory. Its clock jumps to the next timer while a caller waits for a result. */
+/** An engine in memory. Its clock jumps to the next timer while the test waits for it. */
 export class TestEngine extends Engine {
   readonly #session: Session;
 
   private constructor(session: Session) {
     super(session, { handleSignals: false });
     this.#session = session;
+    void skipWhileWaiting(session);
   }
 
   static override async open(

@@ -17,6 +17,7 @@ from fusee.host.messages import incoming, outgoing
 from fusee.host.messages.simulation import SimulationReport
 from fusee.host.simulation.steps import Proxies, StepNews, Steps
 from fusee.host.simulation.world import HostWorld, WorldTarget
+from fusee.host.time_skipping import margin_us
 from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
 from fusee.record.kinds import Status
@@ -91,6 +92,8 @@ class Machine:
         self.calls = Calls(pipe, proxies.codecs, WorldTarget(world), _at_once)
         self.answers: list[outgoing.AnyMessage] = []
         """The replies and chunks that wait until the machine is at rest."""
+        self.work_us = 0
+        """The virtual time that the engine's own work has taken."""
         self.skips: dict[int, tuple[int | None, Event]] = {}
         """For each open `skip`: the attempt that has sent it, if any, and its end."""
         self.stuck = ""
@@ -155,9 +158,22 @@ class Machine:
         if message.token is not None and due_us == self.world.now_us:  # It only reads the clock.
             self.steps.wake(message.token, _reply_of(message.id, due_us))
             return
-        end = self.world.scheduler.at(due_us, partial(self._end_skip, message.id))
+        end = self.world.scheduler.at(due_us, partial(self._reach, message, due_us, self.work_us))
         self.skips[message.id] = message.token, end
         self.end_unwanted_skips()
+
+    def _reach(self, message: incoming.Skip, due_us: int, earlier_work_us: int) -> None:
+        """End a skip. That of a test first reaches a timer that the engine's work has delayed."""
+        process = self.world.process
+        if message.token is None and process is not None and process.is_open:
+            timer_us = process.engine.runtime.core.timers.next_due_us() or 0
+            # Each timer also fires a little late, which `work_us` does not count.
+            margin = margin_us(to_us(message.duration), 2 * (self.work_us - earlier_work_us))
+            if due_us < timer_us <= due_us + margin:
+                end = self.world.scheduler.at(timer_us, partial(self._end_skip, message.id))
+                self.skips[message.id] = None, end
+                return
+        self._end_skip(message.id)
 
     def _end_skip(self, call_id: int) -> None:
         token, end = self.skips.pop(call_id)

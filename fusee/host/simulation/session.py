@@ -98,6 +98,7 @@ class _Session:
             due_us = scheduler.next_due_us()
             if due_us is None or due_us > scheduler.now_us + REST_US:
                 break
+            self._machine.work_us += due_us - scheduler.now_us
             scheduler.run_next()
         self._pipe.release_evictions(self._machine.steps.needed_runs())
 

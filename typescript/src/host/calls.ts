@@ -6,6 +6,8 @@ import type { Json } from "../values.js";
 import type { CallNews, ProgramMessage, Question } from "./protocol.js";
 
 interface OpenCall {
+  message: Question;
+  signal: AbortSignal | undefined;
   reply: Deferred<Response & { more: boolean }>;
   /** The parts of an event stream that the reader has not taken. */
   chunks: string[];
@@ -22,6 +24,8 @@ export class Calls implements Transport {
   isInterrupted = false;
   /** Whether the host has the messages `start` and `result`, which cost it less than a `call`. */
   hasRunCalls = false;
+  /** Counts the calls and the parts of their answers. */
+  traffic = 0;
   readonly #send: (message: ProgramMessage) => void;
   readonly #open = new Map<number, OpenCall>();
   #lastId = 0;
@@ -29,6 +33,11 @@ export class Calls implements Transport {
 
   constructor(send: (message: ProgramMessage) => void) {
     this.#send = send;
+  }
+
+  /** The calls that have no complete answer yet. */
+  get questions(): Pick<OpenCall, "message" | "signal">[] {
+    return [...this.#open.values()];
   }
 
   send(request: Request): Promise<Response> {
@@ -70,9 +79,17 @@ export class Calls implements Transport {
   #begin(message: Question, signal?: AbortSignal): { call: OpenCall; end: () => void } {
     signal?.throwIfAborted();
     if (this.#error) throw this.#error;
+    this.traffic++;
     const id = ++this.#lastId;
     this.#send({ ...message, id });
-    const call: OpenCall = { reply: deferred(), chunks: [], unread: 0, isDone: false };
+    const call: OpenCall = {
+      message,
+      signal,
+      reply: deferred(),
+      chunks: [],
+      unread: 0,
+      isDone: false,
+    };
     this.#open.set(id, call);
     const end = () => {
       signal?.removeEventListener("abort", end);
@@ -99,6 +116,7 @@ export class Calls implements Transport {
   receive(news: CallNews): void {
     const call = this.#open.get(news.id);
     if (!call) return;
+    this.traffic++;
     if (news.type === "reply") {
       if (this.isInterrupted && news.status >= 500) return;
       const { status, more = false, body = null } = news;
