@@ -16,8 +16,8 @@ const WAIT_PATH = /^\/runs\/[^/]+\/(updates\/[^/]+\/results|streams)\/[^?]+/;
 
 /** Returns the kind of a resource of Node that could still wake the test. */
 function otherWork(): string | undefined {
-  // One process is the host, and Jest has one timer for the time limit of a test.
-  const expected = new Set(["ProcessWrap", realProcess.env.JEST_WORKER_ID && "Timeout"]);
+  // One process is the host.
+  const expected = new Set(["ProcessWrap"]);
   return realProcess
     .getActiveResourcesInfo()
     .find((kind) => kind !== "PipeWrap" && kind !== "TTYWrap" && !expected.delete(kind));
