@@ -54,6 +54,8 @@ type execution struct {
 	unread   map[int]bool            // The numbers of the signals that no Get has returned.
 	putBack  map[string][]wire.Event // By name, the signals of waits that were cancelled.
 	next     *wire.ContinueCommand
+
+	isNextCancelled bool // There is a cancellation that the code had not got at ContinueAsNew.
 }
 
 func newExecution(s *session, number int, begin *wire.Event) *execution {
@@ -114,6 +116,7 @@ func (x *execution) apply(event *wire.Event) {
 	case "signal", "update":
 		x.callHandler(event)
 	case "cancel":
+		x.isNextCancelled = true
 		x.main.first.own.cancel(cancellation(event.Reason, "the run was cancelled"), event.Reason)
 	case "cancel_handler":
 		x.cancelHandlers(event)
@@ -122,9 +125,6 @@ func (x *execution) apply(event *wire.Event) {
 
 func (x *execution) runWorkflow(input json.RawMessage) wire.Command {
 	result, err := x.session.definitionOf(x.info).run(x.ctx, input)
-	if err == nil && x.next != nil {
-		err = x.current.interruption() // The next run would not learn of this cancellation.
-	}
 	switch {
 	case x.isCancellation(err):
 		return &wire.CancelledCommand{}

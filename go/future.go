@@ -3,6 +3,7 @@ package fusee
 import (
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 
 	"fusee.invalid/fusee/internal/values"
@@ -21,6 +22,7 @@ type promise struct {
 	hasLost     bool // A race has cancelled it.
 	abort       func(err error, reason string)
 	release     func()
+	tasks       map[int]*task // For a task: itself and those below it, until they end.
 	watchers    []*watcher
 
 	signal       string // The name of the signal that it waits for.
@@ -111,14 +113,15 @@ func (f *Future[T]) Ready() bool {
 
 // Cancel cancels an operation that has no outcome yet, which then fails with [ErrCancelled]. A step
 // that has begun may still have its effect. A task is cancelled like a run, and can clean up. A wait
-// whose Get has not returned its signal leaves that to the next reader.
+// whose Get has not returned its signal leaves that to the next reader. Cancel does nothing to a
+// task that is already cancelled.
 func (f *Future[T]) Cancel() {
 	f.p.x.ctx.act()
 	f.p.cancel(cancellation("", "the workflow has cancelled this call"))
 }
 
 func (p *promise) cancel(err error) {
-	if !p.isDone() {
+	if !p.isDone() && !p.isCancelled {
 		p.abort(err, "")
 	} else if p.hasUnreadSignal() {
 		p.err = err
@@ -169,7 +172,7 @@ func Race(ctx *Context, futures ...AnyFuture) (int, error) {
 		p.hasLost = !p.isDone() || p.hasUnreadSignal()
 	}
 	x.stopAll(losers, cancellation("", "this call has lost a race"))
-	return winner, err
+	return winner, x.withFailedCleanup(err, losers)
 }
 
 func promisesOf[F AnyFuture](x *execution, futures []F) []*promise {
@@ -209,13 +212,31 @@ func (x *execution) first(promises []*promise) (int, error) {
 // stopAll cancels the promises that no cancellation has reached, and waits for the end of all.
 func (x *execution) stopAll(promises []*promise, err error) {
 	for _, p := range promises {
-		if !p.isCancelled {
-			p.cancel(err)
+		p.cancel(err)
+	}
+	for _, p := range promises {
+		x.waitUntil([]*promise{p}, nil, p.isDone)
+		for _, number := range slices.Sorted(maps.Keys(p.tasks)) {
+			if t := p.tasks[number]; t != nil && t.cancelled != nil && t != x.current {
+				x.waitUntil([]*promise{t.outcome}, nil, t.outcome.isDone)
+			}
 		}
 	}
-	for i, p := range promises {
-		x.waitUntil(promises[i:i+1], nil, p.isDone)
+}
+
+// withFailedCleanup adds to an error those with which cancelled tasks have ended, as after a refund.
+func (x *execution) withFailedCleanup(err error, promises []*promise) error {
+	all := []error{err}
+	for _, p := range promises {
+		if err != nil && p.isCancelled && x.failed[p.order] != nil {
+			delete(x.failed, p.order)
+			all = append(all, p.err)
+		}
 	}
+	if len(all) == 1 {
+		return err
+	}
+	return errors.Join(all...)
 }
 
 // All returns the results of some futures, in their order. At the first error it cancels the others,
@@ -252,10 +273,11 @@ func (x *execution) all(promises []*promise) error {
 		return nil
 	}
 	x.stopAll(promises, cancellation("", "another call of its group has failed"))
-	if err := t.takeInterruption(); err != nil {
-		return err
+	err := t.takeInterruption()
+	if err == nil {
+		err = failed.await()
 	}
-	return failed.await()
+	return x.withFailedCleanup(err, promises)
 }
 
 // Map calls a function for each item, in at most limit tasks at a time, and returns the results in

@@ -119,7 +119,7 @@ func callRecorded[I, O any](
 	input, err := values.Decode[I](recorded)
 	ctx.x.require(err, "the type for the recorded input of", name)
 	output, err := code(ctx, input)
-	if err != nil {
+	if x := ctx.x; err != nil || x.next != nil && x.current == x.main.first {
 		return nil, err
 	}
 	result, err := values.Encode(output)

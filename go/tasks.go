@@ -111,7 +111,7 @@ func (t *task) takeInterruption() error {
 func (x *execution) spawn(r *root, parent *scope, code func() error) *task {
 	own := newScope(parent)
 	t := &task{number: x.nextNumber(), root: r, own: own, scope: own, code: code}
-	t.outcome = &promise{x: x, abort: own.cancel}
+	t.outcome = &promise{x: x, abort: own.cancel, tasks: own.tasks}
 	x.tasks[t.number], r.tasks[t] = t, true
 	for s := range own.lineage {
 		s.tasks[t.number] = t
@@ -140,7 +140,13 @@ func (x *execution) spawnRoot(code func() wire.Command) *root {
 func (x *execution) endRoot(r *root) {
 	if handled, ok := r.end.(*wire.HandledCommand); ok {
 		delete(x.handlers, handled.Handler)
+		for t := range r.tasks { // The workflow inherits those that go on.
+			t.root, x.main.tasks[t] = x.main, true
+		}
 	} else {
+		if _, continues := r.end.(*wire.ContinueCommand); continues && x.isNextCancelled {
+			r.end = &wire.CancelledCommand{}
+		}
 		x.leave()
 	}
 	x.commands = append(x.commands, r.end)

@@ -59,6 +59,7 @@ func (w Workflow[I, O]) ContinueAsNew(ctx *Context, input I, options ...Continue
 	if x.current.cancelled != nil && x.current.unseen == nil {
 		x.warn("a cancelled run continues as new, and the next run is not cancelled; return ctx.Err()", "site", callSite())
 	}
+	x.isNextCancelled = x.current.unseen != nil
 	x.next = &wire.ContinueCommand{Input: data, Version: merged(options).Version, Site: callSite()}
 	x.give(&wire.DeferUpdatesCommand{})
 	return zero, nil

@@ -80,7 +80,8 @@ func TestTasks(t *testing.T) {
 	})
 	t.Run("a run waits for the cleanup of a loose task", func(t *testing.T) {
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
-			task(ctx, func() error { return errors.Join(ctx.Sleep("", time.Hour), mark(ctx, "a"), mark(ctx, "b")) })
+			defer task(ctx, func() error { return errors.Join(ctx.Sleep("", time.Hour), mark(ctx, "a"), mark(ctx, "b")) }).Cancel()
+			_ = ctx.Sleep("", 0) // The task then waits first, and is cleaning up at the deferred call.
 			return "", ctx.Sleep("", time.Hour)
 		})
 		ok(t, run.Cancel(t.Context(), ""))
@@ -126,6 +127,45 @@ func TestTasks(t *testing.T) {
 		ok(t, run.Cancel(t.Context(), ""))
 		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowFailed, errSoldOut, context.Canceled)
 		equal(t, stepsOf(t, run), "")
+	})
+	t.Run("a cancellation on the way to the next run ends the chain", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, round int) (string, error) {
+			if round > 0 {
+				return "next", nil
+			}
+			defer ctx.Shield(func() error { return ctx.Sleep("", time.Hour) })
+			return Script.ContinueAsNew(ctx, 1)
+		})
+		ok(t, run.Cancel(t.Context(), ""))
+		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowCancelled)
+	})
+	t.Run("a run waits for the cleanup of a handler's task", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			var f *fusee.Future[none]
+			Poke.Handle(ctx, func(ctx *fusee.Context, _ int) error {
+				f = task(ctx, func() error {
+					return errors.Join(ctx.Sleep("", 2*time.Hour), ctx.Sleep("", time.Hour), mark(ctx, "undo"))
+				})
+				return nil
+			})
+			defer func() { f.Cancel() }()
+			return "", ctx.Sleep("", time.Hour)
+		})
+		ok(t, Poke.Send(t.Context(), run, 1))
+		returns(t, run, "")
+		equal(t, stepsOf(t, run), "undo")
+	})
+	t.Run("All waits for subtasks and reports a failed cleanup", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			defer mark(ctx, "after")
+			return "", errorOf(fusee.All(ctx, task(ctx, func() error {
+				task(ctx, func() error { return errors.Join(ctx.Sleep("", time.Hour), mark(ctx, "a"), mark(ctx, "b")) })
+				return errors.Join(ctx.Sleep("", time.Hour), errSoldOut)
+			})))
+		})
+		ok(t, run.Cancel(t.Context(), ""))
+		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowFailed, errSoldOut)
+		equal(t, stepsOf(t, run), "a b after")
 	})
 	t.Run("an empty signal is no timeout and a wrong one stays unread", func(t *testing.T) {
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
