@@ -219,4 +219,8 @@ func (c *Context) DeferUpdates() { c.act().give(&wire.DeferUpdatesCommand{}) }
 
 // HandlersDone reports whether no handler of a signal or an update is running. It is a predicate
 // for [Context.Condition].
-func (c *Context) HandlersDone() bool { return len(c.observe().handlers) == 0 }
+func (c *Context) HandlersDone() bool {
+	x := c.observe()
+	x.putBackHandlers = slices.DeleteFunc(x.putBackHandlers, (*promise).isDone)
+	return len(x.handlers)+len(x.putBackHandlers) == 0
+}

@@ -55,7 +55,8 @@ type execution struct {
 	putBack  map[string][]wire.Event // By name, the signals of waits that were cancelled.
 	next     *wire.ContinueCommand
 
-	isNextCancelled bool // There is a cancellation that the code had not got at ContinueAsNew.
+	putBackHandlers []*promise // The calls of handlers for signals from putBack.
+	isNextCancelled bool       // There is a cancellation that the code had not got at ContinueAsNew.
 }
 
 func newExecution(s *session, number int, begin *wire.Event) *execution {

@@ -127,8 +127,17 @@ func callRecorded[I, O any](
 	return result, nil
 }
 
-// giveBack leaves a signal that the code has not read to the next wait or handler that begins.
+// giveBack leaves a signal that the code has not read to the oldest pending wait, or else to the
+// next wait or handler.
 func (x *execution) giveBack(name string, signal wire.Event) {
+	for _, id := range slices.Sorted(maps.Keys(x.operations)) {
+		if p := x.operations[id]; p.signal == name && x.next == nil {
+			x.give(&wire.CancelCommand{ID: id})
+			p.value, p.signalNumber = signal.Value, signal.Number
+			p.settle(nil)
+			return
+		}
+	}
 	x.putBack[name] = append(x.putBack[name], signal)
 	slices.SortFunc(x.putBack[name], func(a, b wire.Event) int { return a.Number - b.Number })
 }

@@ -51,10 +51,11 @@ func (s Signal[T]) Handle(ctx *Context, handler func(*Context, T) error) {
 	}
 	for len(x.putBack[name]) > 0 && x.next == nil && x.current.interruption() == nil {
 		wait := s.StartWait(ctx, 0) // The host has delivered this one to a wait, and will not do so again.
-		startTask(x, func(ctx *Context) (None, error) {
+		handling := startTask(x, func(ctx *Context) (None, error) {
 			value, _ := wait.get()
 			return code(ctx, value)
 		})
+		x.putBackHandlers = append(x.putBackHandlers, handling.p)
 	}
 }
 

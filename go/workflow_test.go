@@ -167,6 +167,30 @@ func TestTasks(t *testing.T) {
 		is(t, errorOf(run.Result(t.Context())), fusee.ErrWorkflowFailed, errSoldOut)
 		equal(t, stepsOf(t, run), "a b after")
 	})
+	t.Run("a signal passes through a pending wait to a handler that counts as running", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, got int) (string, error) {
+			first, second := Poke.StartWait(ctx, fusee.Forever), Poke.StartWait(ctx, fusee.Forever)
+			_ = ctx.Sleep("", time.Hour)
+			first.Cancel()
+			isReady := second.Ready()
+			second.Cancel()
+			Poke.Handle(ctx, func(ctx *fusee.Context, n int) error { got = must(fusee.Step(ctx, "a", echo, n)); return nil })
+			err := ctx.Condition(ctx.HandlersDone, fusee.Forever)
+			return fmt.Sprint(isReady, got), err
+		})
+		ok(t, Poke.Send(t.Context(), run, 7))
+		returns(t, run, "true 7")
+	})
+	t.Run("a race of two buffered signals loses neither", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			_ = ctx.Sleep("", time.Hour)
+			winner := must(fusee.Race(ctx, Poke.StartWait(ctx, fusee.Forever), Poke.StartWait(ctx, fusee.Forever)))
+			next, err := Poke.Wait(ctx, 0)
+			return fmt.Sprint(winner, next), err
+		})
+		ok(t, cmp.Or(Poke.Send(t.Context(), run, 1), Poke.Send(t.Context(), run, 2)))
+		returns(t, run, "0 2")
+	})
 	t.Run("an empty signal is no timeout and a wrong one stays unread", func(t *testing.T) {
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			empty := errorOf(fusee.Signal[none]("go").Wait(ctx, time.Hour))
