@@ -165,6 +165,8 @@ func isRegistered(link *wire.Error) bool {
 
 func wrappedBy(err error) (wrapped []error) {
 	switch err := err.(type) {
+	case interface{ WrappedErrors() []error }: // Such lists predate errors.Join.
+		wrapped = slices.Clone(err.WrappedErrors())
 	case interface{ Unwrap() error }:
 		wrapped = []error{err.Unwrap()}
 	case interface{ Unwrap() []error }:

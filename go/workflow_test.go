@@ -230,12 +230,17 @@ func TestTasks(t *testing.T) {
 	})
 }
 
+type errorList []error
+
+func (l errorList) Error() string          { return "several errors" }
+func (l errorList) WrappedErrors() []error { return l }
+
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	engine := fuseetest.Open(t, newConfig())
 
 	t.Run("Is and As see through wrapping and retries", func(t *testing.T) {
-		original := errors.Join(io.EOF, errSoldOut, &declined{1<<63 - 1})
+		original := errors.Join(io.EOF, errorList{errSoldOut, &declined{1<<63 - 1}})
 		for range 20 {
 			original = fmt.Errorf("layer: %w", original)
 		}

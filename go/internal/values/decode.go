@@ -61,12 +61,17 @@ func decodeInto(data []byte, target any) error {
 func fixZones(v reflect.Value) {
 	switch kind := v.Kind(); {
 	case !v.IsValid():
-	case v.Type() == timeType:
-		if at := v.Interface().(time.Time); at.Location() == time.Local {
+	case kind == reflect.Struct && v.CanConvert(timeType):
+		if at := v.Convert(timeType).Interface().(time.Time); at.Location() == time.Local {
 			_, offset := at.Zone()
-			v.Set(reflect.ValueOf(at.In(time.FixedZone("", offset))))
+			v.Set(reflect.ValueOf(at.In(time.FixedZone("", offset))).Convert(v.Type()))
 		}
-	case shapeOf(v.Type()).isOpaque:
+	case shapeOf(v.Type()).isOpaque: // It may wrap a time. Its pointers may have cycles.
+		for i := 0; kind == reflect.Struct && i < v.NumField(); i++ {
+			if f := v.Field(i); f.CanSet() && f.Kind() == reflect.Struct && shapeOf(f.Type()).isOpaque {
+				fixZones(f)
+			}
+		}
 	case kind == reflect.Pointer:
 		fixZones(v.Elem())
 	case kind == reflect.Slice || kind == reflect.Array:

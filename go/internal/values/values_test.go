@@ -32,7 +32,7 @@ func (d *dollars) UnmarshalJSON(data []byte) error {
 
 func TestATimeDoesNotGetTheZoneOfTheMachine(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
-	got, err := values.Decode[map[string][]struct{ At *time.Time }]([]byte(now.Format(`{"a":[{"At":"2006-01-02T15:04:05-07:00"}]}`)))
+	got, err := values.Decode[map[string][]struct{ At *struct{ time.Time } }]([]byte(now.Format(`{"a":[{"At":"2006-01-02T15:04:05-07:00"}]}`)))
 	if err != nil || got["a"][0].At.Location() == time.Local || !got["a"][0].At.Equal(now) {
 		t.Error(got, err)
 	}
