@@ -198,7 +198,8 @@ func (x *execution) deliver(event *wire.Event) {
 
 // give adds a command to the turn.
 func (x *execution) give(command wire.Command) {
-	if x.turn.Replaying {
+	_, isStep := command.(*wire.StepCommand)
+	if x.turn.Replaying && !(isStep && x.turn.OmitSites) {
 		command.SetSite(callSite())
 	}
 	x.commands = append(x.commands, command)
