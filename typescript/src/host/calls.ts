@@ -22,8 +22,8 @@ const UNREAD_CHARACTERS_MAX = 8_000_000;
 export class Calls implements Transport {
   /** While a signal ends the process, calls stay open, so that no error of theirs ends it first. */
   isInterrupted = false;
-  /** Whether the host has the messages `start` and `result`, which cost it less than a `call`. */
-  hasRunCalls = false;
+  /** Those of the host. With `run_calls`, a start and a result cost it less than a `call`. */
+  features: readonly string[] = [];
   /** Counts the calls and the parts of their answers. */
   traffic = 0;
   readonly #send: (message: ProgramMessage) => void;
@@ -41,7 +41,8 @@ export class Calls implements Transport {
   }
 
   send(request: Request): Promise<Response> {
-    const direct = this.hasRunCalls ? (startOf(request) ?? resultOf(request)) : undefined;
+    const isDirect = this.features.includes("run_calls");
+    const direct = isDirect ? (startOf(request) ?? resultOf(request)) : undefined;
     return this.ask(direct ?? messageOf(request), request.signal);
   }
 

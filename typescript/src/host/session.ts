@@ -141,7 +141,7 @@ export class Session {
           this.host.kill(new ConfigError(text));
         } else if (message.protocol === PROTOCOL) {
           const features = FEATURES.filter((name) => message.features?.includes(name));
-          this.calls.hasRunCalls = features.includes("run_calls");
+          this.calls.features = features;
           this.host.send({
             type: "open",
             features,

@@ -42,8 +42,8 @@ export async function skipWhileWaiting({ calls, host, stopped }: Session): Promi
       [wasIdle, looks] = [false, 0];
       continue;
     }
-    // A host without `run_calls` is too old for `waiting`.
-    const reason = !calls.hasRunCalls
+    // A host without `simulation` is too old for `waiting`.
+    const reason = !calls.features.includes("simulation")
       ? "an older host"
       : open.some(({ signal }) => signal)
         ? "a call with the option signal"
