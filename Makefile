@@ -365,7 +365,7 @@ docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anch
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
 
-bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, the npm packages and the Go module, in dist; needs micromamba, cc, binutils and Node
+bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, the npm packages and the Go module, in dist; needs micromamba, cc, binutils, Cargo and Node
 	@$(BIN)/python -m bundle
 	@$(BIN)/python -m bundle.go
 
