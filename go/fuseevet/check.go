@@ -51,6 +51,7 @@ func run(pass *analysis.Pass) (any, error) {
 	for c.markHelpers() { // Each round reaches the callers of the helpers that the last one marked.
 	}
 	for _, file := range pass.Files {
+		c.reportCaptures(file)
 		for node := range ast.Preorder(file) {
 			switch node := node.(type) {
 			case *ast.FuncDecl:

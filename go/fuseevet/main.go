@@ -1,5 +1,5 @@
 // Fuseevet finds workflow code that may behave differently on a replay: goroutines, select, channel
-// operations, clocks, timers, random numbers and loops over maps.
+// operations, clocks, timers, random numbers, loops over maps, and steps that assign to its variables.
 //
 //	go vet -vettool="$(command -v fuseevet)" ./...
 //

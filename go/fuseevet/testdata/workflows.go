@@ -122,3 +122,18 @@ func silenced(*fusee.Context) {
 func init() { go time.Sleep(1) }
 
 func _() { time.Now() }
+
+var served int
+
+func captures(ctx *fusee.Context, order struct{ Prices []int }) int {
+	total := 0
+	fusee.Step(ctx, "price", func(_ context.Context, cents int) (price int, _ error) {
+		price = cents + total
+		served++
+		total = price     // want step assign to total
+		order.Prices[0]++ // want step assign to order
+		total++           //fusee:ignore
+		return price, nil
+	}, 990)
+	return total
+}
