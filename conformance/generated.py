@@ -118,7 +118,9 @@ class Translator:
 
     def _wait(self, it: Json) -> Program:
         if it["n"] % 3:
-            return [self._new("wait", signal=it["signal"], timeout=_NEVER)]
+            # A buffered signal would cancel the other parts' steps just as those begin.
+            before = [] if self._is_alone else [self._barrier()]
+            return [*before, self._new("wait", signal=it["signal"], timeout=_NEVER)]
         return self._between_barriers("wait", signal=it["signal"], timeout="1ms")
 
     def _condition(self, it: Json) -> Program:
