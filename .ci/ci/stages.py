@@ -30,11 +30,11 @@ SHARE_MINUTES = 7.0
 SETUP = Stage("setup", 1.5, ".ci/setup")
 
 ALWAYS = (
-    Stage("test", 12.3, "make test"),
+    Stage("test", 11.0, "make test"),
     Stage("compat", 3.0, "make test-compat"),
     Stage("fixed-seeds", 3.1, "make sim-quick"),
-    Stage("typescript", 4.2, "make test-typescript"),
-    Stage("go", 3.0, "make test-go"),
+    Stage("typescript", 4.6, "make test-typescript"),
+    Stage("go", 4.5, "make test-go"),
     Stage("demo", 0.3, "make demo"),
 )
 
