@@ -113,7 +113,8 @@ class HostedStepWorker:
             job.saw_stop = job.is_stop_requested or job.is_closing
             text = f"step '{job.name}' was cancelled while it ran"
             return outcome_of(job, error=StepCancelled(text, not job.saw_stop))
-        job.saw_stop |= finish.partial
+        # After the drain, the program cannot tell whether the stop has cut its function short.
+        job.saw_stop |= finish.partial or (job.is_closing and job.is_stop_requested)
         codecs = self._attempts.codecs
         try:
             return returned(job, codecs.value.encode(value_of(finish, codecs)))

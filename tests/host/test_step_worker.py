@@ -146,6 +146,28 @@ def test_closing_lets_a_function_end_and_gives_back_one_that_stops(engine, open_
     assert [engine.result(run_id) for run_id in ids] == [[True, 1], [False, 1]]
 
 
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_outcome_of_a_function_that_outlasts_the_drain_is_dropped(engine, open_host, fails):
+    is_first, name = True, f"cut-{fails}"
+
+    def cut(_value, attempt):
+        if not is_first:
+            return "whole"
+        assert attempt.stop.wait(HANG_S)
+        if fails:
+            raise Failure(DECLINED, non_retryable=True)
+        return "partial"
+
+    first = open_host(None, **fields_of(engine, name, [cut]))
+    start(engine, name, cut, pool=name)
+    wait_until(lambda: first.attempts)
+    assert first.close(drain="1ms") == 0
+    is_first = False
+    open_host(None, **fields_of(engine, name, [cut]))
+
+    assert engine.result(name) == "whole"
+
+
 def test_a_hung_function_ends_the_step_worker(engine, open_host):
     is_over = threading.Event()
 
