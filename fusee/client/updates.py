@@ -44,9 +44,10 @@ async def send_update(client: Caller, request: UpdateRequest) -> UpdateReply:
     reply = await client.call(request)
     if reply.stage is not UpdateStage.ACCEPTED:
         return reply
-    return await client.call(
+    ended = await client.call(
         UpdateResultRequest(request.workflow_id, reply.ordinal, reply.update_id)
     )
+    return replace(ended, input_differs=True) if reply.input_differs else ended
 
 
 def result_of(workflow_id: str, name: str, reply: UpdateReply) -> bytes:

@@ -137,10 +137,17 @@ class SignalResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     warning: Annotated[str, Meta(description="Why the run has left it unread.")] | None = None
 
 
-class ValueResponse(msgspec.Struct, frozen=True):
+UpdateDiffers = Annotated[
+    bool,
+    Meta(description="Another update used this key first, and the answer is about that one."),
+]
+
+
+class ValueResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """What a query or update handler has returned."""
 
     result: Any
+    input_differs: UpdateDiffers = False
 
 
 class EmptyResponse(msgspec.Struct, frozen=True):

@@ -33,6 +33,7 @@ from fusee.web.api.route import (
 from fusee.web.api.schemas import (
     RunParameters,
     SignalResponse,
+    UpdateDiffers,
     ValueResponse,
     WaitParameters,
 )
@@ -49,11 +50,12 @@ class SignalParameters(RunParameters, frozen=True):
     wait_for_worker: WaitForWorker = True
 
 
-class AcceptedResponse(msgspec.Struct, frozen=True):
+class AcceptedResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """The run with this ordinal has accepted an update, and that is durable."""
 
     update_id: str
     ordinal: int
+    input_differs: UpdateDiffers = False
 
 
 async def signal_run(call: ApiCall[SignalParameters, Any]) -> SignalResponse:
@@ -90,7 +92,7 @@ async def update_run(call: ApiCall[WaitParameters, Any]) -> ValueResponse:
     request with the same idempotency key to wait again.
     """
     wait_s = wait_s_of(call.parameters.wait)
-    return ValueResponse(await wait_for_update(call, _update_of(call), wait_s))
+    return await wait_for_update(call, _update_of(call), wait_s)
 
 
 async def start_update(call: ApiCall[WaitParameters, Any]) -> AcceptedResponse:
@@ -99,7 +101,7 @@ async def start_update(call: ApiCall[WaitParameters, Any]) -> AcceptedResponse:
     reply = await _within(wait_s, call.target.call(request), request.name, call.key)
     if reply.stage is UpdateStage.REFUSED:
         result_of(request.workflow_id, request.name, reply)  # It raises the refusal.
-    return AcceptedResponse(reply.update_id, reply.ordinal)
+    return AcceptedResponse(reply.update_id, reply.ordinal, reply.input_differs)
 
 
 async def get_update_result(call: ApiCall[WaitParameters, None]) -> ValueResponse:
@@ -116,10 +118,11 @@ async def get_update_result(call: ApiCall[WaitParameters, None]) -> ValueRespons
 
 async def wait_for_update(
     call: ApiCall[Any, Any], request: requests.UpdateRequest, wait_s: float
-) -> msgspec.Raw:
-    """Send an update whose ID is the call's key, and return its result as JSON."""
+) -> ValueResponse:
+    """Send an update whose ID is the call's key, and return its result."""
     reply = await _within(wait_s, send_update(call.target, request), request.name, call.key)
-    return json_of(result_of(request.workflow_id, request.name, reply))
+    result = result_of(request.workflow_id, request.name, reply)
+    return ValueResponse(json_of(result), reply.input_differs)
 
 
 def _input_of(call: ApiCall[Any, Any]) -> bytes:

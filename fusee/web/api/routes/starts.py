@@ -143,14 +143,16 @@ async def _start(
     with continuing_trace(call.headers):
         began = await caller.call(request)
     result: msgspec.Raw | UnsetType = UNSET
+    input_differs = began.input_differs
     if (sent := request.message) is not None and sent.is_update:
         update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
-        result = await wait_for_update(call, update, wait_s)
+        answer = await wait_for_update(call, update, wait_s)
+        result, input_differs = answer.result, input_differs or answer.input_differs
     return StartResponse(
         body.id,
         began.ordinal,
         began.started_by_me,
-        began.input_differs,
+        input_differs,
         result,
         began.is_next or UNSET,
     )
