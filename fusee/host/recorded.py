@@ -1,4 +1,4 @@
-"""What the program reads within a turn, where it cannot ask: drawn values, and patches.
+"""What the program reads within a turn, where it cannot ask: draws, patches and its schedule.
 
 The program draws new values itself and reports them. For a replay, the host sends the recorded ones
 ahead, and the journal machine then checks each call as usual.
@@ -7,12 +7,14 @@ ahead, and the journal machine then checks each call as usual.
 from __future__ import annotations
 
 from collections import deque
+from datetime import timedelta
 from typing import TYPE_CHECKING
 from uuid import UUID
 
+from fusee.base.durations import instant_us
 from fusee.base.format_levels import FormatLevel
 from fusee.host.messages.commands import Now, Random
-from fusee.host.messages.events import Recorded
+from fusee.host.messages.events import Recorded, ScheduledStart
 from fusee.record.kinds import SCHEDULED_BUFFERED, Drawn, OpKind, Scheduled
 from fusee.sdk.ops.patches import is_past_journal
 
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
     from fusee.host.messages.commands import Uuid
     from fusee.journal.history import History
     from fusee.sdk.activation import Activation
+    from fusee.sdk.context import Context
 
 _PATCH_LEVEL = FormatLevel.RESETS
 _RANDOM_BITS = 53
@@ -39,6 +42,15 @@ def recorded_draws(history: History | None) -> Recorded:
             else:
                 draws.uuid.append(str(UUID(int=number, version=4)))
     return draws
+
+
+def scheduled_start(context: Context) -> ScheduledStart | None:
+    """Return what a run knows of the schedule that has started it, if one has."""
+    start = context.schedule
+    if start is None:
+        return None
+    offset_s = int((start.local_time.utcoffset() or timedelta()).total_seconds())
+    return ScheduledStart(start.name, instant_us(start.scheduled_at), offset_s, start.is_manual)
 
 
 def record_draw(activation: Activation, command: Now | Random | Uuid) -> None:

@@ -29,7 +29,7 @@ from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_
 from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.operations import Operations
-from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
+from fusee.host.recorded import TurnPatches, record_draw, recorded_draws, scheduled_start
 from fusee.host.schema_effects import SchemaEffects
 from fusee.host.values import (
     ABSENT,
@@ -215,6 +215,7 @@ class HostedRun:
             self.activation.format_level,
             dict(self._context.headers),
             recorded_draws(self.activation.machine.history),
+            schedule=scheduled_start(self._context),
         )
         if given is not ABSENT:
             begin.input = raw_of(given)

@@ -1,6 +1,7 @@
 """Each command and event of the protocol, on one host in memory whose time skips."""
 
 import threading
+from datetime import UTC, datetime
 
 import pytest
 
@@ -189,6 +190,45 @@ def test_waits_sleeps_and_skips(host):
     host.call("POST", "/runs/waiting/signals/go", {"ok": True})
 
     assert host.result("waiting") == ["timed out", {"ok": True}]
+
+
+def test_an_update_whose_key_had_another_input_says_so(host):
+    async def doubles(ctx):
+        async def double(value):
+            return await ctx.step("double", lambda given, _: given * 2, value)
+
+        ctx.on("update", "double", double)
+        await Until(lambda: False)
+
+    def post(path, body):
+        key = {"Idempotency-Key": "once"}
+        return host.ask("call", method="POST", path=path, body=body, headers=key)[1]
+
+    path = f"/runs/{start(host, doubles)}/updates/double"
+    with_start = {"id": "doubles", "workflow": "flow", "on_conflict": "use_existing"}
+
+    assert [post(path, 1), post(path, 1)] == [{"result": 2}] * 2
+    assert post(path, 5) == {"result": 2, "input_differs": True}
+    assert post(f"{path}/start", 5)["input_differs"]
+    for value in (1, 5):
+        answer = post("/runs", {**with_start, "update": {"name": "double", "value": value}})
+        assert (answer["result"], answer["input_differs"]) == (2, value == 5)
+
+
+def test_a_scheduled_run_learns_the_time_that_it_is_for(open_host):
+    seen = []
+
+    async def nightly(ctx):
+        seen.append(ctx.begin.get("schedule"))
+
+    host = open_host([nightly], dir=":memory:")
+    spec = {"workflow": "nightly", "when": {"cron": "30 0 29 2 *", "tz": "Asia/Kolkata"}}
+    host.call("PUT", "/schedules/books", spec)
+    span = {"start": "2024-02-28T00:00:00Z", "end": "2024-03-01T00:00:00Z"}
+    host.call("POST", "/schedules/books/backfill", span)
+
+    at_us = int(datetime(2024, 2, 28, 19, tzinfo=UTC).timestamp()) * 1_000_000
+    assert wait_until(lambda: seen) == [{"name": "books", "scheduled_at": at_us, "offset": 19_800}]
 
 
 def test_handlers_of_signals_queries_and_updates(host):

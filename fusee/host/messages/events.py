@@ -14,6 +14,19 @@ class Recorded(msgspec.Struct, omit_defaults=True):
     uuid: list[str] = []
 
 
+class ScheduledStart(msgspec.Struct, omit_defaults=True):
+    """The facts about a run that a schedule has started."""
+
+    name: str
+    """The schedule's name."""
+    scheduled_at: Time
+    """The time that the run is for, without jitter. A late run or a backfill begins after it."""
+    offset: int
+    """The offset of the calendar's zone from UTC at that time, in seconds."""
+    is_manual: bool = False
+    """Whether a trigger has started the run."""
+
+
 class Event(msgspec.Struct, tag_field="type", omit_defaults=True):
     """What the host gives a run's code in a turn."""
 
@@ -36,6 +49,7 @@ class Begin(Delivery, tag="begin"):
     headers: dict[str, str]
     recorded: Recorded
     input: Raw = NO_VALUE
+    schedule: ScheduledStart | None = None
 
 
 class Result(Delivery, tag="result"):

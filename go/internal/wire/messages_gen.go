@@ -391,6 +391,7 @@ type Event struct {
 	Headers     map[string]string `json:"headers,omitzero"`
 	Recorded    *Recorded         `json:"recorded,omitzero"`
 	Input       json.RawMessage   `json:"input,omitzero"`
+	Schedule    *ScheduledStart   `json:"schedule,omitzero"`
 	Effect      Effect            `json:"effect,omitzero"`
 	Value       json.RawMessage   `json:"value,omitzero"`
 	Error       *Error            `json:"error,omitzero"`
@@ -1052,6 +1053,14 @@ type Recorded struct {
 	Now    []int64   `json:"now,omitzero"`
 	Random []float64 `json:"random,omitzero"`
 	Uuid   []string  `json:"uuid,omitzero"`
+}
+
+// The facts about a run that a schedule has started.
+type ScheduledStart struct {
+	Name        string `json:"name"`
+	ScheduledAt int64  `json:"scheduled_at"`
+	Offset      int    `json:"offset"`
+	IsManual    bool   `json:"is_manual,omitzero"`
 }
 
 // The arguments of `fusee.Retry`.

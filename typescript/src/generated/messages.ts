@@ -525,6 +525,7 @@ export interface BeginEvent {
   headers: Record<string, string>;
   recorded: Recorded;
   input?: Json;
+  schedule?: ScheduledStart;
   /** On replay, what the schema did with the value when the run first got it. */
   effect?: Effect;
 }
@@ -844,6 +845,18 @@ export interface Recorded {
   now?: number[];
   random?: number[];
   uuid?: string[];
+}
+
+/** The facts about a run that a schedule has started. */
+export interface ScheduledStart {
+  /** The schedule's name. */
+  name: string;
+  /** The time that the run is for, without jitter. A late run or a backfill begins after it. */
+  scheduled_at: number;
+  /** The offset of the calendar's zone from UTC at that time, in seconds. */
+  offset: number;
+  /** Whether a trigger has started the run. */
+  is_manual?: boolean;
 }
 
 /** The arguments of `fusee.Retry`. */
