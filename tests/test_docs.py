@@ -19,7 +19,8 @@ PAGES += [ROOT / "ansible/README.md", *sorted((ROOT / "examples").glob("*/README
 SOURCES = sorted((ROOT / "fusee").rglob("*.py"))
 
 LINK = re.compile(r"\]\(([^)#:\"]+)\)")
-RULE_DEFINED = re.compile(r"^\| ([A-Z]{1,2}-\d+) \|", re.MULTILINE)
+RULE_DEFINED = re.compile(r"^(?:\| |- \*\*)([A-Z]{1,2}-\d+)(?: \||\.\*\*)", re.MULTILINE)
+"""A rule is a table row, `| J-1 | ...`, or a list item, `- **J-1.** ...`."""
 RULE_NAMED = re.compile(r"\b[A-Z]{1,2}-\d+\b")
 PAGE_NAMED = re.compile(r"docs/internals/[a-z_]+\.md")
 
@@ -78,7 +79,7 @@ def test_a_rule_id_means_one_rule() -> None:
 def test_the_code_names_each_rule_where_it_keeps_it(page: str) -> None:
     text = "\n".join(source.read_text() for source in SOURCES)
     in_code = set(re.findall(r"\b[A-Z]+-\d+\b", text))
-    rules = re.findall(r"^\| ([A-Z]+-\d+) \|", (ROOT / "docs/internals" / page).read_text(), re.M)
+    rules = RULE_DEFINED.findall((ROOT / "docs/internals" / page).read_text())
 
     assert len(rules) > 5
     assert [rule for rule in rules if rule not in in_code] == []

@@ -8,7 +8,7 @@ from pathlib import Path
 import sim.bugs
 from sim.scenario_index import PAGE, RULES_WITHOUT_A_BUG, bugs_by_rule, render
 
-RULE_DEFINED = re.compile(r"^\| ([A-Z]+-\d+) \|", re.MULTILINE)
+RULE_DEFINED = re.compile(r"^(?:\| |- \*\*)([A-Z]+-\d+)(?: \||\.\*\*)", re.MULTILINE)
 RULES_WITH_A_BUG = set(bugs_by_rule(map(sim.bugs.load, sim.bugs.names())))
 
 
