@@ -19,7 +19,7 @@ PAGES += [ROOT / "ansible/README.md", *sorted((ROOT / "examples").glob("*/README
 SOURCES = sorted((ROOT / "fusee").rglob("*.py"))
 
 LINK = re.compile(r"\]\(([^)#:\"]+)\)")
-RULE_DEFINED = re.compile(r"^(?:\| |- \*\*)([A-Z]{1,2}-\d+)(?: \||\.\*\*)", re.MULTILINE)
+RULE_DEFINED = re.compile(r"^(?:\| |- \*\*)([A-Z]+-\d+)(?: \||\.\*\*)", re.MULTILINE)
 """A rule is a table row, `| J-1 | ...`, or a list item, `- **J-1.** ...`."""
 RULE_NAMED = re.compile(r"\b[A-Z]{1,2}-\d+\b")
 PAGE_NAMED = re.compile(r"docs/internals/[a-z_]+\.md")
