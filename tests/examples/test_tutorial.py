@@ -9,13 +9,16 @@ import re
 import shlex
 import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
 
+from cluster.local.ports import free_ports
 from tests.examples.test_manual import TUTORIAL, run_script, without_sleep
 from tests.support.children import ROOT, environment
+from tests.support.waiting import wait_until
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -24,6 +27,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.real
 SECTIONS = re.split(r"^## ", (ROOT / "docs/tutorial.md").read_text(), flags=re.MULTILINE)
 FIRST_SHOP, SHOP, TEST, APPLICATION = TUTORIAL
+REPLICA = re.compile(r"FUSEE_CLUSTER_ME=(\w) FUSEE_DIR=(\S+) (.*) & (\w)=\$!")
 PROGRAMS = {
     "python": [],
     "fusee": ["-m", "fusee.cli"],
@@ -44,14 +48,17 @@ with TestClient(app, "http://127.0.0.1:8000", client=("127.0.0.1", 1)) as client
 
 
 @contextmanager
-def running(folder: Path, command: str) -> Generator[subprocess.Popen[str]]:
+def running(
+    folder: Path, command: str, *, stderr: int | None = None, **variables: str
+) -> Generator[subprocess.Popen[str]]:
     """Start a command in the folder, and kill it at the end of the block."""
     program, *arguments = shlex.split(command)
     with subprocess.Popen(
         [sys.executable, *PROGRAMS[program], *arguments],
         cwd=folder,
-        env=environment(PYTEST_DISABLE_PLUGIN_AUTOLOAD="1"),
+        env=environment(PYTEST_DISABLE_PLUGIN_AUTOLOAD="1", **variables),
         stdout=subprocess.PIPE,
+        stderr=stderr,
         text=True,
     ) as process:
         try:
@@ -78,10 +85,39 @@ def fits(shown: str, output: str) -> bool:
     return re.fullmatch(".*".join(parts), output.strip(), re.DOTALL) is not None
 
 
+def expect(folder: Path, command: str, shown: str) -> None:
+    output = output_of(folder, command)
+    assert fits(shown, output), f"{command}: {output}"
+
+
 def follow(folder: Path, step: int) -> None:
     for command, shown in console(step):
-        output = output_of(folder, command)
-        assert fits(shown, output), f"{command}: {output}"
+        expect(folder, command, shown)
+
+
+def wait_for_output(folder: Path, command: str, shown: str) -> None:
+    """Repeat a command that reports on the group, which may still be settling, until it fits."""
+    outputs: list[str] = []
+
+    def is_shown() -> bool:
+        with running(folder, command) as process:
+            outputs.append(process.communicate()[0])
+        return fits(shown, outputs[-1])
+
+    wait_until(is_shown, details=lambda: outputs[-1])
+
+
+def start_replicas(stack: ExitStack, folder: Path, text: str) -> dict[str, subprocess.Popen[str]]:
+    """Start the replicas of a step, and return them under the names of their shell variables."""
+    replicas = {}
+    for name, directory, command, variable in REPLICA.findall(text):
+        log = stack.enter_context((folder / f"{name}.log").open("a"))
+        replicas[variable] = stack.enter_context(
+            running(
+                folder, command, stderr=log.fileno(), FUSEE_CLUSTER_ME=name, FUSEE_DIR=directory
+            )
+        )
+    return replicas
 
 
 def test_the_first_program_charges_once(tmp_path: Path) -> None:
@@ -129,6 +165,39 @@ def test_the_application_answers_each_request_and_its_repetition(tmp_path: Path)
     output = run_script(tmp_path, APPLICATION.code + VISIT.format(requests=requests))
 
     assert output == "".join(shown for _, shown in console(7)) * 2 + "404 200\n"
+
+
+def test_an_order_survives_a_failover_and_a_kill_in_a_group_of_three(tmp_path: Path) -> None:
+    (config,) = re.findall(r"```toml\n(.*?)```", SECTIONS[8], re.DOTALL)
+    ports = free_ports(3)
+    (tmp_path / "fusee.toml").write_text(re.sub(r":\d+", lambda _: f":{ports.pop()}", config))
+    (tmp_path / "shop.py").write_text(without_sleep(SHOP.code))
+    (waiting,) = re.findall(r"has logged that it `(.*?)`", SECTIONS[8])
+    init, healthy = console(8)
+    start, failover = console(9)
+    degraded, signal, watch = console(10)
+    (check,) = console(11)
+
+    with ExitStack() as stack:
+        replicas = start_replicas(stack, tmp_path, SECTIONS[8])
+        wait_until(lambda: all(waiting in log.read_text() for log in tmp_path.glob("*.log")))
+        expect(tmp_path, *init)
+        wait_for_output(tmp_path, *healthy)
+
+        expect(tmp_path, *start)
+        moved = output_of(tmp_path, failover[0])
+        (primary,) = re.findall(r"primary (\w),", moved)
+        renamed = partial(re.sub, r"\bc\b", primary)  # The page calls the new primary "c".
+        assert fits(renamed(failover[1]), moved)
+
+        (victim,) = re.findall(r"kill -9 \$(\w)", renamed(SECTIONS[10]))
+        replicas[victim].kill()
+        wait_for_output(tmp_path, degraded[0], renamed(degraded[1]))
+        expect(tmp_path, *signal)
+        expect(tmp_path, *watch)
+
+        start_replicas(stack, tmp_path, renamed(SECTIONS[11]))
+        wait_for_output(tmp_path, *check)
 
 
 def test_output_that_differs_from_the_page_is_noticed() -> None:
