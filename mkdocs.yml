@@ -120,6 +120,8 @@ nav:
       - docs/debugging.md
       - docs/checks.md
   - Deploy:
+      - docs/production.md
+      - SECURITY.md
       - docs/modes.md
       - docs/operating.md
       - docs/clocks.md
