@@ -68,7 +68,11 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 	}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
 	s.attempts.Store(m.Token, a)
-	s.spawn(func() { a.call(code) })
+	s.busy.Add(1)
+	s.spawn(func() {
+		growStack()
+		a.call(code)
+	})
 }
 
 func (a *attempt) receive(m *wire.HostMessage) {
@@ -209,9 +213,14 @@ func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 	finish.Token, finish.Partial = m.Token, a.hasSeenClosing.Load() && !finish.Stopped
 	if m.Early != 0 && isUndisturbed && finish.Value != nil && len(finish.Value) < earlyBytesMax {
 		s.takeEarly(a, finish, took)
-	} else if err := s.host.Send(finish); err != nil {
+	} else if err := s.host.Queue(finish); err != nil {
 		finish.Value, finish.Error, finish.NonRetryable = nil, linkOf(errorf(ErrPayloadTooLarge, "%v", err)), true
 		s.send(finish)
+	}
+	if s.busy.Add(-1) == 0 {
+		s.host.Write()
+	} else { // The outcomes of several attempts can share a write.
+		s.host.Flush()
 	}
 }
 

@@ -19,7 +19,8 @@ type execution struct {
 	info    Info
 	ctx     *Context
 
-	turns int // How many turns it has had. The session's turnLock guards this.
+	turns        int // How many turns it has had. The session's turnLock guards this.
+	runningTasks int // It is 0 or 1. The lock of running guards this.
 
 	owner  atomic.Uint64 // The goroutine that may use the context now.
 	isDead atomic.Bool   // The run is held or evicted.

@@ -8,13 +8,15 @@ import (
 	"path"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 
 	"fusee.invalid/fusee/internal/wire"
 )
 
-const stacksBytesMax = 64 << 20
+const (
+	stacksBytesMax = 64 << 20
+	framesMax      = 48
+)
 
 // sourceFolder is that of this package, as the stack names it.
 var sourceFolder = func() string {
@@ -24,11 +26,17 @@ var sourceFolder = func() string {
 
 // observe returns the execution to code that only reads. It ends any goroutine but the current one.
 func (c *Context) observe() *execution {
+	var counters [framesMax]uintptr
+	return c.enter(counters[:runtime.Callers(2, counters[:])])
+}
+
+// enter is observe for a caller that has read its stack.
+func (c *Context) enter(stack []uintptr) *execution {
 	x := c.x
 	if x == nil {
 		panic("fusee: only an engine can make a Context; run the workflow with fuseetest.Open")
 	}
-	if x.owner.Load() != goroutineID() {
+	if !x.isOwner(stack) {
 		site := callSite()
 		x.logger().Error("fusee: a step or a foreign goroutine has used a workflow's context", "site", site)
 		x.hold("a call of its context from a step or a foreign goroutine at "+site+
@@ -42,21 +50,29 @@ func (c *Context) observe() *execution {
 
 // act returns the execution to code that gives commands or waits.
 func (c *Context) act() *execution {
-	x := c.observe()
+	var counters [framesMax]uintptr
+	stack := counters[:runtime.Callers(2, counters[:])]
+	x := c.enter(stack)
 	if x.current == nil {
 		panic(errorf(ErrReadOnlyViolation,
 			"a query handler, a validator or a predicate must not wait or change the run, as at %s", callSite()))
 	}
 	// If a deferred function recorded an operation, the fixed code could not continue the run.
-	var counters [48]uintptr
-	stack := counters[:runtime.Callers(2, counters[:])]
-	if i := slices.IndexFunc(stack, isInPanic); i >= 0 {
-		x.refuse("a panic at %s, and then a call in a deferred function", siteIn(stack[i:]))
+	if i := slices.Index(stack, panicCall); i >= 0 {
+		x.refuse("a panic at %s, and then a call in a deferred function", siteIn(slices.Clone(stack[i:])))
 	}
 	return x
 }
 
-func isInPanic(counter uintptr) bool { return runtime.FuncForPC(counter-1).Name() == "runtime.gopanic" }
+// panicCall is the program counter at which a panic calls deferred functions.
+var panicCall = func() (counter uintptr) {
+	defer func() {
+		var caller [1]uintptr
+		runtime.Callers(2, caller[:])
+		counter, _ = caller[0], recover()
+	}()
+	panic("fusee: this panic is recovered at once")
+}()
 
 // hold has the host hold the run. The text continues "the code has made". Any goroutine may call it.
 func (x *execution) hold(what, site string) {
@@ -104,18 +120,6 @@ func (x *execution) holdForPanic(recovered any) {
 		return
 	}
 	x.hold(fmt.Sprintf("a panic (%s) at %s", failure.Message, callSite()), "")
-}
-
-// goroutineID reads the number in "goroutine 7 [running]:". Go has no cheaper way that is safe.
-func goroutineID() uint64 {
-	var buffer [32]byte
-	text := buffer[len("goroutine "):runtime.Stack(buffer[:], false)]
-	digits, _, _ := bytes.Cut(text, []byte(" "))
-	id, err := strconv.ParseUint(string(digits), 10, 64)
-	if err != nil {
-		panic("fusee: this version of Go does not number its goroutines as expected")
-	}
-	return id
 }
 
 // stackOf returns the frames of another goroutine, without the SDK's. It briefly stops the program.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"fusee.invalid/fusee/internal/bridge"
@@ -31,13 +32,14 @@ type session struct {
 	test       *bridge.Test
 	began      time.Time
 	calls      hostCalls
-	attempts   sync.Map // By token, each running *attempt.
+	attempts   sync.Map     // By token, each running *attempt.
+	busy       atomic.Int64 // How many attempts have not queued their outcome.
 	goroutines sync.WaitGroup
 	closing    sync.Once
 
 	turnLock sync.Mutex // It is held for each turn, and guards the next two fields.
 	runs     map[int]*execution
-	watch    *time.Timer
+	tick     chan struct{} // It is closed at the watchdog's next tick, and nil if none is due.
 
 	opened, done chan struct{}
 	hasClosed    bool
@@ -63,7 +65,6 @@ func openSession(
 		pooled: pooled,
 		began:  time.Now(),
 		runs:   map[int]*execution{},
-		watch:  time.NewTimer(Forever),
 		opened: make(chan struct{}),
 		done:   make(chan struct{}),
 	}

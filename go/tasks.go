@@ -190,6 +190,7 @@ func (x *execution) runUntilRest() {
 // switchTo runs a task until it waits or ends.
 func (x *execution) switchTo(t *task) {
 	x.current = t
+	x.countRunning(1)
 	switch {
 	case t.resume != nil:
 		x.owner.Store(t.goroutine)
@@ -202,6 +203,7 @@ func (x *execution) switchTo(t *task) {
 		go x.runTask(t)
 		<-x.yield
 	}
+	x.countRunning(-1)
 	x.owner.Store(0)
 	x.current = nil
 }
@@ -215,9 +217,10 @@ func (x *execution) runTask(t *task) {
 		}
 		x.yield <- struct{}{}
 	}()
+	growStack()
 	t.goroutine = goroutineID()
 	x.owner.Store(t.goroutine)
-	x.endTask(t, t.code())
+	x.endTask(t, callTask(t))
 	hasReturned = true
 }
 

@@ -81,14 +81,18 @@ func (s *session) takeTurn(x *execution, turn *wire.HostMessage, event *wire.Eve
 }
 
 func (s *session) awaitTurn(x *execution, done <-chan []wire.Command) []wire.Command {
-	defer s.watch.Stop()
 	limit := cmp.Or(s.config.TurnTimeout, turnTimeout)
-	for range limit / watchTick {
-		s.watch.Reset(watchTick)
+	for left := limit / watchTick; left > 0; s.tick = nil {
+		if s.tick == nil { // Quick turns share one timer, because setting a timer wakes another thread.
+			tick := make(chan struct{})
+			time.AfterFunc(watchTick, func() { close(tick) })
+			s.tick = tick
+			left--
+		}
 		select {
 		case commands := <-done:
 			return commands
-		case <-s.watch.C:
+		case <-s.tick:
 		}
 	}
 	stack := stackOf(x.owner.Load())
@@ -99,7 +103,8 @@ func (s *session) awaitTurn(x *execution, done <-chan []wire.Command) []wire.Com
 	return nil
 }
 
-// takeEarly gives a step's value to its run before the host does, which saves a round trip.
+// takeEarly gives a step's value to its run before the host does, which saves a round trip. It
+// only queues its messages.
 func (s *session) takeEarly(a *attempt, finish *wire.FinishMessage, took time.Duration) {
 	s.turnLock.Lock()
 	defer s.turnLock.Unlock()
@@ -109,7 +114,7 @@ func (s *session) takeEarly(a *attempt, finish *wire.FinishMessage, took time.Du
 		answer.Early = true
 		s.answer(answer)
 	}
-	s.send(finish)
+	_ = s.host.Queue(finish) // Its value is small.
 }
 
 // evict drops the code of a run. The caller holds turnLock.

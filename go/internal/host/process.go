@@ -38,6 +38,8 @@ type Process struct {
 	wake   chan struct{}
 	exited chan struct{}
 
+	writing sync.Mutex // It keeps the lines in order.
+
 	mu sync.Mutex
 	// Each sender answers the host, waits for its answer or has a rate limit, which bounds this.
 	unsent []byte
@@ -87,7 +89,7 @@ func Start(command []string, stderr io.Writer) (*Process, error) {
 			" `pip install '.[web]'` there instead. The SDK uses the first of: the option Command, the"+
 			" variable FUSEE_COMMAND, that folder, and `fusee` on the PATH", err)
 	}
-	go p.write()
+	go p.serveFlushes()
 	go func() {
 		_ = p.cmd.Wait() // Read reports the state.
 		_ = stdout.SetReadDeadline(time.Now().Add(pipesGrace))
@@ -135,17 +137,26 @@ func (p *Process) Send(message any) error {
 	return p.Queue(message)
 }
 
-func (p *Process) write() {
+func (p *Process) serveFlushes() {
 	for {
 		select {
 		case <-p.wake:
 		case <-p.exited:
 			return
 		}
-		p.mu.Lock()
-		lines := p.unsent
-		p.unsent = nil
-		p.mu.Unlock()
+		p.Write()
+	}
+}
+
+// Write is like Flush, but writes on the calling goroutine, and so waits while the pipe is full.
+func (p *Process) Write() {
+	p.writing.Lock()
+	defer p.writing.Unlock()
+	p.mu.Lock()
+	lines := p.unsent
+	p.unsent = nil
+	p.mu.Unlock()
+	if len(lines) > 0 {
 		_, _ = p.stdin.Write(lines) // The end of the process reports a broken pipe.
 	}
 }

@@ -40,6 +40,9 @@ func decodeInto(data []byte, target any) error {
 			return fmt.Errorf("the value is missing or null, but must have the type %v", t)
 		}
 	}
+	if kind := t.Kind(); kind <= reflect.Float64 || kind == reflect.String {
+		return json.Unmarshal(data, target) // These kinds need none of a decoder's options.
+	}
 	strict := decoderOf(data)
 	strict.DisallowUnknownFields()
 	if strict.Decode(target) == nil {
