@@ -6,7 +6,7 @@
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
-	go-lint go-race go-checks \
+	test-go-slow go-vet go-lint go-race go-checks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -337,21 +337,31 @@ test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.pac
 	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks
 
 # The linters compute while the tests mostly wait for their hosts.
-test-go: ## lint and test the Go SDK against the real host, with the conformance suite; needs Go 1.26 and a C compiler
-	@$(MAKE) --no-print-directory -j 2 go-lint go-race go-checks
+test-go: ## vet and test the Go SDK against the real host, with the written conformance scenarios; needs Go 1.26 and a C compiler
+	@$(MAKE) --no-print-directory -j 2 go-vet go-race
+
+test-go-slow: ## run staticcheck, generated programs and planted bugs on the Go SDK, and test fuseevet, the demo and the benchmark
+	@$(MAKE) --no-print-directory -j 2 go-lint go-checks
+
+go-vet:
+	@! gofmt -l go examples/go_shop | sed 's/$$/ needs gofmt/' | grep .
+	@for module in $(filter-out go/fuseevet/,$(GO_MODULES)); do go -C $$module vet ./... || exit; done
 
 go-lint: $(STATICCHECK)
-	@! gofmt -l go examples/go_shop | sed 's/$$/ needs gofmt/' | grep .
-	@for module in $(GO_MODULES); do (cd $$module && go vet ./... && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
+	@go -C go/fuseevet vet ./...
+	@for module in $(GO_MODULES); do (cd $$module && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
 
-# Go's cache of results does not know the host's code, hence -count=1. go-lint runs vet.
+# Go's cache of results does not know the host's code, hence -count=1. go-vet runs vet.
 GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
+GO_SLOW_TESTS := 'TestGeneratedPrograms|TestTheSuiteCatchesPlantedBugs'
 
 go-race: $(DEV)
-	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do (cd $$module && $(GO_TEST) -race ./...) || exit; done
+	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do \
+		(cd $$module && $(GO_TEST) -race -skip $(GO_SLOW_TESTS) ./...) || exit; done
 
 # fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
 go-checks: $(DEV)
+	@cd go/internal/conformance && $(GO_TEST) -run $(GO_SLOW_TESTS)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
 

@@ -1,4 +1,4 @@
-"""A smoke test of the benchmark's driver for Fusee in Go. Only `make test-go` runs this file."""
+"""A smoke test of the benchmark's driver for Fusee in Go. Only `make test-go-slow` runs it."""
 
 import sys
 

@@ -25,8 +25,14 @@ func check(t *testing.T, flag string, args ...string) (verdict string, hasPassed
 	return string(text[max(0, len(text)-6000):]), err == nil
 }
 
-func TestScenariosAndGeneratedProgramsGivePythonsJournals(t *testing.T) {
-	if verdict, hasPassed := check(t, "-race=false", "--seeds", "0:20", "--with-written"); !hasPassed {
+func TestScenariosGivePythonsJournals(t *testing.T) {
+	if verdict, hasPassed := check(t, "-race=false"); !hasPassed {
+		t.Fatal(verdict)
+	}
+}
+
+func TestGeneratedProgramsGivePythonsJournals(t *testing.T) {
+	if verdict, hasPassed := check(t, "-race=false", "--seeds", "0:20"); !hasPassed {
 		t.Fatal(verdict)
 	}
 }
