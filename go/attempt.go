@@ -199,9 +199,6 @@ func (a *attempt) outcomeOfPanic(recovered any) *wire.FinishMessage {
 func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 	s, m := a.session, a.message
 	isUndisturbed := a.ctx.Err() == nil && !a.isClosing.Load() && took < earlyMax
-	if a.run == nil && a.ctx.Err() != nil && a.isClosing.Load() { // An engine drops this outcome itself.
-		finish = &wire.FinishMessage{Stopped: true}
-	}
 	a.cancel(nil)
 	a.writeLock.Lock()
 	a.mu.Lock()

@@ -57,7 +57,7 @@ func lossyProxy(t *testing.T, address string) string {
 			if answer.Request.Method == "DELETE" {
 				key = answer.Request.URL.Path
 			}
-			if _, isRepeat := seen.LoadOrStore(key, true); key != "" && !isRepeat {
+			if _, isRepeat := seen.LoadOrStore(key, true); key != "" && !isRepeat && answer.Request.Method != "PUT" {
 				return io.EOF
 			}
 			if strings.HasPrefix(answer.Header.Get("Content-Type"), "text/event-stream") {
@@ -113,6 +113,8 @@ func testClient(t *testing.T, client *fusee.Client) {
 		ok(t, err)
 		equal(t, total, 1<<62+1)
 		equal(t, must(Add.Call(ctx, run, 2, fusee.UpdateOptions{ID: "u"})), 1<<62+3)
+		equal(t, must(Add.Call(ctx, run, 2, fusee.UpdateOptions{ID: "u"})), 1<<62+3)
+		is(t, errorOf(Add.Call(ctx, run, 9, fusee.UpdateOptions{ID: "u"})), fusee.ErrInputDiffers)
 		equal(t, must(Add.Get(run, "u").Result(ctx)), must(Total.Call(ctx, run, none{})))
 		is(t, errorOf(Add.Call(ctx, run, 0)), fusee.ErrUpdateFailed, errSoldOut)
 		var found *declined

@@ -24,6 +24,16 @@ type Info struct {
 	Workflow string
 	Version  string
 	Headers  map[string]string // Those of the start.
+	Schedule ScheduledStart    // It is zero unless a schedule has started the run.
+}
+
+// A ScheduledStart says which schedule has started a run, and for which time.
+type ScheduledStart struct {
+	Name string
+	// At is the time that the run is for, without jitter, at the offset of the calendar's zone. Use it
+	// instead of [Context.Now], because a run begins later after an outage or in a backfill.
+	At       time.Time
+	IsManual bool // [Schedules.Trigger] has started the run.
 }
 
 // Info returns what identifies the run.

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"reflect"
 	"time"
-
-	"fusee.invalid/fusee/internal/values"
 )
 
 // An ErrorKind is the name of a recorded error, for [errors.Is]. It also matches the more specific
@@ -86,7 +84,7 @@ func (e *Error) As(target any) bool {
 	var err error
 	if t, ok := known.(reflect.Type); ok && t.AssignableTo(place.Type()) {
 		var restored reflect.Value
-		if restored, err = values.DecodeError(t, e.Data, e.Cause); err == nil {
+		if restored, err = e.restore(t); err == nil {
 			place.Set(restored)
 			return true
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"fusee.invalid/fusee/internal/wire"
 )
@@ -74,6 +75,10 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		readers:    map[readerKey]reader{},
 		unread:     map[int]bool{},
 		putBack:    map[string][]wire.Event{},
+	}
+	if start := begin.Schedule; start != nil {
+		at := time.UnixMicro(start.ScheduledAt).In(time.FixedZone("", start.Offset))
+		x.info.Schedule = ScheduledStart{start.Name, at, start.IsManual}
 	}
 	x.ctx = &Context{x}
 	_ = json.Unmarshal(begin.ID, &x.info.ID) // The host has written a string.

@@ -96,13 +96,22 @@ func kindOfType(t reflect.Type) ErrorKind {
 // failureOf returns the recorded form of an error: its tree as one chain, in the order of errors.Is.
 func failureOf(err error) *wire.Error {
 	var chain []*wire.Error
-	for left, visits := []error{err}, 0; len(left) > 0 && visits < treeMax; visits++ {
-		next, wrapped := left[0], wrappedBy(left[0])
-		left = slices.Concat(wrapped, equivalentsOf(next), left[1:])
+	var depths []int
+	var visit func(next error, depth int)
+	visit = func(next error, depth int) {
+		if len(chain) == treeMax {
+			return
+		}
 		if _, ok := next.(*verdict); !ok {
-			chain = append(chain, linkOf(next))
+			chain, depths = append(chain, linkOf(next)), append(depths, depth)
+			depth++
+		}
+		for _, cause := range slices.Concat(wrappedBy(next), equivalentsOf(next)) {
+			visit(cause, depth)
 		}
 	}
+	visit(err, 0)
+	tree := slices.Clone(chain)
 	// The first link has the whole text. Of the others, those that code may ask for should stay.
 	shorten := func(isDispensable func(i int) bool) {
 		for i := len(chain) - 1; i > 0 && len(chain) > chainMax; i-- {
@@ -122,6 +131,7 @@ func failureOf(err error) *wire.Error {
 	})
 	shorten(func(i int) bool { return !isRegistered(chain[i]) && i < len(chain)-1 })
 	shorten(func(int) bool { return true })
+	countCauses(chain, tree, depths)
 	for i, cause := range chain[1:] {
 		chain[i].Cause = cause
 	}

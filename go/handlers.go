@@ -41,6 +41,18 @@ func checkAs[T any](value json.RawMessage) (json.RawMessage, error) {
 	return value, err
 }
 
+// checkInput returns the input that a start stores. If an Unmarshal method draws a default, such as
+// a new ID, that input includes it, because each replay would otherwise draw another.
+func checkInput[T any](value json.RawMessage) (json.RawMessage, error) {
+	first, err := decode[T](value)
+	if second, _ := decode[T](value); err == nil && !reflect.DeepEqual(first, second) {
+		if filled, err := values.Encode(first); err == nil {
+			return filled, nil
+		}
+	}
+	return value, err
+}
+
 // isAnswering reports whether the open turn is that of a query or a validator.
 func (x *execution) isAnswering() bool {
 	return x.turn.Event.Type == "query" || x.turn.Event.Type == "validate"

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/url"
 	"os/exec"
 	"reflect"
 	"strings"
@@ -39,7 +40,10 @@ type declined struct{ Code int64 }
 
 func (e *declined) Error() string { return fmt.Sprint("declined with ", e.Code) }
 
-func init() { fusee.RegisterErrorType[*declined]("Declined") }
+func init() {
+	fusee.RegisterErrorType[*declined]("Declined")
+	fusee.RegisterErrorType[*url.Error]("URLError")
+}
 
 func newConfig(more ...fusee.Definition) fusee.Config {
 	run := func(ctx *fusee.Context, input int) (string, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +17,10 @@ type private struct{ cents int }
 
 func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 	t.Parallel()
-	engine := open(t, newConfig())
+	var log logBuffer
+	config := newConfig()
+	config.HostLog = &log
+	engine := open(t, config)
 	for want, mistake := range map[string]func(*fusee.Context){
 		"foreign goroutine": func(ctx *fusee.Context) {
 			done := make(chan none)
@@ -35,6 +39,11 @@ func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 		"give it a unit":      func(ctx *fusee.Context) { fusee.StartStep(ctx, "a", echo, 1, fusee.StepOptions{Timeout: 30}) },
 		"without futures":     func(ctx *fusee.Context) { _, _ = fusee.Race(ctx) },
 		"after ContinueAsNew": func(ctx *fusee.Context) { _, _ = Script.ContinueAsNew(ctx, 1) },
+		"continuation after": func(ctx *fusee.Context) {
+			for ctx.Sleep("", 0) == nil {
+				_, _ = Script.ContinueAsNew(ctx, 1)
+			}
+		},
 		"Now in a predicate": func(ctx *fusee.Context) {
 			_ = ctx.Condition(func() bool { return ctx.Now().IsZero() }, fusee.Forever)
 		},
@@ -78,6 +87,21 @@ func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 		is(t, errorOf(query.Call(t.Context(), run, true)), fusee.ErrReadOnlyViolation)
 		ok(t, Poke.Send(t.Context(), run, 1))
 		returns(t, run, "fine")
+	})
+	t.Run("the log warns of an input that a replay changes", func(t *testing.T) {
+		var isFixed atomic.Bool
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			must(fusee.Step(ctx, "create-invoice", echo, time.Now()))
+			if must(0, mark(ctx, "a")); !isFixed.Load() {
+				panic("a bug")
+			}
+			return "", nil
+		})
+		contains(t, heldText(t, run), "a bug")
+		isFixed.Store(true)
+		must(run.Retry(t.Context()))
+		returns(t, run, "")
+		eventually(t, func() bool { return strings.Contains(log.String(), "create-invoice") })
 	})
 	t.Run("a changed type holds the run until it is changed back", func(t *testing.T) {
 		var deploy atomic.Int32

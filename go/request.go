@@ -41,7 +41,7 @@ type request struct {
 	waits         bool // The route waits for something, and a longer wait is a series of requests.
 	withoutWorker bool
 	body          json.RawMessage
-	key           string // It makes a POST safe to repeat.
+	key           string // It makes a POST or a PUT safe to repeat.
 	isStream      bool
 	lastEvent     string // Where a stream resumes.
 	trace         map[string]string
@@ -129,7 +129,7 @@ func call[T any](ctx context.Context, c *Client, r request) (answer T, _ error) 
 	if err := cmp.Or(r.err, ctx.Err()); err != nil {
 		return answer, err
 	}
-	if r.method == "POST" {
+	if r.method == "POST" || r.method == "PUT" {
 		r.key, r.trace = cmp.Or(r.key, "generated-"+rand.Text()), c.traceOf(ctx)
 	}
 	body, err := c.transport.send(ctx, r)

@@ -80,8 +80,8 @@ func (s Signal[T]) SendToChild(ctx *Context, child AnyChild, value T) error {
 	return x.callChild(p, &wire.SendCommand{Name: string(s), Value: data, Child: p.id})
 }
 
-// ErrInputDiffers says that a run has dropped a signal, because an earlier one with its ID had
-// another name or value.
+// ErrInputDiffers says that a run has dropped a signal or an update, because an earlier one with
+// its ID had another name or value.
 const ErrInputDiffers ErrorKind = "InputDiffers"
 
 // Send sends the signal from outside a workflow, and returns once it is durable.

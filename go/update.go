@@ -83,11 +83,16 @@ func (u Update[I, O]) Start(ctx context.Context, run AnyRun, input I, options ..
 	r := target.request("POST", data, "updates", string(u), "start")
 	r.key, r.waits = merged(options).ID, true
 	answer, err := call[struct {
-		UpdateID string `json:"update_id"`
-		Ordinal  int
+		UpdateID     string `json:"update_id"`
+		Ordinal      int
+		InputDiffers bool `json:"input_differs"`
 	}](ctx, target.client, r)
 	if err != nil {
 		return nil, err
+	}
+	if answer.InputDiffers {
+		return nil, errorf(ErrInputDiffers, "run %s has dropped the update %q, because one with another input had the ID %q",
+			target.id, string(u), r.key)
 	}
 	target.ordinal = answer.Ordinal
 	return &AcceptedUpdate[O]{answer.UpdateID, string(u), target}, nil

@@ -32,7 +32,7 @@ func (w Workflow[I, O]) Define(code func(*Context, I) (O, error), options ...Wor
 		return callRecorded(ctx, string(w), code, input)
 	}
 	if !values.TakesAnything[I]() {
-		d.check = checkAs[I]
+		d.check = checkInput[I]
 	}
 	return d
 }

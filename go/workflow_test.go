@@ -98,6 +98,40 @@ func TestTasks(t *testing.T) {
 		returns(t, run, "-1 true")
 		equal(t, stepsOf(t, run), "a b")
 	})
+	t.Run("a loser that waits for a future from outside its race does not go on", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			quote := ctx.StartSleep("quote", time.Hour)
+			buy := task(ctx, func() error {
+				if _, err := quote.Get(); err != nil {
+					return err
+				}
+				return mark(ctx, "charge")
+			})
+			winner := must(fusee.Race(ctx, buy, ctx.StartSleep("", time.Minute)))
+			return fmt.Sprint(winner, quote.Ready()), cmp.Or(errorOf(quote.Get()), ctx.Sleep("", time.Hour))
+		})
+		returns(t, run, "1 false")
+		equal(t, stepsOf(t, run), "")
+	})
+	t.Run("the error of a task waits for its Get through a crash", func(t *testing.T) {
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			mail := task(ctx, func() error { return failWith(ctx, errSoldOut) })
+			err := ctx.Sleep("", time.Hour)
+			return fmt.Sprint(errorOf(mail.Get())), err
+		})
+		engine.Skip(time.Minute)
+		engine.Crash()
+		returns(t, run, "sold out")
+	})
+	t.Run("an empty signal is no timeout with an ID or with a start", func(t *testing.T) {
+		const approved = fusee.Signal[none]("approved")
+		scripts.Store(t.Name(), func(ctx *fusee.Context, _ int) (string, error) {
+			return "", cmp.Or(errorOf(approved.Wait(ctx, time.Hour)), errorOf(approved.Wait(ctx, time.Hour)))
+		})
+		run := must(fusee.SignalWithStart(t.Context(), engine, Script, t.Name(), 0, approved, none{}))
+		ok(t, approved.Send(t.Context(), run, none{}, fusee.SignalOptions{ID: "click"}))
+		returns(t, run, "")
+	})
 	t.Run("a signal that has arrived and lost a race goes to the next wait", func(t *testing.T) {
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			wait, step := Poke.StartWait(ctx, fusee.Forever), fusee.StartStep(ctx, "a", echo, 1)
@@ -253,13 +287,36 @@ func TestErrors(t *testing.T) {
 		equal(t, found.Code, 1<<63-1)
 	})
 	t.Run("a copy matches what its original does", func(t *testing.T) {
-		fusee.RegisterErrorType[*url.Error]("URLError")
 		original := errors.Join(&url.Error{Op: "Get", Err: syscall.ENOENT}, errors.New("sold out"))
 		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			err, found := failWith(ctx, original), &url.Error{}
 			errors.As(err, &found)
 			return fmt.Sprint(found.Op, errors.Is(found.Err, fs.ErrNotExist), errors.Is(err, errSoldOut), errors.Is(err, &url.Error{})), nil
 		}), "Gettrue false false")
+	})
+	t.Run("a restored error has its own causes and none of its siblings", func(t *testing.T) {
+		for want, cause := range map[string]error{"true false false": nil, "false true false": fmt.Errorf("read: %w", io.EOF)} {
+			describe := func(err error) string {
+				found := &url.Error{Err: errSoldOut}
+				errors.As(err, &found)
+				return fmt.Sprint(found.Err == nil, errors.Is(found.Err, io.EOF), errors.Is(found.Err, errSoldOut))
+			}
+			_, err := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+				err := failWith(ctx, errors.Join(&url.Error{Err: cause}, errSoldOut))
+				return "", fmt.Errorf("%s: %w", describe(err), err)
+			}).Result(t.Context())
+			is(t, err, errSoldOut)
+			contains(t, err, want)
+			equal(t, describe(err), want)
+		}
+	})
+	t.Run("workflow code gets the fields of an error without masks", func(t *testing.T) {
+		const link = "https://pay.example/confirm?token=abc123"
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			found := &url.Error{}
+			errors.As(failWith(ctx, &url.Error{URL: link, Err: io.EOF}), &found)
+			return found.URL, nil
+		}), link)
 	})
 	t.Run("a panic is retried and verdicts steer the retries", func(t *testing.T) {
 		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {

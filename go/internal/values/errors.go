@@ -37,6 +37,12 @@ func CheckError(t reflect.Type) error {
 	return nil
 }
 
+// HasCause reports whether the type of an error has a field for another.
+func HasCause(t reflect.Type) bool {
+	_, i := causeIndex(t)
+	return i >= 0
+}
+
 // CauseOf returns the error in a field of another, or nil.
 func CauseOf(err error) (cause error) {
 	if _, i := causeIndex(reflect.TypeOf(err)); i >= 0 {
