@@ -63,6 +63,10 @@ and fails with it:
     python -m sim.scenarios the_newest_log_view_wins                                  kept
     python -m sim.scenarios the_newest_log_view_wins --bug vr_longest_log_wins        broken
 
+In this example, a primary is cut off and appends five batches that never commit. Its successor
+commits one batch, and is cut off in turn. The next view must choose the shorter, newer log. With
+the bug it chooses the longer log, and a checker reports that a committed batch is missing.
+
 This page lists the bugs that reproduce a known failure or name a rule. `python -m sim.bugs --list`
 lists all of them.
 
