@@ -109,7 +109,7 @@ def wait_for_output(folder: Path, command: str, shown: str) -> None:
 
 def start_replicas(stack: ExitStack, folder: Path, text: str) -> dict[str, subprocess.Popen[str]]:
     """Start the replicas of a step, and return them under the names of their shell variables."""
-    replicas = {}
+    replicas: dict[str, subprocess.Popen[str]] = {}
     for name, directory, command, variable in REPLICA.findall(text):
         log = stack.enter_context((folder / f"{name}.log").open("a"))
         replicas[variable] = stack.enter_context(
