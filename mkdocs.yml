@@ -157,7 +157,6 @@ nav:
   - Internals:
       - ARCHITECTURE.md
       - docs/internals/words.md
-      - docs/internals/corner-cases.md
       - docs/internals/runtime.md
       - docs/internals/short-path.md
       - docs/internals/loop.md
