@@ -34,7 +34,7 @@ class Checkout:
         self.place = place
         shutil.copytree(ROOT / ".ci", place / ".ci")
         shutil.copy(ROOT / ".gitignore", place)
-        for name in ("make", "java", "setup", "alerts"):
+        for name in ("make", "java", "setup", "alerts", "actionlint"):
             (place / ".ci" / name).write_text(f"#!/bin/sh\n{MAKE if name == 'make' else ''}")
             (place / ".ci" / name).chmod(0o755)
         self.git("init")

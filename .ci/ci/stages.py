@@ -56,6 +56,7 @@ ROTATING = (
     ),
     Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
     Stage("manual", 0.8, "make docs", "docs mkdocs.yml"),
+    Stage("actionlint", 0.3, ".ci/actionlint", ".github .ci/actionlint"),
     Stage("slow-engine", 4.2, "make test-slow-engine", f"{_REPLAY} fusee/store tests/engine"),
     Stage("eviction", 0.4, "make test-evict", _REPLAY),
     Stage("server", 0.5, "make test-server", "fusee/client fusee/server fusee/worker tests/embed"),
