@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
 	test-go-slow go-vet go-lint go-race go-checks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
@@ -381,6 +381,12 @@ bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, the npm p
 
 test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and the npm packages and the Go module in new projects; also needs Go
 	@$(BIN)/python -m pytest -q tests/bundle/folder_checks.py tests/bundle/command_checks.py tests/bundle/npm_checks.py tests/bundle/go_checks.py
+
+release: ## build every package into dist with checksums, and run each quickstart from them; publishes nothing
+	@changes=$$(git status --short) && test -z "$$changes" || { echo "$$changes"; echo "a release must equal a commit: commit or remove these changes"; exit 1; }
+	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) bundle docs
+	@$(BIN)/python -m bundle.release
+	@$(BIN)/python -m pytest -q tests/bundle/*_checks.py
 
 WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment

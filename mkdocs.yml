@@ -189,4 +189,5 @@ nav:
       - docs/internals/simulator.md
       - docs/internals/model.md
       - docs/internals/scenarios.md
+      - docs/releasing.md
       - CONTRIBUTING.md

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -98,6 +99,17 @@ def esbuild(tmp_path_factory):
 
 def names_in(folder):
     return {path.relative_to(folder) for path in folder.rglob("*")}
+
+
+def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project, esbuild):
+    page = (ROOT / "docs/typescript-quickstart.md").read_text()
+    (project.folder / "order.ts").write_text(re.findall(r"(?s)```typescript\n(.*?)```", page)[0])
+    project.run(esbuild, "order.ts", "--outfile=order.mjs")  # The page's tsx does this.
+
+    first, second = (project.run("node", "order.mjs").splitlines() for _ in range(2))
+
+    assert (len(first), second) == (3, first[2:])
+    assert [line for line in first if f"\n    {line}\n" not in page] == []
 
 
 def test_npm_installs_every_file_of_the_bundle_without_a_script(project, unpacked):

@@ -1,0 +1,73 @@
+"""`python -m bundle.release` completes dist/ after `make bundle docs`. See docs/releasing.md."""
+
+from __future__ import annotations
+
+import hashlib
+import sys
+from typing import TYPE_CHECKING
+
+from bundle import archives, go, target
+from bundle.tools import ROOT, BuildFailed, run
+from fusee import __version__
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+DIST = ROOT / "dist"
+CHECKSUMS = "SHA256SUMS"
+WHEEL = f"fusee-{__version__}-py3-none-any.whl"
+SOURCE = f"fusee-{__version__}.tar.gz"
+COLLECTION = f"fusee-cluster-{__version__}.tar.gz"
+MANUAL = f"fusee-manual-{__version__}.tar.gz"
+_PLATFORM = f"{target.OS}-{target.CPU}"
+PATTERNS = (
+    *(WHEEL, SOURCE, COLLECTION, MANUAL),
+    f"fusee-{__version__}-{_PLATFORM}.tar.gz",
+    f"fusee-{__version__}.tgz",
+    f"fusee-{_PLATFORM}-{__version__}.tgz",
+    f"fusee-{__version__}.crate",
+    f"maven/**/{__version__}/*",
+    f"go/**/v{__version__}.*",
+)
+"""The files of a release. Each tool takes the version in a name from its own manifest."""
+
+
+def files_of_release(folder: Path) -> list[Path]:
+    """Return the files that match `PATTERNS`. Raises `BuildFailed` if a pattern has none."""
+    found = {pattern: list(folder.glob(pattern)) for pattern in PATTERNS}
+    if missing := [pattern for pattern, paths in found.items() if not paths]:
+        advice = f"give each package the version {__version__}, and run `make release`"
+        raise BuildFailed(f"{folder} lacks {', '.join(missing)}; {advice}")
+    return sorted(path for paths in found.values() for path in paths)
+
+
+def write_checksums(folder: Path, files: Iterable[Path]) -> None:
+    """Write the file that `sha256sum --check` reads in that folder."""
+    lines = (
+        f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {path.relative_to(folder)}\n"
+        for path in files
+    )
+    (folder / CHECKSUMS).write_text("".join(lines))
+
+
+def build() -> list[Path]:
+    """Build the packages that `make bundle` does not, and return all files of the release."""
+    run(sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", DIST, cwd=ROOT)
+    # The wheel comes from the source package, so its checks show that both are complete.
+    pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
+    run(*pip_wheel, "--no-cache-dir", "--wheel-dir", DIST, DIST / SOURCE)
+    galaxy = ROOT / ".venv-ansible/bin/ansible-galaxy"
+    run(galaxy, "collection", "build", "--force", "--output-path", DIST, ROOT / "ansible")
+    archives.write(DIST / MANUAL, "fusee-manual", archives.read_folder(ROOT / "build/site"))
+    go.pack_release(DIST / "go")
+    files = files_of_release(DIST)
+    write_checksums(DIST, files)
+    return files
+
+
+if __name__ == "__main__":
+    try:
+        print(f"dist/{CHECKSUMS} lists the {len(build())} files of Fusee {__version__}")
+    except BuildFailed as error:
+        sys.exit(f"cannot build the release: {error}")

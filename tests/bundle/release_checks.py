@@ -1,0 +1,105 @@
+"""The files that only `make release` builds work outside the checkout."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tarfile
+import zipfile
+
+import pytest
+
+from bundle import archives, release
+from bundle.go import MODULE
+from bundle.release import DIST
+from bundle.tools import BuildFailed, run
+from fusee import __version__
+from tests.support.children import ROOT
+
+pytestmark = pytest.mark.real
+
+
+def test_the_checksums_cover_the_release():
+    printed = run("sha256sum", "--check", "--strict", release.CHECKSUMS, cwd=DIST)
+
+    files = release.files_of_release(DIST)
+    assert printed.splitlines() == [f"{path.relative_to(DIST)}: OK" for path in files]
+
+
+def test_a_package_with_another_version_fails_the_release(tmp_path):
+    shutil.copytree(DIST, tmp_path, copy_function=os.symlink, dirs_exist_ok=True)
+    (tmp_path / release.COLLECTION).rename(tmp_path / "fusee-cluster-0.0.1.tar.gz")
+
+    with pytest.raises(BuildFailed, match=f"lacks {release.COLLECTION};"):
+        release.files_of_release(tmp_path)
+
+
+def test_the_python_packages_have_the_tracked_files_and_no_others():
+    tracked = set(run("git", "ls-files", "-z", cwd=ROOT).split("\0"))
+    with zipfile.ZipFile(DIST / release.WHEEL) as wheel:
+        code = {name for name in wheel.namelist() if ".dist-info/" not in name}
+
+    assert code == {name for name in tracked if name.startswith("fusee/")}
+    assert set(archives.read(DIST / release.SOURCE)) - tracked == {"PKG-INFO"}
+
+
+@pytest.mark.parametrize("package", [release.WHEEL, release.SOURCE])
+def test_the_quickstart_of_the_readme_charges_once(package, tmp_path):
+    program = re.findall(r"(?s)```python\n(.*?)```", (ROOT / "README.md").read_text())[0]
+    (tmp_path / "shop.py").write_text(program)
+    run(sys.executable, "-m", "venv", tmp_path / "env")
+    tools = tmp_path / "env/bin"
+    run(tools / "pip", "install", f"{DIST / package}[web]", cwd=tmp_path)
+
+    first, second = (run(tools / "python", "shop.py", cwd=tmp_path) for _ in range(2))
+
+    assert (first, second) == (f"charging 1980\n{second}", "shipped, paid by ch_1\n")
+    assert "completed" in run(tools / "fusee", "runs", "list", "--dir", "data", cwd=tmp_path)
+
+
+def test_ansible_finds_the_playbooks_of_the_installed_collection(tmp_path):
+    def ansible(command, *arguments):
+        program = ROOT / f".venv-ansible/bin/ansible-{command}"
+        return run(program, *arguments, cwd=tmp_path, ANSIBLE_HOME=str(tmp_path))
+
+    ansible("galaxy", "collection", "install", "--offline", DIST / release.COLLECTION)
+    inventory = tmp_path / "collections/ansible_collections/fusee/cluster/inventories/example"
+
+    printed = ansible("playbook", "--syntax-check", "-i", inventory, "fusee.cluster.deploy")
+
+    assert f"playbook: {tmp_path}" in printed
+
+
+def test_the_manual_has_every_page():
+    with tarfile.open(DIST / release.MANUAL) as archive:
+        names = {name.removeprefix("fusee-manual/") for name in archive.getnames()}
+    pages = {str(path.relative_to(ROOT).with_suffix(".html")) for path in ROOT.glob("docs/**/*.md")}
+
+    assert {"index.html", *pages} <= names
+
+
+def test_the_optional_go_modules_work_without_a_clone(tmp_path):
+    """It has a module cache of its own, because Go never reads a version a second time."""
+    proxy = subprocess.check_output(["go", "env", "GOPROXY"], text=True).strip()
+    (project := tmp_path / "shop").mkdir()
+
+    def go(*arguments):
+        return run(
+            *("go", *arguments),
+            cwd=project,
+            GOPROXY=f"{(DIST / 'go').as_uri()},{proxy}",
+            GONOSUMDB="fusee.invalid",
+            GOMODCACHE=str(tmp_path / "modules"),
+            GOFLAGS="-modcacherw",
+            GOBIN=str(tmp_path),
+        )
+
+    go("mod", "init", "shop")
+    go("get", f"{MODULE}/fuseeotel@v{__version__}")
+    go("build", f"{MODULE}/fuseeotel")
+    go("install", f"{MODULE}/fuseevet@v{__version__}")
+
+    assert json.loads(go("list", "-m", "-json", MODULE))["Version"] == f"v{__version__}"
+    assert (tmp_path / "fuseevet").exists()
