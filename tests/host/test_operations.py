@@ -212,7 +212,7 @@ def test_an_update_whose_key_had_another_input_says_so(host):
     assert post(f"{path}/start", 5)["input_differs"]
     for value in (1, 5):
         answer = post("/runs", {**with_start, "update": {"name": "double", "value": value}})
-        assert (answer["result"], answer["input_differs"]) == (2, value == 5)
+        assert (answer["result"], "update_differs" in answer) == (2, value == 5)
 
 
 def test_a_scheduled_run_learns_the_time_that_it_is_for(open_host):

@@ -30,6 +30,7 @@ from fusee.web.api.schemas import (
     NoParameters,
     QueueFields,
     ResultResponse,
+    UpdateDiffers,
     Wait,
     WaitParameters,
 )
@@ -92,6 +93,7 @@ class StartResponse(msgspec.Struct, frozen=True):
     is_next: (
         Annotated[bool, Meta(description="A debounced start's run follows this one.")] | UnsetType
     ) = UNSET
+    update_differs: UpdateDiffers | UnsetType = UNSET
 
 
 async def start_run(call: ApiCall[StartParameters, StartBody]) -> StartResponse:
@@ -143,18 +145,19 @@ async def _start(
     with continuing_trace(call.headers):
         began = await caller.call(request)
     result: msgspec.Raw | UnsetType = UNSET
-    input_differs = began.input_differs
+    update_differs = False
     if (sent := request.message) is not None and sent.is_update:
         update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
         answer = await wait_for_update(call, update, wait_s)
-        result, input_differs = answer.result, input_differs or answer.input_differs
+        result, update_differs = answer.result, answer.input_differs
     return StartResponse(
         body.id,
         began.ordinal,
         began.started_by_me,
-        input_differs,
+        began.input_differs,
         result,
         began.is_next or UNSET,
+        update_differs or UNSET,
     )
 
 
