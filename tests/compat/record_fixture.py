@@ -1,4 +1,4 @@
-"""Write the fixture of a format version with the package of the commit that introduced it.
+"""Write the fixture of a format level with the package of the commit that introduced it.
 
     python -m tests.compat.record_fixture VERSION COMMIT [--replace]
 
@@ -8,7 +8,7 @@ the commit into the table of docs/internals/formats.md.
 
 A fixture holds a standalone directory that was closed, one that was killed, the directories of a
 group that was killed, an export, and what that commit said of each run.
-From format version 4 on, it also holds the runs of `level_4_runs`: in a killed directory, in an
+From format level 4 on, it also holds the runs of `level_4_runs`: in a killed directory, in an
 encrypted one, and in the backup of the latter. From version 5 on, it holds the runs of
 `level_5_runs`: in a killed directory, in its backup, and in an encrypted one that was closed. It
 also holds a server's directory with stored calls. From version 6 on, it holds the runs of
@@ -56,7 +56,7 @@ STORED_EARLY = {
 STORED_LATE = {"waiting": "wait", "sleeping": "sleep", "retrying": "retry", "in-step": "step"}
 """These begin just before the end, so a kill leaves them in the log and not in the run store."""
 WORKFLOW_OF = {"mixed": app.mixed, "continued": app.counter, "chat": app.chat, "exact": app.exact}
-"""The runs that are not of `checkout`. Fixtures have the last two from format version 3 on."""
+"""The runs that are not of `checkout`. Fixtures have the last two from format level 3 on."""
 CLOSED = ("closed", "encrypted", "encrypted-5", "server-5", "encrypted-6", "hosted-6")
 KILLED = ("killed", "group", "level-4", "level-5", "level-6")
 PARKED_AFTER_S = 12

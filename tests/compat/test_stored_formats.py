@@ -1,4 +1,4 @@
-"""What each released format version stored opens with today's code, and its runs finish."""
+"""What each released format level stored opens with today's code, and its runs finish."""
 
 from __future__ import annotations
 
@@ -140,7 +140,7 @@ async def test_a_group_opens_and_its_runs_finish(stored):
 
 
 def from_version(first):
-    """Run a test on the fixtures of a format version and of the later ones."""
+    """Run a test on the fixtures of a format level and of the later ones."""
     paths = sorted(FIXTURES.glob(f"format-[{first}-9]*"))
     names = [path.name.split(".")[0] for path in paths]
     return pytest.mark.parametrize("stored", paths, ids=names, indirect=True)

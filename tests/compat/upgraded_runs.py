@@ -1,6 +1,6 @@
 """The application of `fixtures/upgraded-runs.tar.xz`, a directory that two releases have written.
 
-The first release started its runs. The release of format version 4 then repeated an update of
+The first release started its runs. The release of format level 4 then repeated an update of
 `order` until it was killed, and refused the children and the completion of `parent`.
 
 `python -m tests.compat.upgraded_runs` records it. Never record it again.

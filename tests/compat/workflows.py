@@ -119,7 +119,7 @@ async def wrong_checkout(ctx: Context, order: Order, then: str) -> list[str]:
     return []
 
 
-# The rest uses what format version 3 added.
+# The rest uses what format level 3 added.
 
 
 def message(number: int) -> str:
@@ -176,7 +176,7 @@ async def refuse() -> None:
 
 @workflow(retention=KEPT)
 async def exact(ctx: Context, at: datetime) -> list[object]:
-    """Return what only the payloads and failures of format version 3 keep."""
+    """Return what only the payloads and failures of format level 3 keep."""
     patch = await ctx.step(read_patch)
     seen = [(at + timedelta(days=1)).isoformat(), sorted(patch.model_fields_set), patch.name]
     seen += [patch.avatar.hex(), patch._source]

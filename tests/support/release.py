@@ -10,11 +10,11 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 RELEASE = "1aa9035"
-"""The commit of format version 1."""
+"""The commit of format level 1."""
 SERVER_RELEASE = "ae4dc75d"
-"""The release of format version 4, which is the first with server mode."""
+"""The release of format level 4, which is the first with server mode."""
 TYPESCRIPT_RELEASE = "37b37ff3"
-"""The release of format version 5, which is the first with the TypeScript SDK."""
+"""The release of format level 5, which is the first with the TypeScript SDK."""
 
 
 def unpack_release(directory: Path, commit: str = RELEASE, *more: str) -> Path:

@@ -1,6 +1,6 @@
 """Stop the repetitions of an update that a journal holds (UP-8).
 
-In a run below format level 3, the release of format version 4 recorded an accepted update without
+In a run below format level 3, the release of format level 4 recorded an accepted update without
 its ID, and therefore accepted it again after every turn. A replay must start the handler for each
 of those records. But only the first of them is an update that a client sent, so the steps of the
 others fail without running. Their failures are ordinary outcomes, which every release can replay.
