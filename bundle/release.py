@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import sys
+import tempfile
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bundle import archives, go, target
@@ -12,7 +14,6 @@ from fusee import __version__
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from pathlib import Path
 
 DIST = ROOT / "dist"
 CHECKSUMS = "SHA256SUMS"
@@ -53,7 +54,10 @@ def write_checksums(folder: Path, files: Iterable[Path]) -> None:
 
 def build() -> list[Path]:
     """Build the packages that `make bundle` does not, and return all files of the release."""
-    run(sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", DIST, cwd=ROOT)
+    # In the checkout, hatchling would follow the links in node_modules, and pack what they name.
+    with tempfile.TemporaryDirectory() as tree:
+        run("git", "checkout-index", "--all", f"--prefix={tree}/", cwd=ROOT)
+        run(sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", DIST, cwd=Path(tree))
     # The wheel comes from the source package, so its checks show that both are complete.
     pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
     run(*pip_wheel, "--no-cache-dir", "--wheel-dir", DIST, DIST / SOURCE)
