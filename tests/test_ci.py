@@ -80,7 +80,7 @@ def test_all_runs_every_stage_once_and_alone(checkout):
     done = checkout.run("all")
 
     assert done.returncode == 0
-    assert started(done) == [*ALWAYS, *ROTATING, "newest-agents"]
+    assert started(done) == [*ALWAYS, *ROTATING, "release", "newest-agents"]
     assert "FAILED" not in done.stdout
     assert "at once" not in done.stdout
     for target in ("test", "docs", "tla", "sim-quick", "sim-fresh", "test-ansible", "test-s3"):

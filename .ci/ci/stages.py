@@ -44,6 +44,7 @@ _LOOPS = f"{_INTERPRETER} fusee/io fusee/runtime"
 _SET_UP_LOOPS = "make test-pythons VERSIONS=3.14 SET_UP_ONLY=1"
 _DURABILITY = "fusee/io fusee/log fusee/node fusee/store fusee/vr"
 _SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worker {_DURABILITY}"
+_HOSTED = "bench/engines conformance fusee/host protocol"
 
 ROTATING = (
     Stage(
@@ -87,6 +88,7 @@ ROTATING = (
         "make test-typescript-frameworks",
         "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
     ),
+    Stage("go-slow", 3.0, "make test-go-slow", f"go examples/go_shop {_HOSTED}"),
     Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
     Stage(
         "slow-system",
@@ -123,5 +125,9 @@ ROTATING = (
     ),
 )
 
-ON_REQUEST = (Stage("newest-agents", 1.5, "make test-newest-agents"),)
-"""A new release of another project can fail these, so only `all` or their names run them."""
+ON_REQUEST = (
+    Stage("release", 10.0, "make release"),
+    Stage("newest-agents", 1.5, "make test-newest-agents"),
+)
+"""Only `all` or their names run these. The first takes longer than a share, and a new release of
+another project can fail the second."""
