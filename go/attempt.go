@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os/exec"
 	"reflect"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -216,7 +217,8 @@ func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 	}
 	if s.busy.Add(-1) == 0 {
 		s.host.Write()
-	} else { // The outcomes of several attempts can share a write.
+	} else {
+		runtime.Gosched() // Other attempts that are about to end can then share the write.
 		s.host.Flush()
 	}
 }
