@@ -45,7 +45,7 @@ func counter(ctx *fusee.Context, total int64) (int64, error) {
 	return total + int64(n), err
 }
 
-// lossyProxy drops the first answer to each POST and DELETE, and ends each stream within its third event.
+// lossyProxy drops the first answer to each write, and ends each stream within its third event.
 func lossyProxy(t *testing.T, address string) string {
 	var seen sync.Map
 	proxy := &httputil.ReverseProxy{
@@ -54,10 +54,10 @@ func lossyProxy(t *testing.T, address string) string {
 		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ModifyResponse: func(answer *http.Response) error {
 			key := answer.Request.Header.Get("Idempotency-Key")
-			if answer.Request.Method == "DELETE" {
-				key = answer.Request.URL.Path
+			if r := answer.Request; r.Method == "DELETE" || r.Method == "PUT" {
+				key = fmt.Sprint(r.Method, r.URL.Path, r.ContentLength)
 			}
-			if _, isRepeat := seen.LoadOrStore(key, true); key != "" && !isRepeat && answer.Request.Method != "PUT" {
+			if _, isRepeat := seen.LoadOrStore(key, true); key != "" && !isRepeat {
 				return io.EOF
 			}
 			if strings.HasPrefix(answer.Header.Get("Content-Type"), "text/event-stream") {
@@ -109,8 +109,11 @@ func testClient(t *testing.T, client *fusee.Client) {
 	ctx := t.Context()
 	t.Run("messages", func(t *testing.T) {
 		id := t.Name() + "/../ü?#%"
-		run, total, err := fusee.UpdateWithStart(ctx, client, Counter, id, 1<<62, Add, 1)
+		once := fusee.StartOptions{RequestID: "once"}
+		run, total, err := fusee.UpdateWithStart(ctx, client, Counter, id, 1<<62, Add, 1, once)
 		ok(t, err)
+		_, _, err = fusee.UpdateWithStart(ctx, client, Counter, id, 1<<62, Add, 9, once)
+		is(t, err, fusee.ErrInputDiffers)
 		equal(t, total, 1<<62+1)
 		equal(t, must(Add.Call(ctx, run, 2, fusee.UpdateOptions{ID: "u"})), 1<<62+3)
 		equal(t, must(Add.Call(ctx, run, 2, fusee.UpdateOptions{ID: "u"})), 1<<62+3)
@@ -193,6 +196,7 @@ func testClient(t *testing.T, client *fusee.Client) {
 		first := time.Now().UTC().Truncate(24 * time.Hour).Add(48 * time.Hour)
 		options := fusee.ScheduleOptions{Starts: first, Skip: []fusee.Calendar{{At: []time.Time{first}}}}
 		equal(t, must(Counter.Schedule(ctx, client, "daily", []fusee.Calendar{{Cron: "0 0 * * *"}}, 1, options)), true)
+		equal(t, must(Counter.Schedule(ctx, client, "daily", []fusee.Calendar{{Cron: "0 0 * * *"}}, 10, options)), false)
 		schedules := client.Schedules()
 		ok(t, schedules.Pause(ctx, "daily", ""))
 		equal(t, must(schedules.List(ctx))[0].IsPaused, true)

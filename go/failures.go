@@ -106,7 +106,7 @@ func failureOf(err error) *wire.Error {
 			chain, depths = append(chain, linkOf(next)), append(depths, depth)
 			depth++
 		}
-		for _, cause := range slices.Concat(wrappedBy(next), equivalentsOf(next)) {
+		for _, cause := range slices.Concat(wrappedBy(next), equivalentsOf(next), conversionsOf(next)) {
 			visit(cause, depth)
 		}
 	}
@@ -160,6 +160,23 @@ func equivalentsOf(err error) []error {
 		return nil
 	}
 	return slices.DeleteFunc(known, func(sentinel error) bool { return !own.Is(sentinel) })
+}
+
+// conversionsOf is like equivalentsOf, for the registered types that an error's own method As gives.
+func conversionsOf(err error) (found []error) {
+	own, ok := err.(interface{ As(any) bool })
+	_, isCopy := err.(*Error)
+	if _, isRestored := registeredName(reflect.TypeOf(err)); !ok || isCopy || isRestored {
+		return nil
+	}
+	for _, what := range registry.byName.Range {
+		if t, ok := what.(reflect.Type); ok {
+			if target := reflect.New(t); own.As(target.Interface()) && !target.Elem().IsZero() {
+				found = append(found, target.Elem().Interface().(error))
+			}
+		}
+	}
+	return found
 }
 
 // textOf returns the message of an error, or "" for one that is only a pattern and cannot give any.

@@ -89,10 +89,17 @@ func (t *httpTransport) send(ctx context.Context, r request) (body json.RawMessa
 // repeat sends a request until an engine has served it, or one outage has lasted too long.
 func (t *httpTransport) repeat(ctx context.Context, r request, consume func(io.Reader) error) error {
 	var failedAt time.Time
-	mayHaveArrived, wait := false, longWait
+	mayHaveArrived, wasAbsent, wait := false, false, longWait
 	for delay := 25 * time.Millisecond; ; delay = min(2*delay, backoffMax) {
 		index := t.current.Load()
-		status, err := t.try(ctx, t.bases[index]+r.target(wait), r, consume)
+		address := t.bases[index] + r.target(wait)
+		if r.mayCreate && !mayHaveArrived {
+			wasAbsent = t.lacksSchedule(ctx, address)
+		}
+		status, err := t.try(ctx, address, r, consume)
+		if wasAbsent && mayHaveArrived && err == nil {
+			return consume(strings.NewReader(`{"created":true}`)) // This request or the earlier one has.
+		}
 		if r.method == "DELETE" && mayHaveArrived && errors.Is(err, ErrRunNotFound) {
 			return consume(strings.NewReader("{}")) // The earlier request has deleted it.
 		}
@@ -121,6 +128,18 @@ func (t *httpTransport) repeat(ctx context.Context, r request, consume func(io.R
 			return err
 		}
 	}
+}
+
+// lacksSchedule reports whether an engine says that a schedule does not exist. A PUT has no key, so
+// the answer to its repeat cannot tell whether the first request has created the schedule.
+func (t *httpTransport) lacksSchedule(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_, err := t.try(ctx, address, request{method: "GET"}, func(answer io.Reader) error {
+		_, err := io.Copy(io.Discard, answer)
+		return err
+	})
+	return errors.Is(err, ErrScheduleNotFound)
 }
 
 func gaveUp(last error, mayHaveArrived bool) error {

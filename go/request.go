@@ -41,7 +41,8 @@ type request struct {
 	waits         bool // The route waits for something, and a longer wait is a series of requests.
 	withoutWorker bool
 	body          json.RawMessage
-	key           string // It makes a POST or a PUT safe to repeat.
+	key           string // It makes a POST safe to repeat.
+	mayCreate     bool   // The answer says whether the request has created a schedule.
 	isStream      bool
 	lastEvent     string // Where a stream resumes.
 	trace         map[string]string
@@ -129,7 +130,7 @@ func call[T any](ctx context.Context, c *Client, r request) (answer T, _ error) 
 	if err := cmp.Or(r.err, ctx.Err()); err != nil {
 		return answer, err
 	}
-	if r.method == "POST" || r.method == "PUT" {
+	if r.method == "POST" {
 		r.key, r.trace = cmp.Or(r.key, "generated-"+rand.Text()), c.traceOf(ctx)
 	}
 	body, err := c.transport.send(ctx, r)

@@ -27,7 +27,9 @@ func (w Workflow[I, O]) Schedule(
 	if err := cmp.Or(err, toWire(&body.When, when), toWire(&body.ScheduleOptions, o)); err != nil {
 		return false, err
 	}
-	answer, err := call[struct{ Created bool }](ctx, c.client(), newRequest("PUT", body, "schedules", name))
+	r := newRequest("PUT", body, "schedules", name)
+	r.mayCreate = true
+	answer, err := call[struct{ Created bool }](ctx, c.client(), r)
 	return answer.Created, err
 }
 

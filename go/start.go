@@ -103,11 +103,12 @@ func (w Workflow[I, O]) start(
 		r.direct = &wire.StartMessage{Workflow: string(w), WorkflowID: body.ID, Version: body.Version, Input: data}
 	}
 	answer, err := call[struct {
-		ID           string
-		Ordinal      int
-		Started      bool
-		InputDiffers bool `json:"input_differs"`
-		Result       json.RawMessage
+		ID            string
+		Ordinal       int
+		Started       bool
+		InputDiffers  bool `json:"input_differs"`
+		UpdateDiffers bool `json:"update_differs"`
+		Result        json.RawMessage
 	}](ctx, c, r)
 	if err != nil {
 		return nil, nil, err
@@ -115,5 +116,8 @@ func (w Workflow[I, O]) start(
 	if answer.ID == "" {
 		return nil, nil, errorf(ErrEngine, "the answer to the start names no run, so it is not from Fusee")
 	}
-	return &Run[O]{body.ID, answer.Ordinal, answer.Started, answer.InputDiffers, c}, answer.Result, nil
+	if answer.UpdateDiffers && body.Update != nil {
+		err = errorOfReusedID(body.ID, body.Update.Name, r.key)
+	}
+	return &Run[O]{body.ID, answer.Ordinal, answer.Started, answer.InputDiffers, c}, answer.Result, err
 }

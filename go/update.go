@@ -91,11 +91,14 @@ func (u Update[I, O]) Start(ctx context.Context, run AnyRun, input I, options ..
 		return nil, err
 	}
 	if answer.InputDiffers {
-		return nil, errorf(ErrInputDiffers, "run %s has dropped the update %q, because one with another input had the ID %q",
-			target.id, string(u), r.key)
+		return nil, errorOfReusedID(target.id, string(u), r.key)
 	}
 	target.ordinal = answer.Ordinal
 	return &AcceptedUpdate[O]{answer.UpdateID, string(u), target}, nil
+}
+
+func errorOfReusedID(run, update, id string) error {
+	return errorf(ErrInputDiffers, "run %s has dropped the update %q, because one with another input had the ID %q", run, update, id)
 }
 
 // Get returns the handle of an update that was sent earlier. It sends nothing.

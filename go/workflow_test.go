@@ -269,6 +269,11 @@ type errorList []error
 func (l errorList) Error() string          { return "several errors" }
 func (l errorList) WrappedErrors() []error { return l }
 
+// A hidingError shows its cause only through As.
+type hidingError struct{ error }
+
+func (e hidingError) As(target any) bool { return errors.As(e.error, target) }
+
 func TestErrors(t *testing.T) {
 	t.Parallel()
 	engine := fuseetest.Open(t, newConfig())
@@ -293,6 +298,13 @@ func TestErrors(t *testing.T) {
 			errors.As(err, &found)
 			return fmt.Sprint(found.Op, errors.Is(found.Err, fs.ErrNotExist), errors.Is(err, errSoldOut), errors.Is(err, &url.Error{})), nil
 		}), "Gettrue false false")
+	})
+	t.Run("a library's own As counts", func(t *testing.T) {
+		returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+			found := &declined{}
+			errors.As(failWith(ctx, hidingError{&declined{51}}), &found)
+			return fmt.Sprint(found.Code), nil
+		}), "51")
 	})
 	t.Run("a restored error has its own causes and none of its siblings", func(t *testing.T) {
 		for want, cause := range map[string]error{"true false false": nil, "false true false": fmt.Errorf("read: %w", io.EOF)} {
