@@ -9,6 +9,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -80,6 +81,10 @@ func Seeds(t *testing.T, config fusee.Config, count int, faults Faults, test fun
 
 func open(t testing.TB, config fusee.Config, faults Faults) *Engine {
 	t.Helper()
+	// The clock of a bubble never moves while a goroutine reads from the host, so the test would hang.
+	if header, _, _ := strings.Cut(string(debug.Stack()), "\n"); strings.Contains(header, "synctest") {
+		t.Fatal("fuseetest: open the engine outside synctest.Test; the engine skips time by itself")
+	}
 	fields := &wire.FaultFields{Crash: faults.Crash, FlushFail: faults.FlushFail, Evict: faults.Evict}
 	if faults.DeathsMax != 0 {
 		fields.DeathsMax = faults.DeathsMax
