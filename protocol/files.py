@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from protocol.emitters import go, typescript
+from protocol.emitters import go, rust, typescript
 from protocol.reader import read_model
 from protocol.sources.errors import error_list
 from protocol.sources.host import host_schema
@@ -21,6 +21,7 @@ ROOT = Path(__file__).parent.parent
 EMITTERS: dict[str, Callable[[Model], dict[str, str]]] = {
     "typescript/src/generated": typescript.emit,
     "go": go.emit,
+    "rust/src/generated": rust.emit,
 }
 """By folder, the function that returns the text of each generated file in it."""
 _PATTERNS = {"go": "**/*_gen.go"}

@@ -1,0 +1,230 @@
+//! Opens and closes an engine.
+
+use crate::diagnostics::log;
+use crate::fields::{Field, Fields, Json};
+use crate::options::{Limit, Queue};
+use crate::session::{Owner, Session, Setup};
+use crate::values::{self, Check};
+use crate::workflow::{Code, Site, code_of};
+use crate::{Client, Ctx, Failure, Payload, Result, Workflow, kind};
+use std::marker::PhantomData;
+use std::ops::Deref;
+use std::panic::Location;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+const KEY_VARIABLE: &str = "FUSEE_ENCRYPTION_KEY_FILE";
+
+/// The untyped code of one version of a workflow.
+pub(crate) struct WorkflowCode {
+    pub name: String,
+    pub version: String,
+    pub run: Box<dyn Fn(Json) -> Code + Send + Sync>,
+    pub check: Option<Check>,
+    pub site: Site,
+}
+
+/// One version of a workflow with its code, for [`Config::workflow`].
+#[must_use]
+pub struct Definition<S = ()> {
+    fields: Fields,
+    code: WorkflowCode,
+    state: PhantomData<fn(S)>,
+}
+
+impl<I: Payload, O: Payload> Workflow<I, O> {
+    /// Gives the workflow its code. An error of that code fails the run. A panic holds the run, so that it
+    /// can go on once the code is fixed.
+    #[track_caller]
+    pub fn define<S: 'static>(
+        &self,
+        code: impl AsyncFn(Ctx<S>, I) -> Result<O> + Send + Sync + 'static,
+    ) -> Definition<S> {
+        let (code, site) = (Arc::new(code), Location::caller());
+        let run = Box::new(move |input| {
+            let code = code.clone();
+            code_of(async move |ctx, input| code(ctx, input).await, input, site)
+        });
+        let code = WorkflowCode {
+            name: self.name().into(),
+            version: "1".into(),
+            run,
+            check: values::check_of::<I>(),
+            site,
+        };
+        Definition { fields: Fields::one("name", self.name()), code, state: PhantomData }
+    }
+}
+
+impl<S> Definition<S> {
+    pub(crate) fn option(mut self, name: &'static str, value: impl Into<Field>) -> Self {
+        self.fields = self.fields.with(name, value);
+        self.code.version = self.fields.text_of("version").unwrap_or(self.code.version);
+        self
+    }
+}
+
+/// The options of [`Engine::open`].
+#[must_use]
+pub struct Config<S = ()> {
+    pub(crate) setup: Setup,
+    state: PhantomData<fn(S)>,
+}
+
+impl Config {
+    /// Returns a configuration whose steps share no state.
+    pub fn new() -> Self {
+        Self::with_state(())
+    }
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<S> Config<S> {
+    /// Returns a configuration whose steps get a state from [`Step::state`](crate::Step::state).
+    pub fn with_state(state: S) -> Self
+    where
+        S: Send + Sync + 'static,
+    {
+        let features = vec!["batches", "loaded_max", "plain_values", "read", "run_calls"];
+        Self { setup: Setup::new(Arc::new(state), features), state: PhantomData }.loaded_max(1000)
+    }
+
+    pub(crate) fn option(mut self, name: &'static str, value: impl Into<Field>) -> Self {
+        self.setup.open.set(name.into(), value.into());
+        self
+    }
+
+    /// Names a directory, `":memory:"` or the URL of a server. With this and without [`Self::file`], the
+    /// engine reads neither `fusee.toml` nor the `FUSEE_*` variables for settings.
+    pub fn dir(self, dir: impl AsRef<Path>) -> Self {
+        self.option("dir", dir.as_ref())
+    }
+
+    /// Names a configuration file.
+    pub fn file(self, path: impl AsRef<Path>) -> Self {
+        self.option("config", path.as_ref())
+    }
+
+    /// Overrides a setting of that file, such as `"api"`, `"cluster"`, `"drain"` or `"encryption_key_file"`.
+    pub fn setting(self, name: &str, value: impl Into<serde_json::Value>) -> Self {
+        self.option("settings", Fields::default().with(name.to_owned(), value.into()))
+    }
+
+    /// Adds a workflow. Add every version that an open run needs, and none for the client of a server.
+    pub fn workflow(mut self, definition: Definition<S>) -> Self {
+        let checked = definition.code.check.map(|_| vec![self.setup.workflows.len()]);
+        self.setup.workflows.push(definition.code);
+        self.option("workflows", vec![definition.fields]).option("checked", checked)
+    }
+
+    /// Adds a queue.
+    pub fn queue(self, queue: Queue) -> Self {
+        self.option("queues", vec![queue])
+    }
+
+    /// Registers a limit before a step first uses it.
+    pub fn limit(self, limit: Limit) -> Self {
+        self.option("limits", vec![limit])
+    }
+
+    /// Sets the command that starts the host, with its variables and its standard error. The SDK adds the
+    /// argument `host`. The default is the first of: the variable `FUSEE_COMMAND`, the bundle in the folder
+    /// `fusee` beside the program, and `fusee` on the `PATH`.
+    pub fn command(mut self, command: Command) -> Self {
+        self.setup.command = Some(command);
+        self
+    }
+
+    /// Sets how long workflow code may run without waiting, while all other runs stand still. Its run is
+    /// then held. The default is two seconds; a debugger needs `Duration::MAX`.
+    pub fn turn_timeout(mut self, timeout: Duration) -> Self {
+        self.setup.turn_timeout = timeout;
+        self
+    }
+
+    /// Sets how many runs may be in memory before the engine evicts those that only wait. The default is
+    /// 1,000. Raise it if more runs are active at a time, because each eviction costs a replay.
+    pub fn loaded_max(self, runs: u32) -> Self {
+        self.option("loaded_max", runs)
+    }
+}
+
+/// This program's workflows together with the host that makes them durable. It dereferences to a [`Client`].
+///
+/// Dropping it ends the host as a crash would. To let running steps finish, call [`Self::close`] first.
+#[must_use = "dropping the engine ends its host"]
+pub struct Engine {
+    client: Client,
+    pub(crate) owner: Owner,
+}
+
+impl Engine {
+    /// Starts a host, and returns once its engine is open and continues its runs. Steps run on the caller's
+    /// tokio runtime. The SDK installs no signal handler.
+    pub async fn open<S>(config: Config<S>) -> Result<Self, Failure> {
+        check_ignored_variables(&config.setup.open)?;
+        let owner = Session::open(config.setup).await?;
+        Ok(Self { client: Client::of(owner.0.clone()), owner })
+    }
+
+    /// Returns a client to clone and share. It works for as long as this engine is open.
+    pub fn client(&self) -> Client {
+        self.client.clone()
+    }
+
+    /// Waits for running steps, up to the setting `drain` (10 seconds), and ends the host. It kills a host
+    /// that takes 30 seconds longer. Open runs go on at the next start, or on another replica or worker.
+    pub async fn close(&self) -> Result<(), Failure> {
+        self.owner.0.close(None).await
+    }
+
+    /// Waits until the host has ended, and fails if it has died. The SDK does not restart it: exit the
+    /// program, or open the engine again.
+    pub async fn ended(&self) -> Result<(), Failure> {
+        self.owner.0.ended().await
+    }
+
+    /// Returns the ID of the host's process.
+    pub fn host_pid(&self) -> u32 {
+        self.owner.0.host.pid
+    }
+}
+
+fn check_ignored_variables(open: &Fields) -> Result<(), Failure> {
+    if open.text_of("dir").is_none_or(|dir| dir == ":memory:") || open.get("config").is_some() {
+        return Ok(());
+    }
+    let is_given =
+        |name: &str| matches!(open.get("settings"), Some(Field::Object(all)) if all.get(name).is_some());
+    for (name, value) in std::env::vars_os() {
+        let name = name.to_string_lossy();
+        let setting = name.strip_prefix("FUSEE_").map(str::to_lowercase);
+        if setting.is_some_and(|setting| setting != "command" && !value.is_empty() && !is_given(&setting)) {
+            let text = format!(
+                "with `dir`, the engine reads no setting from {name}; use FUSEE_DIR instead, or `setting`"
+            );
+            if name == KEY_VARIABLE {
+                return Err(Failure::new(kind::CONFIG, text));
+            }
+            log(log::Level::Warn, format_args!("{text}"));
+        }
+    }
+    Ok(())
+}
+
+impl Deref for Engine {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
+    }
+}
+
+opaque_debug!(Definition<S>, Config<S>, Engine);

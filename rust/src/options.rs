@@ -1,0 +1,118 @@
+//! The values of options. The options themselves are methods of each operation and call.
+
+pub use crate::choices::*;
+
+use crate::Timestamp;
+use crate::fields::{Field, Fields};
+use std::time::{Duration, SystemTime};
+
+macro_rules! groups {
+    ($($(#[$doc:meta])+ $kind:ident;)+) => {$(
+        $(#[$doc])+
+        #[derive(Clone, Debug)]
+        #[must_use]
+        pub struct $kind(Fields);
+
+        impl $kind {
+            pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
+                Self(self.0.with(name, value))
+            }
+        }
+
+        impl From<$kind> for Field {
+            fn from(group: $kind) -> Self {
+                group.0.into()
+            }
+        }
+    )+};
+}
+pub(crate) use groups;
+
+groups! {
+    /// A retry policy. A call that a crash has interrupted does not count as an attempt.
+    ///
+    /// The failure of the last attempt is a `kind::RETRIES_EXHAUSTED`, whose cause is that attempt's error.
+    Retry;
+    /// A bound on the attempts of all steps that name it.
+    Limit;
+    /// A bound on the runs that are started in it.
+    Queue;
+    /// The times of a schedule.
+    Calendar;
+}
+
+impl Retry {
+    /// Returns a policy with a number of attempts, including the first. `None` means no limit.
+    pub fn new(attempts: impl Into<Option<u32>>) -> Self {
+        Self(Fields::default()).attempts(attempts)
+    }
+}
+
+impl Limit {
+    /// Returns a limit under which `size` attempts run at a time, or with [`Self::per`] begin in each period.
+    pub fn new(name: &str, size: u32) -> Self {
+        Self(Fields::one("name", name).with("size", size))
+    }
+}
+
+impl Queue {
+    /// Returns a queue without bounds.
+    pub fn new(name: &str) -> Self {
+        Self(Fields::one("name", name))
+    }
+}
+
+impl Calendar {
+    /// Returns the times of a cron expression, such as `30 2 * * *`.
+    pub fn cron(expression: &str) -> Self {
+        Self(Fields::one("cron", expression))
+    }
+
+    /// Returns the multiples of an interval since 1970.
+    pub fn every(interval: Duration) -> Self {
+        Self(Fields::one("every", interval))
+    }
+
+    /// Returns some single times.
+    pub fn at(times: impl IntoIterator<Item = SystemTime>) -> Self {
+        Self(Fields::one("at", times.into_iter().map(Timestamp).collect::<Vec<_>>()))
+    }
+}
+
+/// The value of a search attribute: a text, a number, a `bool`, a time or a list of texts.
+#[derive(Clone, Debug)]
+pub struct SearchValue(Field);
+
+impl SearchValue {
+    /// Returns the value with which [`Ctx::set_search`](crate::Ctx::set_search) removes an attribute.
+    pub fn none() -> Self {
+        Self(Field::of(&()))
+    }
+}
+
+impl From<SearchValue> for Field {
+    fn from(value: SearchValue) -> Self {
+        value.0
+    }
+}
+
+/// Where a reset takes over: a position of the journal, or a text as for `fusee runs reset --to`.
+#[derive(Clone, Debug)]
+pub struct ResetPoint(pub(crate) Field);
+
+macro_rules! conversions {
+    ($($target:ty: $($kind:ty),+ => |$value:ident| $field:expr;)+) => {$($(
+        impl From<$kind> for $target {
+            fn from($value: $kind) -> Self {
+                Self($field)
+            }
+        }
+    )+)+};
+}
+
+conversions! {
+    SearchValue: bool, i32, i64, u32, u64, f64, &str, &String, String => |value| value.into();
+    SearchValue: Vec<String>, Vec<&str> => |texts| Field::of(&texts);
+    SearchValue: SystemTime => |time| Fields::one("time", Timestamp(time)).into();
+    ResetPoint: u64, &str => |point| point.into();
+}

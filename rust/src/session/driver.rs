@@ -1,0 +1,225 @@
+//! The thread that reads the host's messages, and takes the turns.
+
+use super::host::{BUFFER_BYTES, OUTPUT};
+use super::{Notice, Phase, Session, stopped};
+use crate::diagnostics::{catch, lock};
+use crate::fields::{Fields, Json};
+use crate::incoming::{Event, HostMessage};
+use crate::step::Attempt;
+use crate::workflow::Execution;
+use crate::{Failure, kind, outgoing};
+use mio::unix::pipe::Receiver;
+use mio::{Events, Poll};
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::mem::take;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// How long a test must be silent before its simulation moves the clock.
+const IDLE_GAP: Duration = Duration::from_millis(3);
+/// The commands after which a batch may go on.
+const BATCHED: [&str; 9] = ["step", "sleep", "now", "random", "uuid", "patched", "search", "write", "status"];
+
+pub(super) struct Driver<'a> {
+    session: &'a Arc<Session>,
+    runs: BTreeMap<u64, Rc<Execution>>,
+    heartbeats: VecDeque<(Arc<Attempt>, Instant)>,
+    /// When to answer `idle`, unless the count of the calls' changes has moved on.
+    idle: Option<(Instant, u64)>,
+    /// What the host has said about its end.
+    end: Option<Result<(), Failure>>,
+}
+
+impl<'a> Driver<'a> {
+    pub fn run(session: &'a Arc<Session>, poll: Poll, output: Receiver) {
+        let mut driver =
+            Self { session, runs: BTreeMap::new(), heartbeats: VecDeque::new(), idle: None, end: None };
+        let read = catch(|| {
+            driver
+                .read(poll, output)
+                .map_err(|error| stopped(format!("cannot read the host's output: {error}")))
+        });
+        let end = read.flatten().and_then(|()| {
+            let text =
+                format!("the host has ended ({}); see its log on standard error", session.host.exit_status());
+            driver.end.take().unwrap_or_else(|| Err(stopped(text)))
+        });
+        end.map_or_else(|reason| session.fail(reason), |()| session.stop(Ok(())));
+        lock(&session.notices).clear();
+        driver.runs.into_values().for_each(|run| run.evict());
+        while !lock(&session.attempts).is_empty() && *session.phase.borrow() != Phase::Ended {
+            thread::sleep(Duration::from_millis(5));
+        }
+        session.phase.send_replace(Phase::Ended);
+    }
+
+    /// Handles messages, notices and timers until the host's output ends.
+    fn read(&mut self, mut poll: Poll, output: Receiver) -> io::Result<()> {
+        let (mut events, mut line) = (Events::with_capacity(4), Vec::new());
+        let (mut output, mut has_output) = (BufReader::with_capacity(BUFFER_BYTES, output), true);
+        while !self.session.is_stopped() {
+            self.take_notices();
+            if output.buffer().is_empty() {
+                let timeout = self.fire_timers();
+                self.session.host.flush();
+                if !has_output {
+                    match poll.poll(&mut events, timeout) {
+                        Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
+                        _ => has_output = events.iter().any(|event| event.token() == OUTPUT),
+                    }
+                    continue;
+                }
+            }
+            match output.read_until(b'\n', &mut line) {
+                Ok(_) if line.ends_with(b"\n") => self.receive(serde_json::from_slice(&take(&mut line))?),
+                Ok(_) => break,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => has_output = false,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, message: HostMessage) {
+        let session = self.session;
+        match &*message.r#type {
+            "hello" => self.greet(&message).unwrap_or_else(|error| session.fail(error)),
+            "opened" => _ = session.phase.send_replace(Phase::Open),
+            "closed" => self.end = Some(Ok(())),
+            "replayed" => (self.end, _) = (Some(Ok(())), session.replayed.set(message)),
+            "fatal" => self.end = message.error.map(|error| Err(Failure::recorded(&error))),
+            "turn" if message.run == 0 => self.check_input(message.event),
+            "turn" => self.take_turns(message),
+            "evict" => self.runs.remove(&message.run).iter().for_each(Execution::evict),
+            "attempt" => {
+                let run = self.runs.get(&message.run);
+                let code = (session.setup.steps)(&message).or_else(|| run?.step_code(message.id));
+                Attempt::begin(session, message, code, run.map_or(0, |run| run.turns()));
+            }
+            "stop" | "closing" | "written" => {
+                lock(&session.attempts).get(&message.token).iter().for_each(|one| one.receive(&message))
+            }
+            "reply" | "page" => {
+                let caller = lock(&session.calls).open.remove(&message.id);
+                caller.map(|caller| caller.send(message).ok());
+            }
+            "idle" => self.idle = Some((Instant::now() + IDLE_GAP, lock(&session.calls).changes)),
+            _ => {}
+        }
+    }
+
+    fn greet(&self, hello: &HostMessage) -> Result<(), Failure> {
+        let (setup, protocol) = (&self.session.setup, outgoing::PROTOCOL);
+        if hello.protocol != protocol
+            || !setup.features.iter().all(|needed| hello.features.iter().any(|one| one == needed))
+        {
+            let text = format!(
+                "the host of Fusee {} has protocol {} with the features {:?}, but this SDK needs protocol \
+                 {protocol} with {:?}; use the host of the SDK's release",
+                hello.version, hello.protocol, hello.features, setup.features
+            );
+            return Err(Failure::new(kind::CONFIG, text));
+        }
+        let mut open =
+            outgoing::open_message(protocol, self.session.clock()).features(setup.features.clone());
+        open.extend(setup.open.clone());
+        self.session.host.queue(&open)
+    }
+
+    fn check_input(&self, event: Event) {
+        let check = self.session.setup.workflows[event.schema as usize].check;
+        let outcome = catch(|| check.map_or(Ok(()), |check| check(&event.value))).flatten();
+        self.answer(
+            outgoing::commands_message(0),
+            Ok(vec![outgoing::answer_command().outcome(outcome.map(|()| event.value))]),
+        );
+    }
+
+    /// Answers a turn, and as many of its further results as a batch allows.
+    fn take_turns(&mut self, mut turn: HostMessage) {
+        let mut event = take(&mut turn.event);
+        if event.r#type == "begin" {
+            let mut workflows = self.session.setup.workflows.iter();
+            let workflow = workflows.find(|one| one.name == event.workflow && one.version == event.version);
+            let workflow = workflow.expect("the host begins only the workflows of `open`");
+            let run = Execution::new(self.session.clone(), turn.run, &mut event, workflow.site);
+            run.start((workflow.run)(take(&mut event.input)));
+            self.runs.insert(turn.run, run);
+        }
+        let (run, mut further) = (&self.runs[&turn.run], take(&mut turn.next).into_iter());
+        loop {
+            let commands = run.play(&turn, event);
+            let may_go_on =
+                commands.as_ref().is_ok_and(|all| all.iter().all(|one| BATCHED.contains(&one.tag)));
+            let next = further.next().filter(|next| may_go_on && run.awaits(next.id.number()));
+            let is_sent = self
+                .answer(outgoing::commands_message(turn.run).more(next.is_some().then_some(true)), commands);
+            let Some(next) = next.filter(|_| is_sent) else { return };
+            event = next;
+        }
+    }
+
+    /// Queues the answer to a turn, and reports whether it has the commands or else a hold.
+    fn answer(&self, head: Fields, commands: Result<Vec<Fields>, String>) -> bool {
+        let host = &self.session.host;
+        let sent = commands.and_then(|commands| {
+            let answer = head.clone().effect("none").commands(commands);
+            host.queue(&answer).map_err(|error| format!("calls in one turn that cannot be sent ({error})"))
+        });
+        sent.map_err(|hold| host.queue(&head.more(false).hold(hold))).is_ok()
+    }
+
+    fn take_notices(&mut self) {
+        let notices = take(&mut *lock(&self.session.notices));
+        for notice in notices {
+            match notice {
+                Notice::EarlyTurn(attempt, value, now) => self.take_early(&attempt, value, now),
+                Notice::Heartbeat(attempt, at) => self.heartbeats.push_back((attempt, at)),
+                Notice::ForeignWake(number) => {
+                    let mistake =
+                        "a wait for something outside its run, such as a thread, a timer or a shared lock";
+                    if let Some(run) = self.runs.get(&number).filter(|run| run.hold_near(mistake)) {
+                        let site = format!("or after {}, with {mistake}", run.last_site.get());
+                        self.session.host.send(&outgoing::stray_message(number).site(site));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Gives a step's value to its run before the host does, which saves a round trip.
+    fn take_early(&self, attempt: &Attempt, value: Json, now: i64) {
+        let HostMessage { run: number, id, token, .. } = attempt.message;
+        if let Some(run) = self.runs.get(&number).filter(|run| run.turns() == attempt.turns && run.awaits(id))
+        {
+            let event = Event {
+                r#type: "result".into(),
+                id: Json(id.to_string()),
+                value: value.clone(),
+                ..Event::default()
+            };
+            let commands = run.play(&HostMessage { now, ..HostMessage::default() }, event);
+            self.answer(outgoing::commands_message(number).early(true), commands);
+        }
+        _ = self.session.host.queue(&outgoing::finish_message(token).value(value));
+    }
+
+    /// Does what is due, and returns the time until the next timer.
+    fn fire_timers(&mut self) -> Option<Duration> {
+        let now = Instant::now();
+        while let Some((attempt, _)) = self.heartbeats.pop_front_if(|(_, at)| *at <= now) {
+            attempt.flush_heartbeat();
+        }
+        if let Some((_, seen)) = self.idle.take_if(|(at, _)| *at <= now) {
+            match lock(&self.session.calls).changes {
+                changes if changes == seen => self.session.host.send(&outgoing::waiting_message()),
+                changes => self.idle = Some((now + IDLE_GAP, changes)),
+            }
+        }
+        let times = self.heartbeats.front().map(|(_, at)| *at).into_iter().chain(self.idle.map(|(at, _)| at));
+        times.min().map(|at| at - now)
+    }
+}

@@ -1,0 +1,175 @@
+//! Writes and reads users' values, and refuses those that JSON would change silently.
+
+mod fingerprint;
+mod portable;
+
+pub use portable::{Bytes, IsoDuration, Timestamp};
+
+use crate::fields::Json;
+use crate::{Failure, kind};
+use fingerprint::fingerprint;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::any::{TypeId, type_name};
+use std::collections::BTreeMap;
+
+const DEPTH_MAX: usize = 60;
+
+/// A type that the engine can store as JSON. Derive `Serialize` and `Deserialize` to get it.
+pub trait Payload: Serialize + DeserializeOwned + 'static {}
+
+impl<T: Serialize + DeserializeOwned + 'static> Payload for T {}
+
+/// A function that fails unless a value has some type.
+pub(crate) type Check = fn(&Json) -> Result<(), Failure>;
+
+/// Reads a text as some type, and returns the fingerprint of the value.
+type Reread = fn(&str) -> serde_json::Result<u64>;
+
+fn reread<T: Payload>(text: &str) -> serde_json::Result<u64> {
+    fingerprint(&serde_json::from_str::<T>(text)?)
+}
+
+fn is_unit<T: Payload>() -> bool {
+    TypeId::of::<T>() == TypeId::of::<()>()
+}
+
+/// Returns the check for a type, unless the type takes any value.
+pub(crate) fn check_of<T: Payload>() -> Option<Check> {
+    let takes_anything = is_unit::<T>() || TypeId::of::<T>() == TypeId::of::<Value>();
+    (!takes_anything).then_some(|json| decode::<T>(json).map(drop))
+}
+
+pub(crate) fn encode<T: Payload>(value: &T) -> Result<Json, Failure> {
+    let written = fingerprint(value).and_then(|print| Ok((serde_json::to_string(value)?, print)));
+    verify_written(written, reread::<T>).map_err(|why| {
+        Failure::new(kind::ENCODE, format!("cannot store this {}: {why}", type_name::<T>())).non_retryable()
+    })
+}
+
+/// Like `encode`, but `()` is an absent input, so that it can call a function without parameters.
+pub(crate) fn encode_input<T: Payload>(value: &T) -> Result<Json, Failure> {
+    if is_unit::<T>() { Ok(Json::default()) } else { encode(value) }
+}
+
+pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
+    if json.0.len() <= bytes_max {
+        return Ok(json);
+    }
+    let text =
+        format!("the value has {} bytes, and may have {bytes_max}; store large data elsewhere", json.0.len());
+    Err(Failure::new(kind::PAYLOAD_TOO_LARGE, text).non_retryable())
+}
+
+fn verify_written(written: serde_json::Result<(String, u64)>, reread: Reread) -> Result<Json, String> {
+    let (text, original) = written.map_err(|error| error.to_string())?;
+    if is_too_deep(&text) {
+        return Err(format!("it has more than {DEPTH_MAX} levels"));
+    }
+    if reread(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))? != original {
+        return Err(
+            "it would come back as another value, as `Some(None)`, `Some(())` and an ambiguous variant \
+                    of an untagged enum do; use an enum with tags"
+                .into(),
+        );
+    }
+    // A `RawValue` may have half a surrogate pair or a line break, and either would end the host.
+    if text.contains("\\ud") || text.contains("\\uD") {
+        serde_json::from_str::<Value>(&text).map_err(|error| error.to_string())?;
+    }
+    Ok(Json(if text.contains('\n') { text.replace('\n', " ") } else { text }))
+}
+
+fn is_too_deep(text: &str) -> bool {
+    let (mut depth, mut is_quoted, mut bytes) = (0, false, text.bytes());
+    while let Some(byte) = bytes.next().filter(|_| depth <= DEPTH_MAX) {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_quoted = !is_quoted,
+            b'[' | b'{' if !is_quoted => depth += 1,
+            b']' | b'}' if !is_quoted => depth -= 1,
+            _ => {}
+        }
+    }
+    depth > DEPTH_MAX
+}
+
+/// Reads a value. An absent one counts as null, and `()` ignores any value.
+pub(crate) fn decode<T: Payload>(json: &Json) -> Result<T, Failure> {
+    let text = if is_unit::<T>() { "null" } else { json.or_null() };
+    let refusal =
+        |why| Failure::new(kind::DECODE, format!("cannot read the value as {}: {why}", type_name::<T>()));
+    let value: T = serde_json::from_str(text).map_err(|error| refusal(error.to_string()))?;
+    if let Ok(rewritten) = serde_json::to_string(&value)
+        && rewritten != text
+    {
+        verify_read(text, &rewritten, reread::<T>).map_err(refusal)?;
+    }
+    Ok(value)
+}
+
+/// Checks a value that its type writes in another way than it was given.
+fn verify_read(given: &str, rewritten: &str, reread: Reread) -> Result<(), String> {
+    let print = reread(given).map_err(|error| error.to_string())?;
+    if reread(given).ok() != Some(print) {
+        return Err(
+            "each reading gives another value, so a replay would differ; a default must be constant".into()
+        );
+    }
+    let (Ok(given), Ok(rewritten)) = (given.parse::<Value>(), rewritten.parse()) else { return Ok(()) };
+    let mut suspects = BTreeMap::new();
+    find_renamed(&given, &rewritten, "", &mut suspects);
+    for ((unknown, missing), pointer) in suspects {
+        let mut without = given.clone();
+        if let Some(Value::Object(object)) = without.pointer_mut(&pointer) {
+            object.retain(|key, _| key != unknown);
+        }
+        if reread(&without.to_string()).ok() == reread(&given.to_string()).ok() {
+            return Err(format!(
+                "it lacks the key {missing:?} and has the unknown key {unknown:?}; give a renamed field \
+                 #[serde(alias = {unknown:?})], or an unrelated optional field #[serde(skip_serializing_if)]"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Finds the objects that have both lost and gained a key. Either alone is a removed or an added field.
+/// Together they suggest a new name, which would turn an amount into `None` or 0.
+fn find_renamed<'a>(
+    given: &'a Value,
+    read: &'a Value,
+    pointer: &str,
+    found: &mut BTreeMap<(&'a str, &'a str), String>,
+) {
+    match (given, read) {
+        (Value::Array(given), Value::Array(read)) => {
+            for (index, (given, read)) in given.iter().zip(read).enumerate() {
+                find_renamed(given, read, &format!("{pointer}/{index}"), found);
+            }
+        }
+        (Value::Object(given), Value::Object(read)) => {
+            let mut gained: Vec<_> = read.iter().filter(|(key, _)| !given.contains_key(*key)).collect();
+            let mut lost = None;
+            for (key, value) in given {
+                if let Some(kept) = read.get(key) {
+                    find_renamed(
+                        value,
+                        kept,
+                        &format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1")),
+                        found,
+                    );
+                } else if let Some(alias) = gained.iter().position(|(_, other)| *other == value) {
+                    gained.remove(alias);
+                } else if !value.is_null() {
+                    lost = Some(key);
+                }
+            }
+            if let (Some(lost), Some((gained, _))) = (lost, gained.first()) {
+                found.entry((lost, gained)).or_insert_with(|| pointer.to_owned());
+            }
+        }
+        _ => {}
+    }
+}

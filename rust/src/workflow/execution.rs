@@ -1,0 +1,312 @@
+//! One load of a run's code. It turns the host's events into outcomes, and the code's calls into commands.
+
+use super::messages::Messages;
+use super::scheduler::{Id, MAIN, Promise, Role, Task};
+use super::{Ctx, Info};
+use crate::diagnostics::{catch, log};
+use crate::fields::{Fields, Json};
+use crate::incoming::{Event, HostMessage, Recorded};
+use crate::session::Session;
+use crate::step::StepCode;
+use crate::{Failure, Payload, Result, kind, outgoing, values};
+use log::Level;
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::future::pending;
+use std::mem::take;
+use std::panic::Location;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+
+pub(crate) type Site = &'static Location<'static>;
+pub(crate) type Outcome = Result<Json, Failure>;
+/// The untyped future of a task.
+pub(crate) type Code = Pin<Box<dyn Future<Output = Outcome>>>;
+
+thread_local!(static CURRENT: RefCell<Option<Rc<Execution>>> = const { RefCell::new(None) });
+
+/// Returns the execution whose code this thread is running.
+pub(crate) fn current() -> Option<Rc<Execution>> {
+    CURRENT.try_with(|current| current.borrow().clone()).ok().flatten()
+}
+
+pub(crate) struct Execution {
+    /// The host's number for this load.
+    pub number: u64,
+    pub session: Arc<Session>,
+    pub info: Arc<Info>,
+    /// The code's newest call of its context, for mistakes that have no line of their own.
+    pub last_site: Cell<Site>,
+    /// The tasks to poll. Wakers add to it while the state is borrowed.
+    pub(super) ready: RefCell<VecDeque<Id>>,
+    state: RefCell<State>,
+}
+
+/// No code of users runs, and none of their futures is dropped, while this is borrowed.
+#[derive(Default)]
+pub(super) struct State {
+    pub turns: u64,
+    pub now: i64,
+    pub is_replaying: bool,
+    pub omits_sites: bool,
+    pub should_continue: bool,
+    pub patches: Option<Vec<String>>,
+    pub recorded: Recorded,
+    pub commands: Vec<Fields>,
+    pub warnings: Vec<String>,
+
+    /// The run is held or evicted.
+    pub is_dead: bool,
+    /// The turn is that of a query or a validator.
+    pub is_answering: bool,
+    /// What the code has made that holds the run, or fails the query.
+    pub mistake: Option<String>,
+    pub panic: Option<Failure>,
+
+    /// The source of IDs, and of the order of outcomes.
+    pub counter: u64,
+    pub promises: BTreeMap<Id, Promise>,
+    pub tasks: BTreeMap<Id, Task>,
+    /// The task that is being polled. There is none while code may only read.
+    pub current: Option<Id>,
+    /// The one promise that may be ready in this poll.
+    pub granted: Option<Id>,
+    /// By the order of their outcomes, the promises that the current task wants to have granted.
+    pub due: BTreeMap<u64, Id>,
+    pub conditions: BTreeSet<Id>,
+    /// The tasks whose code has ended, and which may still wait for tasks below them.
+    pub ending: Vec<Id>,
+
+    pub last_operation: u64,
+    /// By the host's ID, the promise of each pending operation.
+    pub operations: BTreeMap<u64, Id>,
+    pub steps: BTreeMap<u64, StepCode>,
+    last_delivered: u64,
+
+    pub messages: Messages,
+    /// The command `continue`, once the input of the next run is fixed.
+    pub next: Option<Fields>,
+}
+
+impl Execution {
+    pub fn new(session: Arc<Session>, number: u64, begin: &mut Event, site: Site) -> Rc<Self> {
+        let info = Arc::new(Info::of(begin));
+        // The code takes each recorded value from the end of its list.
+        begin.recorded.now.reverse();
+        begin.recorded.random.reverse();
+        begin.recorded.uuid.reverse();
+        let state = RefCell::new(State { recorded: take(&mut begin.recorded), ..State::default() });
+        Rc::new(Self { number, session, info, last_site: Cell::new(site), ready: RefCell::default(), state })
+    }
+
+    pub fn start(&self, code: Code) {
+        self.spawn(Role::Main, None, code, self.last_site.get());
+    }
+
+    pub(super) fn state(&self) -> RefMut<'_, State> {
+        self.state.borrow_mut()
+    }
+
+    /// Applies an event, and lets the code run until all of it waits. The error is the text of a hold.
+    pub fn play(self: &Rc<Self>, turn: &HostMessage, event: Event) -> Result<Vec<Fields>, String> {
+        let is_answering = matches!(&*event.r#type, "check" | "query" | "validate");
+        let mut state = self.state();
+        state.turns += 1;
+        (state.now, state.should_continue, state.is_answering) =
+            (turn.now, turn.should_continue, is_answering);
+        (state.is_replaying, state.omits_sites) = (turn.replaying, turn.omit_sites);
+        state.patches.clone_from(&turn.patches);
+        let is_dead = state.is_dead;
+        drop(state);
+        if !is_dead {
+            self.enter(|| if is_answering { self.answer(&event) } else { self.apply(event) });
+        }
+        let mut state = self.state();
+        let (commands, warnings) = (take(&mut state.commands), take(&mut state.warnings));
+        match (&state.mistake, &state.panic) {
+            (Some(mistake), _) => return Err(mistake.clone()),
+            (_, Some(panic)) => {
+                return Ok([commands, vec![outgoing::fail_command(panic).hold(true)]].concat());
+            }
+            _ => drop(state),
+        }
+        for warning in warnings {
+            self.log(Level::Warn, &warning);
+        }
+        Ok(commands)
+    }
+
+    /// Makes this the current execution, for a function that runs users' code.
+    fn enter(self: &Rc<Self>, code: impl FnOnce()) {
+        CURRENT.set(Some(self.clone()));
+        self.session.watchdog.begin_turn(&self.info);
+        if let Err(panic) = catch(code) {
+            self.hold_for_panic(panic);
+        }
+        if self.session.watchdog.end_turn() && !self.state().is_answering {
+            self.hold_near("a turn that has blocked every run; move sleeps, locks, requests and long computations into a step");
+        }
+        CURRENT.set(None);
+    }
+
+    fn apply(&self, event: Event) {
+        match &*event.r#type {
+            "result" => self.state().deliver(event),
+            "signal" | "update" => self.call_handler(event),
+            "cancel" => self.state().cancel_tree(MAIN, &event.reason),
+            "cancel_handler" => self.state().cancel_handlers(&event),
+            _ => {}
+        }
+        self.run_until_rest();
+    }
+
+    /// Drops the code. Whatever its destructors ask of the context has no effect.
+    pub fn evict(self: &Rc<Self>) {
+        let mut state = self.state();
+        state.is_dead = true;
+        let (tasks, rest) = (take(&mut state.tasks), (take(&mut state.messages), take(&mut state.steps)));
+        drop(state);
+        self.enter(|| {
+            for task in tasks.into_values().rev() {
+                _ = catch(|| drop(task));
+            }
+            drop(rest);
+        });
+    }
+
+    pub fn turns(&self) -> u64 {
+        self.state().turns
+    }
+
+    pub fn awaits(&self, operation: u64) -> bool {
+        let state = self.state();
+        !state.is_dead && state.operations.contains_key(&operation)
+    }
+
+    pub fn step_code(&self, operation: u64) -> Option<StepCode> {
+        self.state().steps.get(&operation).cloned()
+    }
+
+    /// Holds the run, or fails its query. The text continues "the code has made".
+    pub fn refuse(&self, mistake: &str, site: Site) {
+        self.state().refuse(mistake, site);
+    }
+
+    /// Holds the run for a mistake whose line is unknown, and reports whether it was still alive.
+    pub fn hold_near(&self, mistake: &str) -> bool {
+        let mut state = self.state();
+        let was_alive = !state.is_dead;
+        state.is_answering = false;
+        state.refuse(&format!("{mistake}. Its last call of Fusee was"), self.last_site.get());
+        was_alive
+    }
+
+    pub(super) fn hold_for_panic(&self, panic: Failure) {
+        if panic.to_string().contains("context of a Tokio") {
+            self.hold_near(&format!("a call of tokio, which only a step may use ({panic})"));
+        }
+        let mut state = self.state();
+        if std::mem::replace(&mut state.is_dead, true) {
+            return;
+        }
+        // Only the workflow's own function can end with the command `fail`.
+        match state.current {
+            Some(MAIN) => state.panic = Some(panic),
+            _ => state.mistake = Some(format!("a panic: {panic}")),
+        }
+    }
+
+    pub(super) fn is_quiet(&self) -> bool {
+        let state = self.state();
+        state.is_dead || state.is_replaying && !state.is_answering
+    }
+
+    pub(super) fn log(&self, level: Level, text: &dyn std::fmt::Display) {
+        if !self.is_quiet() {
+            log(level, format_args!("run {}/{}: {text}", self.info.id, self.info.ordinal));
+        }
+    }
+
+    /// Returns a value, or else holds the run.
+    pub(super) fn require<T>(&self, value: Result<T, Failure>, what: &str, site: Site) -> Option<T> {
+        value.map_err(|problem| self.refuse(&format!("a mistake in {what} ({problem})"), site)).ok()
+    }
+}
+
+impl State {
+    pub fn refuse(&mut self, mistake: &str, site: Site) {
+        if !self.is_dead {
+            self.mistake.get_or_insert_with(|| format!("{mistake} at {site}"));
+            self.is_dead = !self.is_answering;
+        }
+    }
+
+    /// Returns the current task if the code may change its run now.
+    pub fn actor(&mut self, site: Site) -> Option<Id> {
+        if self.current.is_none() && !std::thread::panicking() {
+            self.refuse("a call that changes the run, in a query, a validator or a predicate", site);
+        }
+        self.current.filter(|_| !self.is_dead)
+    }
+
+    pub fn give(&mut self, command: Fields, site: Site) {
+        let needs_site = self.is_replaying && !(self.omits_sites && command.tag == "step");
+        self.commands.push(command.site(needs_site.then(|| site.to_string())));
+    }
+
+    fn deliver(&mut self, event: Event) {
+        let operation = event.id.number();
+        // After an early turn the host may still run this step again, so only the previous code goes.
+        self.steps.remove(&std::mem::replace(&mut self.last_delivered, operation));
+        let Some(id) = self.operations.remove(&operation) else { return };
+        match event.error {
+            Some(error) => self.settle(id, Err(Failure::recorded(&error))),
+            None if event.timed_out => {
+                self.settle(id, Err(Failure::new(kind::TIMEOUT, "the wait has timed out")))
+            }
+            None if self.promises[&id].signal.is_some() => self.deliver_signal(id, event.number, event.value),
+            None => self.settle(id, Ok(event.value)),
+        }
+    }
+
+    /// Gives the command that reports how the workflow has ended.
+    pub fn end_workflow(&mut self, outcome: Outcome) {
+        let main = &self.tasks[&MAIN];
+        let is_cancelled = main.cancellation.is_some();
+        let end = match (outcome, &self.next) {
+            (_, Some(_)) if main.is_interrupted => outgoing::cancelled_command(),
+            (_, Some(next)) => next.clone(),
+            (Ok(value), _) => outgoing::return_command().value(value),
+            (Err(error), _) if is_cancelled && error.is_cancelled() => outgoing::cancelled_command(),
+            (Err(error), _) => outgoing::fail_command(&error),
+        };
+        if is_cancelled && !main.is_interrupted && matches!(end.tag, "return" | "continue") {
+            self.warnings.push("the workflow has got a cancellation, and has not returned that error".into());
+        }
+        for id in main.members.iter().filter(|id| self.tasks.contains_key(id)) {
+            let site = self.promises[id].site;
+            self.warnings
+                .push(format!("the workflow ends before its task of {site}, whose further work is lost"));
+        }
+        self.leave_signals();
+        self.commands.push(end);
+    }
+}
+
+/// Returns the task that calls a workflow or a handler with a recorded input.
+pub(crate) fn code_of<S, I: Payload, O: Payload>(
+    function: impl AsyncFnOnce(Ctx<S>, I) -> Result<O> + 'static,
+    input: Json,
+    site: Site,
+) -> Code {
+    Box::pin(async move {
+        let execution = current().expect("only an execution polls its tasks");
+        let Some(input) = execution.require(values::decode(&input), "the type of a recorded input", site)
+        else {
+            return pending().await;
+        };
+        let output = function(Ctx::of(&execution), input).await?;
+        Ok(execution.require(values::encode(&output), "a result", site).unwrap_or_default())
+    })
+}

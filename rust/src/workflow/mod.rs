@@ -1,0 +1,11 @@
+//! Runs workflow code. All of it is on one thread, outside the application's runtime.
+
+mod context;
+mod execution;
+mod groups;
+mod messages;
+pub mod operation;
+mod scheduler;
+
+pub use context::{Ctx, Info, ScheduledStart};
+pub(crate) use execution::{Code, Execution, Site, code_of, current};
