@@ -559,6 +559,8 @@ class HostedRun:
         match command:
             case commands.Return() | commands.Fail() | commands.Cancelled() | commands.Continue():
                 self._note_end(_MAIN, command)
+                if self._events and type(command) is commands.Return:
+                    self._warn_of_late_signals()
             case commands.Cancel():
                 if (op := self._pending.pop(command.id, None)) is not None:
                     op.cancel(command.reason or None)
@@ -572,6 +574,15 @@ class HostedRun:
                 self._register(command)
             case _:
                 self._describe(command)
+
+    def _warn_of_late_signals(self) -> None:
+        """Report the buffered signals that reach a new handler only after the workflow's end."""
+        for name in sorted({one.name for one in self._events if type(one) is events.Signal}):
+            self._context.log.warning(
+                "the workflow has returned before its new handler got the buffered signal %r, so"
+                " its result ignores that signal; register the handler before an earlier wait",
+                name,
+            )
 
     def _patch(self, command: commands.Patched) -> None:
         machine = self.activation.machine

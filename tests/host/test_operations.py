@@ -215,6 +215,27 @@ def test_an_update_whose_key_had_another_input_says_so(host):
         assert (answer["result"], "update_differs" in answer) == (2, value == 5)
 
 
+@pytest.mark.parametrize("waits", [False, True])
+def test_a_result_that_ignores_a_buffered_signal_is_reported(open_host, capfd, waits):
+    async def total(ctx):
+        amounts = []
+
+        async def add(amount):
+            amounts.append(amount)
+
+        ctx.on("signal", "add", add)
+        if waits:
+            await Until(lambda: amounts)
+        return sum(amounts)
+
+    host = open_host([total], dir=":memory:")
+    host.start(total, "total", signal={"name": "add", "value": 5})
+
+    assert host.result("total") == (5 if waits else 0)
+    assert host.close() == 0
+    assert ("got the buffered signal 'add'" in capfd.readouterr().err) != waits
+
+
 def test_a_scheduled_run_learns_the_time_that_it_is_for(open_host):
     seen = []
 
