@@ -1,0 +1,58 @@
+"""A new project outside the checkout, for the quickstart of a page."""
+
+import os
+import re
+import shutil
+import subprocess
+import textwrap
+
+from tests.support.children import ROOT
+
+BUILD_TIMEOUT_S = 600
+"""The first build has to download and compile the dependencies."""
+
+
+class Quickstart:
+    """The first code blocks of a page, and its first command that shows an output."""
+
+    def __init__(self, page):
+        self._text = (ROOT / page).read_text()
+        command, printed = re.findall(r"    \$ (.+)\n((?:    .+\n)+)", self._text)[0]
+        self.command, self.printed = command.split(), textwrap.dedent(printed)
+
+    def block(self, language):
+        return re.findall(rf"(?s)```{language}\n(.*?)```", self._text)[0]
+
+
+class Project:
+    """An empty folder. Its commands have only the given tools on the PATH, and so no Python."""
+
+    def __init__(self, home, tools, **variables):
+        self.folder, path = home / "my shop", home / "tools"
+        for folder in (self.folder, path):
+            folder.mkdir()
+        for name in tools:
+            tool = shutil.which(name)
+            assert tool, f"this check needs {name}"
+            (path / name).symlink_to(tool)
+        # The other variables may say how the tools reach their registries.
+        kept = {name: text for name, text in os.environ.items() if not name.startswith("FUSEE_")}
+        self._variables = kept | {"PATH": str(path)} | variables
+
+    def write(self, name, text):
+        (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.folder / name).write_text(text)
+
+    def run(self, *command, cwd=None, code=0, **variables):
+        """Return the command's output, and also its errors if it is expected to fail."""
+        done = subprocess.run(
+            command,
+            cwd=cwd or self.folder,
+            env=self._variables | variables,
+            capture_output=True,
+            text=True,
+            timeout=BUILD_TIMEOUT_S,
+            check=False,
+        )
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr if code else done.stdout
