@@ -101,6 +101,7 @@ nav:
       - docs/typescript-threads.md
       - docs/typescript-testing.md
       - docs/go.md
+      - docs/java.md
       - docs/rust.md
       - docs/host-protocol.md
       - docs/schedules.md

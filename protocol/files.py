@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from protocol.emitters import go, rust, typescript
+from protocol.emitters import go, java, rust, typescript
 from protocol.reader import read_model
 from protocol.sources.errors import error_list
 from protocol.sources.host import host_schema
@@ -22,9 +22,10 @@ EMITTERS: dict[str, Callable[[Model], dict[str, str]]] = {
     "typescript/src/generated": typescript.emit,
     "go": go.emit,
     "rust/src/generated": rust.emit,
+    "java/src/generated/fusee": java.emit,
 }
 """By folder, the function that returns the text of each generated file in it."""
-_PATTERNS = {"go": "**/*_gen.go"}
+_PATTERNS = {"go": "**/*_gen.go", "java/src/generated/fusee": "**/*.java"}
 """Which files are generated, for each folder that also has others."""
 _LINE_MAX = 100
 

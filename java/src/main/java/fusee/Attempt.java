@@ -1,0 +1,311 @@
+package fusee;
+
+import fusee.errors.PayloadException;
+import fusee.errors.StepCancelledException;
+import fusee.errors.StreamLimitExceededException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
+import java.util.function.Supplier;
+
+/** Runs one call of a step's function, and tells the host how it has ended. */
+final class Attempt implements Runnable {
+    private static final int HEARTBEAT_GAP_MILLIS = 20;
+    private static final int SHUTDOWN_GRACE_MILLIS = 5000;
+
+    /** A longer step gains nothing from an early turn, and this clock may have left the engine's. */
+    private static final int EARLY_MILLIS_MAX = 100;
+
+    private static final int EARLY_LENGTH_MAX = 1 << 20;
+
+    /** The untyped form of a step's function. */
+    interface Code {
+        Json call(Codec codec, Json input) throws Exception;
+    }
+
+    final Session session;
+    final CompletableFuture<Void> ended = new CompletableFuture<>();
+
+    /** The function has learnt of the close, so its outcome may be partial. */
+    volatile boolean hasSeenClosing;
+
+    private final Wire.HostMessage message;
+    private final Execution execution; // It is null on a step worker.
+    private final Wire.HostMessage offeredAfter;
+    private final Code code;
+    private final CompletableFuture<Void> disturbed = new CompletableFuture<>(); // By a stop or a close.
+    private volatile boolean isClosing;
+    private volatile boolean isStopped;
+
+    private final Object writeLock = new Object(); // One write at a time waits for its answer.
+    private final Semaphore written = new Semaphore(0);
+    private volatile RuntimeException writeError;
+    private RuntimeException lostWrite;
+
+    private Thread thread;
+    private boolean hasEnded;
+    private Json details;
+    private boolean isHeartbeatDue;
+    private boolean isInGap; // A gap follows each heartbeat, so that a tight loop floods nothing.
+
+    Attempt(Session session, Wire.HostMessage message, Execution execution, Code named) {
+        this.session = session;
+        this.message = message;
+        this.execution = execution;
+        this.offeredAfter = execution == null ? null : execution.newestTurn;
+        this.code = named != null || execution == null ? named : execution.steps.get(message.id);
+    }
+
+    static <I, O> Code codeOf(Signature types, Step.Function<I, O> function) {
+        return (codec, input) -> {
+            O result = function.apply(withoutRetry(() -> codec.<I>decode(input, types.input())));
+            return withoutRetry(() -> codec.encode(result, types.output()));
+        };
+    }
+
+    static <T> T withoutRetry(Supplier<T> conversion) {
+        try {
+            return conversion.get();
+        } catch (PayloadException e) {
+            throw Step.nonRetryable(e);
+        }
+    }
+
+    void receive(Wire.HostMessage notice) {
+        switch (notice.type) {
+            case "stop" -> stop();
+            case "closing" -> {
+                isClosing = true;
+                disturbed.complete(null);
+            }
+            default -> {
+                writeError =
+                        notice.error == null ? null : session.setup.failures().restore(notice.error);
+                written.release();
+            }
+        }
+    }
+
+    private synchronized void stop() {
+        if (!isStopped) {
+            isStopped = true;
+            disturbed.complete(null);
+            if (thread != null) {
+                thread.interrupt();
+            }
+        }
+    }
+
+    /** Stops the function because the host has ended. */
+    void abandon() {
+        writeError = session.stopped();
+        written.release();
+        stop();
+    }
+
+    boolean isDraining() {
+        return isClosing && !isStopped;
+    }
+
+    @Override
+    public void run() {
+        double began = session.clock();
+        var finish = new Wire.FinishMessage().token(message.token);
+        Json value = null;
+        try {
+            value = call(finish);
+        } catch (Throwable e) {
+            describe(e, finish);
+        }
+        double took = session.clock() - began;
+        finish.value(value).partial(hasSeenClosing && !finish.fields.containsKey("stopped"));
+        if (message.early != 0
+                && value != null
+                && value.text().length() < EARLY_LENGTH_MAX
+                && took < EARLY_MILLIS_MAX
+                && !disturbed.isDone()
+                && !hasSeenClosing) {
+            var turn = new Wire.HostMessage();
+            turn.now = message.early + (long) (took * 1000);
+            turn.event = new Wire.Event();
+            turn.event.type = "result";
+            turn.event.id = Long.toString(message.id);
+            turn.event.value = value;
+            session.turns.takeEarly(execution, offeredAfter, turn, finish);
+        } else {
+            try {
+                session.host.send(finish);
+            } catch (PayloadException e) {
+                finish.fields.remove("value");
+                session.host.send(
+                        finish.error(session.setup.failures().record(e)).nonRetryable(true));
+            }
+        }
+        session.attempts.remove(message.token);
+        ended.complete(null);
+    }
+
+    /** Returns the function's value. If it must not be called, this says why in the message and returns null. */
+    private Json call(Wire.FinishMessage finish) throws Exception {
+        synchronized (this) {
+            if (code == null || isStopped) {
+                finish.stopped(true);
+                return null;
+            }
+            Thread.interrupted();
+            thread = Thread.currentThread();
+        }
+        Json value;
+        Propagator propagator = session.setup.propagator();
+        Step.CURRENT.set(new Step(this, message, session.setup.codec()));
+        try (AutoCloseable trace = propagator == null ? null : propagator.extract(message.trace)) {
+            if (message.until != null && session.clock() >= message.until) { // Another engine may own the run by now.
+                finish.expired(true).clock(session.clock());
+                return null;
+            }
+            value = code.call(session.setup.codec(), message.input);
+        } finally {
+            Step.CURRENT.remove();
+            synchronized (writeLock) {
+                synchronized (this) {
+                    queueHeartbeat();
+                    hasEnded = true;
+                    thread = null;
+                    Thread.interrupted();
+                }
+            }
+        }
+        if (lostWrite != null) { // A step whose items are lost must not count as a success.
+            throw lostWrite;
+        }
+        return value == null ? Json.NULL : value;
+    }
+
+    private void describe(Throwable error, Wire.FinishMessage finish) {
+        List<Throwable> chain = Failures.chainOf(error);
+        if (hasGivenUp(chain)) {
+            finish.stopped(true);
+            return;
+        }
+        if (error instanceof Error) {
+            session.setup
+                    .logger()
+                    .log(
+                            Level.ERROR,
+                            "the step " + message.name + " with the key " + message.key + " has thrown an Error",
+                            error);
+        }
+        finish.error(session.setup.failures().record(error));
+        if (chain.stream()
+                .anyMatch(link -> link instanceof NonRetryable
+                        || (link instanceof Failures.Verdict verdict && verdict.delay == null))) {
+            finish.nonRetryable(true);
+        } else {
+            FuseeException.find(error, Failures.Verdict.class).ifPresent(verdict -> finish.retryAfter(verdict.delay));
+        }
+    }
+
+    /** Reports whether an exception is only the result of a request to stop, or of a shutdown. */
+    private boolean hasGivenUp(List<Throwable> chain) {
+        if (execution != null && execution.isDead && chain.stream().anyMatch(Execution.Unwind.class::isInstance)) {
+            disturbed
+                    .join(); // The function has used the workflow's context. Without an outcome, the fixed one can run.
+            return true;
+        }
+        if ((isClosing && (isStopped || hasSeenClosing))
+                || (isStopped && chain.stream().anyMatch(InterruptedException.class::isInstance))) {
+            return true;
+        }
+        // Libraries report an interruption with errors of their own, and other shutdown hooks close their pools.
+        return chain.stream().noneMatch(session.setup.failures()::isDeliberate)
+                && (isStopped || (isJvmExiting() && Threads.endsWithin(disturbed, SHUTDOWN_GRACE_MILLIS)));
+    }
+
+    private static boolean isJvmExiting() {
+        try {
+            return Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
+        } catch (IllegalStateException e) {
+            return true;
+        }
+    }
+
+    void stopIfClosing() {
+        if (isClosing) {
+            hasSeenClosing = true;
+        }
+        if (hasSeenClosing || isStopped) {
+            throw stopped();
+        }
+    }
+
+    private StepCancelledException stopped() {
+        return new StepCancelledException("the engine has asked the step " + message.key + " to stop", null);
+    }
+
+    void heartbeat(Json newDetails) {
+        synchronized (this) {
+            isHeartbeatDue = true;
+            details = newDetails == null ? details : newDetails;
+            if (!isInGap) {
+                beat();
+            }
+        }
+        session.host.flush();
+        if (isStopped) {
+            throw stopped();
+        }
+    }
+
+    private synchronized void beat() {
+        isInGap = queueHeartbeat();
+        if (isInGap) {
+            session.threads.later(HEARTBEAT_GAP_MILLIS, () -> {
+                beat();
+                session.host.flush();
+            });
+        }
+    }
+
+    /** Queues a heartbeat if one is due, and reports that. */
+    private synchronized boolean queueHeartbeat() {
+        if (!isHeartbeatDue || hasEnded) {
+            return false;
+        }
+        isHeartbeatDue = false;
+        session.host.queue(new Wire.HeartbeatMessage().token(message.token).details(details));
+        return true;
+    }
+
+    void write(String stream, Json item) {
+        synchronized (writeLock) {
+            if (hasEnded) {
+                throw new StepCancelledException("the attempt of the step " + message.key + " has ended", null);
+            }
+            if (lostWrite == null) {
+                queueHeartbeat(); // The details must keep their place among the items.
+                try {
+                    session.host.send(new Wire.WriteMessage()
+                            .token(message.token).stream(stream).value(item));
+                    written.acquireUninterruptibly();
+                    lostWrite = writeError;
+                } catch (PayloadException e) {
+                    lostWrite = e;
+                }
+                if (lostWrite instanceof PayloadException || lostWrite instanceof StreamLimitExceededException) {
+                    lostWrite = Step.nonRetryable(lostWrite);
+                }
+            }
+            if (lostWrite != null) {
+                throw lostWrite;
+            }
+        }
+    }
+
+    /** Lets the function take simulated time. */
+    void skip(Duration duration) {
+        queueHeartbeat();
+        session.calls.ask(new Wire.SkipMessage().duration(duration).token(message.token));
+    }
+}

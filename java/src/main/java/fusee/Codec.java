@@ -1,0 +1,291 @@
+package fusee;
+
+import com.fasterxml.jackson.annotation.JsonAutoDetect;
+import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.PropertyAccessor;
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.core.json.JsonWriteFeature;
+import com.fasterxml.jackson.databind.DeserializationContext;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonDeserializer;
+import com.fasterxml.jackson.databind.JsonMappingException;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.JsonSerializer;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.ObjectReader;
+import com.fasterxml.jackson.databind.ObjectWriter;
+import com.fasterxml.jackson.databind.SerializationFeature;
+import com.fasterxml.jackson.databind.SerializerProvider;
+import com.fasterxml.jackson.databind.cfg.CoercionAction;
+import com.fasterxml.jackson.databind.cfg.CoercionInputShape;
+import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
+import com.fasterxml.jackson.databind.deser.AbstractDeserializer;
+import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
+import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
+import com.fasterxml.jackson.databind.exc.UnrecognizedPropertyException;
+import com.fasterxml.jackson.databind.introspect.Annotated;
+import com.fasterxml.jackson.databind.introspect.NopAnnotationIntrospector;
+import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.module.SimpleModule;
+import com.fasterxml.jackson.databind.type.LogicalType;
+import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
+import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
+import fusee.errors.DecodeException;
+import fusee.errors.EncodeException;
+import java.io.IOException;
+import java.lang.reflect.Type;
+import java.math.BigDecimal;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
+
+/** Turns the application's values into JSON and back, and refuses those that would not come back equal. */
+final class Codec {
+    static final Codec DEFAULT = new Codec(mapper -> {});
+
+    private static final int DEPTH_MAX = 60;
+    private static final Set<Type> EXACT =
+            Set.of(String.class, Integer.class, Long.class, Boolean.class, JsonNode.class);
+
+    private record Binding(ObjectReader reader, ObjectWriter writer) {}
+
+    private final ObjectMapper mapper;
+    private final ObjectMapper withAllKeys;
+    private final Map<Type, Binding> bindings = new ConcurrentHashMap<>();
+
+    Codec(Consumer<ObjectMapper> customizer) {
+        mapper = newMapper();
+        customizer.accept(mapper);
+        var always = new NopAnnotationIntrospector() {
+            @Override
+            public JsonInclude.Value findPropertyInclusion(Annotated member) {
+                return JsonInclude.Value.construct(JsonInclude.Include.ALWAYS, JsonInclude.Include.ALWAYS);
+            }
+        };
+        withAllKeys = mapper.copy();
+        withAllKeys.setConfig(withAllKeys.getSerializationConfig().withInsertedAnnotationIntrospector(always));
+    }
+
+    private static ObjectMapper newMapper() {
+        var durations = new JsonSerializer<Duration>() {
+            @Override
+            public void serialize(Duration value, JsonGenerator out, SerializerProvider provider) throws IOException {
+                out.writeString((value.isNegative() ? "-" : "") + value.abs()); // Only Java reads PT-1S.
+            }
+        };
+        JsonMapper.Builder builder = JsonMapper.builder()
+                .addModules(new Jdk8Module(), new JavaTimeModule())
+                .addModule(new SimpleModule("fusee")
+                        .addSerializer(Duration.class, durations)
+                        // A HashSet of enums has another order in each process.
+                        .addAbstractTypeMapping(Set.class, LinkedHashSet.class))
+                .visibility(PropertyAccessor.FIELD, JsonAutoDetect.Visibility.ANY)
+                .visibility(PropertyAccessor.GETTER, JsonAutoDetect.Visibility.NONE)
+                .visibility(PropertyAccessor.IS_GETTER, JsonAutoDetect.Visibility.NONE)
+                .withConfigOverride(
+                        BigDecimal.class, it -> it.setFormat(JsonFormat.Value.forShape(JsonFormat.Shape.STRING)))
+                .withCoercionConfig(
+                        LogicalType.Textual,
+                        it -> it.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail)
+                                .setCoercion(CoercionInputShape.Float, CoercionAction.Fail)
+                                .setCoercion(CoercionInputShape.Boolean, CoercionAction.Fail))
+                .withCoercionConfig(
+                        LogicalType.Boolean, it -> it.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail))
+                .withCoercionConfigDefaults(it -> it.setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail))
+                .disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS)
+                .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
+                .enable(JsonNodeFeature.USE_BIG_DECIMAL_FOR_FLOATS)
+                .enable(SerializationFeature.WRITE_DATES_WITH_ZONE_ID)
+                .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS, SerializationFeature.FAIL_ON_EMPTY_BEANS)
+                .enable(
+                        DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES,
+                        DeserializationFeature.FAIL_ON_NUMBERS_FOR_ENUMS)
+                .disable(
+                        DeserializationFeature.ACCEPT_FLOAT_AS_INT,
+                        DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
+        return builder.build();
+    }
+
+    /** Reports whether a type stands for the absence of a value. */
+    static boolean isNothing(Type type) {
+        return type.equals(Void.class) || type.equals(void.class) || type.equals(Signal.Empty.class);
+    }
+
+    static boolean takesAnything(Type type) {
+        return isNothing(type) || type.equals(JsonNode.class);
+    }
+
+    /** Refuses a type of which Jackson can read no value. */
+    void check(Type... types) {
+        for (Type type : types) {
+            if (!isNothing(type)) {
+                bindings.computeIfAbsent(type, this::bind);
+            }
+        }
+    }
+
+    private Binding bind(Type type) {
+        JavaType resolved = mapper.constructType(type);
+        try {
+            var blueprint = (DefaultDeserializationContext) mapper.getDeserializationContext();
+            requireReadable(
+                    resolved, blueprint.createDummyInstance(mapper.getDeserializationConfig()), new HashSet<>());
+            return new Binding(mapper.readerFor(resolved), mapper.writerFor(resolved));
+        } catch (JsonMappingException | RuntimeException e) {
+            throw new EncodeException("cannot store the type " + resolved.toCanonical() + ": " + textOf(e), null);
+        }
+    }
+
+    private static void requireReadable(JavaType type, DeserializationContext context, Set<JavaType> seen)
+            throws JsonMappingException {
+        if (type == null || type.getTypeHandler() != null || type.getValueHandler() != null || !seen.add(type)) {
+            return;
+        }
+        requireReadable(context.findRootValueDeserializer(type), type, context, seen);
+    }
+
+    private static void requireReadable(
+            JsonDeserializer<?> reader, JavaType type, DeserializationContext context, Set<JavaType> seen)
+            throws JsonMappingException {
+        if (reader instanceof AbstractDeserializer) {
+            throw new IllegalArgumentException(
+                    type.toCanonical() + " is abstract; use a record, or add @JsonTypeInfo and @JsonSubTypes");
+        }
+        if (reader instanceof BeanDeserializerBase bean) {
+            var maker = bean.getValueInstantiator();
+            if (!maker.canInstantiate() && !maker.canCreateFromBigDecimal() && !maker.canCreateFromBigInteger()) {
+                throw new IllegalArgumentException("Jackson cannot construct " + type.toCanonical()
+                        + "; use a record, a static class with a constructor without parameters, or @JsonCreator");
+            }
+            for (var properties = bean.properties(); properties.hasNext(); ) {
+                var property = properties.next();
+                if (!property.hasValueTypeDeserializer() && seen.add(property.getType())) {
+                    requireReadable(property.getValueDeserializer(), property.getType(), context, seen);
+                }
+            }
+        } else if (reader != null && reader.logicalType() != null) { // It is one of Jackson's own.
+            requireReadable(type.getContentType(), context, seen);
+        }
+    }
+
+    /** Returns the JSON of a value, or null if its type has no values. */
+    Json encode(Object value, Type type) {
+        if (isNothing(type)) {
+            return null;
+        }
+        Binding binding = bindings.computeIfAbsent(type, this::bind);
+        Json json = write(binding.writer, value);
+        String difference;
+        try {
+            difference = EXACT.contains(type) ? null : Differences.between(value, read(json, binding));
+        } catch (IOException | RuntimeException | StackOverflowError e) {
+            difference = " cannot be read back: " + textOf(e);
+        }
+        if (difference != null) {
+            throw new EncodeException(
+                    "cannot store a " + type.getTypeName() + ", because the value" + difference, null);
+        }
+        return json;
+    }
+
+    /** Encodes a value whose reader chooses the type. */
+    Json encodeUntyped(Object value) {
+        return write(mapper.writer(), value);
+    }
+
+    private static Json write(ObjectWriter writer, Object value) {
+        try {
+            return validated(writer.writeValueAsString(value));
+        } catch (IOException | RuntimeException | StackOverflowError e) {
+            throw new EncodeException("cannot store the value: " + textOf(e), null);
+        }
+    }
+
+    /** Parses what Jackson has written, because NaN, a raw value or half of a surrogate pair would end the host. */
+    private static Json validated(String text) throws IOException {
+        try (JsonParser in = DEFAULT.mapper.getFactory().createParser(text)) {
+            for (JsonToken token = in.nextToken(); token != null; token = in.nextToken()) {
+                if (in.getParsingContext().getNestingDepth() > DEPTH_MAX) {
+                    throw new IOException("it has more than " + DEPTH_MAX + " levels");
+                }
+                if ((token == JsonToken.VALUE_STRING || token == JsonToken.FIELD_NAME)
+                        && !Json.isUnicode(in.getText())) {
+                    throw new IOException("a string has half of a surrogate pair, as after a cut through an emoji");
+                }
+            }
+            if (in.getParsingContext().getEntryCount() != 1) {
+                throw new IOException("its serializer has not written exactly one value");
+            }
+        } catch (JsonProcessingException e) {
+            throw new IOException(
+                    "it is no valid JSON: " + e.getOriginalMessage().replaceFirst(": enable .*", ""), e);
+        }
+        return new Json(text.replace('\n', ' '));
+    }
+
+    @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"}) // The caller's declaration pairs T with the type.
+    <T> T decode(Json json, Type type) {
+        if (isNothing(type)) {
+            return type.equals(Signal.Empty.class) ? (T) Signal.Empty.VALUE : null;
+        }
+        try {
+            return (T) read(json == null ? Json.NULL : json, bindings.computeIfAbsent(type, this::bind));
+        } catch (IOException | RuntimeException e) {
+            throw new DecodeException("cannot read the value as " + type.getTypeName() + ": " + textOf(e), null);
+        }
+    }
+
+    private Object read(Json json, Binding binding) throws IOException {
+        try {
+            return binding.reader.readValue(json.text());
+        } catch (UnrecognizedPropertyException e) {
+            Object value = binding.reader
+                    .without(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
+                    .readValue(json.text());
+            String rewritten =
+                    withAllKeys.writerFor(binding.reader.getValueType()).writeValueAsString(value);
+            refuseRenaming(mapper.readTree(json.text()), mapper.readTree(rewritten));
+            return value;
+        }
+    }
+
+    /** Refuses an object that both lacks a field and has an unknown key. */
+    private static void refuseRenaming(JsonNode given, JsonNode known) throws IOException {
+        for (int i = 0; given.isArray() && i < given.size(); i++) {
+            refuseRenaming(given.path(i), known.path(i));
+        }
+        Optional<String> unknown = given.properties().stream()
+                .map(Map.Entry::getKey)
+                .filter(key -> !known.has(key))
+                .findFirst();
+        for (var field : known.properties()) {
+            if (unknown.isPresent() && !given.has(field.getKey())) {
+                throw new IOException(
+                        "it lacks the key \"%s\" and has the unknown key \"%s\"; give a renamed field a @JsonAlias"
+                                .formatted(field.getKey(), unknown.get()));
+            }
+            refuseRenaming(given.path(field.getKey()), field.getValue());
+        }
+    }
+
+    private static String textOf(Throwable error) {
+        if (error instanceof JsonMappingException e && !e.getPath().isEmpty()) {
+            return e.getOriginalMessage() + ", in "
+                    + e.getPath().get(e.getPath().size() - 1);
+        }
+        return error instanceof JsonProcessingException e
+                ? e.getOriginalMessage()
+                : Objects.toString(error.getMessage(), error.toString());
+    }
+}

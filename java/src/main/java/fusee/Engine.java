@@ -1,0 +1,199 @@
+package fusee;
+
+import fusee.errors.ConfigException;
+import fusee.errors.EngineStoppedException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+
+/**
+ * This program's workflows, together with the host process that makes them durable.
+ *
+ * <pre>{@code
+ * try (Engine engine = Engine.builder().directory(Path.of("data")).workflow(CHECKOUT, shop::checkout).open()) {
+ *     String receipt = engine.start(CHECKOUT, "order-7", order).result();
+ * }
+ * }</pre>
+ *
+ * <p>An open engine keeps the JVM alive. It installs no shutdown hook, so an exit without {@link #close} acts like a crash.
+ */
+public final class Engine extends Client implements AutoCloseable {
+    private final Session session;
+    private final Duration drain;
+
+    private Engine(Session session, Duration drain) {
+        super(session.calls, session.setup);
+        this.session = session;
+        this.drain = drain;
+    }
+
+    /** Returns a builder. Without a directory or a server, the engine reads {@code fusee.toml} and the {@code FUSEE_*} variables. */
+    public static Builder builder() {
+        return new Builder();
+    }
+
+    /**
+     * Waits for running steps until the end of the drain, and ends the host. Open runs go on at the next opening, or on
+     * another replica or worker. It kills a host that takes 30 seconds longer than the steps.
+     */
+    @Override
+    public void close() {
+        session.close(drain);
+    }
+
+    /**
+     * Returns a future of the host's end. It fails with an {@link EngineStoppedException} if the host has died. The SDK
+     * does not restart it: exit the program, or open another engine.
+     */
+    public CompletableFuture<Void> onExit() {
+        return session.onExit();
+    }
+
+    /** Returns the ID of the host's process. */
+    public long hostPid() {
+        return session.host.process.pid();
+    }
+
+    /** The options of an engine. */
+    @SuppressWarnings("SameNameButDifferent")
+    public static final class Builder extends HostBuilder<Builder> {
+        private final List<Definition<?, ?>> workflows = new ArrayList<>();
+        private final List<Object> queues = new ArrayList<>();
+        private final List<Object> limits = new ArrayList<>();
+        private final Map<String, Json> settings = new LinkedHashMap<>();
+        private String dir;
+        private String configFile;
+        private Duration turnTimeout = Duration.ofSeconds(2);
+        private int loadedMax = 1000;
+
+        private Builder() {}
+
+        /** Keeps the data in a directory. Without a {@link #configFile}, the engine then reads no {@code FUSEE_*} settings. */
+        public Builder directory(Path directory) {
+            if (directory.toString().matches("|:memory:|[a-z+]{2,}:/.*")) {
+                throw new IllegalArgumentException(
+                        "\"" + directory + "\" is no directory; for a URL use server(), and for no storage inMemory()");
+            }
+            dir = directory.toString();
+            return this;
+        }
+
+        /** Keeps the data only in memory, so that it ends with the engine. */
+        public Builder inMemory() {
+            dir = ":memory:";
+            return this;
+        }
+
+        /** Makes the engine a worker of a server, or without workflows its client. */
+        public Builder server(String url) {
+            if (!url.contains("://")) {
+                throw new IllegalArgumentException("the URL of a server needs a scheme, as in fusee://127.0.0.1:7002");
+            }
+            dir = url;
+            return this;
+        }
+
+        /** Reads the settings from a file. */
+        public Builder configFile(Path file) {
+            configFile = file.toString();
+            return this;
+        }
+
+        /**
+         * Overrides a setting of the configuration file, such as {@code api}, {@code cluster} or {@code encryption_key_file}.
+         * The value is a string, a number, a boolean, a path, a duration, or a list or a map of those.
+         */
+        public Builder setting(String name, Object value) {
+            settings.put(name, Json.of(Options.checked(name, value)));
+            return this;
+        }
+
+        /** Gives a workflow its code. Register every version that an open run needs. */
+        public <I, O> Builder workflow(Workflow<I, O> workflow, Workflow.Code<I, O> code, WorkflowOptions... options) {
+            loaders.add(code.getClass().getClassLoader());
+            workflows.add(new Definition<>(
+                    workflow,
+                    code,
+                    new Wire.WorkflowFields().name(workflow.name()).version("1").putAll(options)));
+            return this;
+        }
+
+        /** Registers a queue. */
+        public Builder queue(RunQueue queue) {
+            queues.add(queue);
+            return this;
+        }
+
+        /** Registers a limit before a step names it. */
+        public Builder limit(Limit limit) {
+            limits.add(limit);
+            return this;
+        }
+
+        /**
+         * Sets how long workflow code may block, while all other runs stand still. The engine then holds its run. Code that
+         * computes or reads a socket gets five times as long. The default is two seconds; give a debugger a day.
+         */
+        public Builder turnTimeout(Duration timeout) {
+            if (timeout.compareTo(Duration.ofMillis(Session.TICK_MILLIS)) < 0) {
+                throw new IllegalArgumentException("the timeout of a turn must be at least 100 ms, not " + timeout);
+            }
+            turnTimeout = timeout;
+            return this;
+        }
+
+        /**
+         * Sets how many runs may have threads before the engine evicts those that only wait. The default is 1,000. Raise it
+         * if more runs are active at a time, because each eviction costs a replay.
+         */
+        public Builder loadedMax(int runs) {
+            loadedMax = runs;
+            return this;
+        }
+
+        /** Starts a host, and returns once its engine is open and continues its runs. */
+        public Engine open() {
+            if (dir != null
+                    && !dir.equals(":memory:")
+                    && configFile == null
+                    && !settings.containsKey("encryption_key_file")
+                    && !System.getenv()
+                            .getOrDefault("FUSEE_ENCRYPTION_KEY_FILE", "")
+                            .isEmpty()) {
+                throw new ConfigException(
+                        "with a directory or a server, the engine would ignore FUSEE_ENCRYPTION_KEY_FILE and store"
+                                + " plain text; use FUSEE_DIR instead, or pass encryption_key_file as a setting",
+                        null);
+            }
+            return new Engine(start(new Wire.OpenMessage().dir(dir), attempt -> null), drain);
+        }
+
+        Session start(Wire.OpenMessage open, Function<Wire.HostMessage, Attempt.Code> stubs) {
+            var features = new ArrayList<>(List.of("batches", "loaded_max", "plain_values", "read", "run_calls"));
+            if (open.fields.containsKey("simulation")) {
+                features.add("simulation");
+            }
+            var fields = new ArrayList<Object>();
+            var checked = new ArrayList<Long>();
+            for (Definition<?, ?> definition : workflows) {
+                Workflow<?, ?> workflow = definition.workflow();
+                check(workflow.name(), workflow.input, workflow.output);
+                if (!Codec.takesAnything(workflow.input)) {
+                    checked.add((long) fields.size());
+                }
+                fields.add(definition.fields());
+            }
+            open.features(features).config(configFile).settings(settings).loadedMax(loadedMax);
+            open.workflows(fields.isEmpty() ? null : fields)
+                    .checked(checked)
+                    .queues(queues)
+                    .limits(limits);
+            return new Session(this, open, workflows, turnTimeout, stubs).awaitOpening();
+        }
+    }
+}

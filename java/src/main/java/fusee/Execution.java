@@ -1,0 +1,364 @@
+package fusee;
+
+import fusee.errors.ReadOnlyViolationException;
+import java.lang.System.Logger.Level;
+import java.lang.reflect.Type;
+import java.time.ZoneOffset;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
+
+/**
+ * One load of a run's code. It turns the host's events into outcomes, and the code's calls into commands. Only the thread
+ * that has the turn uses its plain fields.
+ */
+final class Execution {
+    /** The execution whose code this thread runs. */
+    static final ThreadLocal<Execution> CURRENT = new ThreadLocal<>();
+
+    /** Ends code that must not go on. It is an Error, so that {@code catch (Exception e)} lets it pass. */
+    static final class Unwind extends Error {
+        Unwind(String message) {
+            super(message, null, false, false);
+        }
+    }
+
+    final Session session;
+    final Codec codec;
+    final long number;
+    final Context.Info info;
+    final Context context = new Context(this);
+    final Scheduler scheduler = new Scheduler(this);
+    final Inbox inbox = new Inbox(this);
+    final Map<Long, Attempt.Code> steps = new ConcurrentHashMap<>();
+    final Map<Long, Task<?>> operations = new LinkedHashMap<>();
+
+    /** The tasks whose exception the code has not got. */
+    final Set<Task<?>> failed = new LinkedHashSet<>();
+
+    /** The thread that may use the context now. */
+    volatile Thread owner;
+
+    /** Whether the run is held or evicted. */
+    volatile boolean isDead;
+
+    volatile Wire.HostMessage newestTurn;
+
+    Turns.Turn turn;
+    Iterator<Long> recordedNow;
+    Iterator<Double> recordedRandom;
+    Iterator<String> recordedUuid;
+
+    /** The command that continues the run as new, once the code has asked for that. */
+    Message next;
+
+    private List<Message> commands = new ArrayList<>();
+    private long lastId;
+    private long lastSettled;
+    private boolean isInTurn;
+    private String held;
+
+    Execution(Session session, long number, Wire.Event begin) {
+        this.session = session;
+        this.codec = session.setup.codec();
+        this.number = number;
+        var schedule = Optional.ofNullable(begin.schedule)
+                .map(start -> new Context.ScheduledStart(
+                        start.name,
+                        Json.instantOf(start.scheduledAt).atOffset(ZoneOffset.ofTotalSeconds((int) start.offset)),
+                        start.isManual));
+        this.info = new Context.Info(
+                begin.id,
+                begin.ordinal,
+                begin.workflow,
+                begin.version,
+                Collections.unmodifiableMap(begin.headers),
+                schedule);
+    }
+
+    /** Applies an event. Returns true if the code is at rest, and false if another thread will finish the turn. */
+    boolean play(Turns.Turn turn) {
+        synchronized (this) {
+            isInTurn = true;
+            if (isDead) {
+                return true;
+            }
+        }
+        this.turn = turn;
+        Wire.Event event = turn.event;
+        switch (event.type) {
+            case "check", "query", "validate" -> {
+                onSpareThread(() -> {
+                    add(inbox.answer(event));
+                    owner = null;
+                    session.turns.finish(turn);
+                });
+                return false;
+            }
+            case "begin" -> {
+                recordedNow = event.recorded.now.iterator();
+                recordedRandom = event.recorded.random.iterator();
+                recordedUuid = event.recorded.uuid.iterator();
+                scheduler.main = scheduler.spawnRoot(() -> runWorkflow(event.input));
+            }
+            case "result" -> deliver(event);
+            case "signal", "update" -> inbox.callHandler(event);
+            case "cancel" -> scheduler.main.cancel(event.reason);
+            case "cancel_handler" -> inbox.cancelHandlers(event);
+            default -> hold("a turn with the unknown event " + event.type);
+        }
+        return scheduler.advance(false);
+    }
+
+    void onSpareThread(Runnable code) {
+        session.threads.pool.execute(() -> {
+            owner = Thread.currentThread();
+            CURRENT.set(this);
+            try {
+                code.run();
+            } finally {
+                CURRENT.remove();
+            }
+        });
+    }
+
+    /** Returns the commands of the turn, or else puts the reason of a hold into the answer. */
+    synchronized List<Message> endTurn(Wire.CommandsMessage answer) {
+        List<Message> given = commands;
+        commands = new ArrayList<>();
+        isInTurn = false;
+        answer.hold(held);
+        return held == null ? given : List.of();
+    }
+
+    private Message runWorkflow(Json input) {
+        try {
+            var definition = session.turns.workflows.stream()
+                    .filter(one -> one.matches(info))
+                    .findFirst()
+                    .orElseThrow();
+            Json result = definition.run(this, input);
+            return next == null ? new Wire.ReturnCommand().value(result) : next;
+        } catch (Exception | Unwind e) {
+            if (isDead || (next != null && FuseeException.find(e, Unwind.class).isPresent())) {
+                return next;
+            }
+            Wire.Failure failure = failureOf(e);
+            return failure == null ? new Wire.CancelledCommand() : new Wire.FailCommand().error(failure);
+        }
+    }
+
+    /** Records the exception that ends the current task. Returns null if that is only its cancellation. */
+    Wire.Failure failureOf(Throwable error) {
+        Throwable failure = scheduler.current.cancelled == null ? error : Task.besidesCancellation(error);
+        return failure == null ? null : session.setup.failures().record(failure);
+    }
+
+    /** Gives the workflow's end, and deals with the outcomes that its code has not looked at. */
+    void end(Scheduler.Root main) {
+        for (Task<?> task : failed) {
+            warn("an operation or a task has failed, and the workflow has not called its get(): " + task.failureText());
+        }
+        if (!main.fibers.isEmpty()) {
+            warn("the workflow ends before " + main.fibers.size()
+                    + " of its tasks, whose further work and cleanup is lost; call get() or cancel() on each");
+        }
+        boolean continues = main.end == next && !main.isCancelled;
+        if (main.end instanceof Wire.ReturnCommand && main.isCancelled) {
+            warn("the run was cancelled, but completes, because its code has returned a result");
+        }
+        inbox.leave(continues);
+        add(main.end == next && !continues ? new Wire.CancelledCommand() : main.end);
+    }
+
+    private void deliver(Wire.Event event) {
+        // After an early turn, the host may still run this step again, so only the last one's code goes.
+        steps.remove(lastSettled);
+        lastSettled = Long.parseLong(event.id);
+        Task<?> task = operations.get(lastSettled);
+        if (task == null) {
+            return;
+        }
+        if (task.signal != null && event.error == null && !event.timedOut) {
+            inbox.deliver(task, event);
+        } else {
+            task.settle(event);
+        }
+    }
+
+    boolean awaits(Wire.Event result) {
+        return !isDead && operations.containsKey(Long.parseLong(result.id));
+    }
+
+    void add(Message command) {
+        commands.add(command);
+    }
+
+    /** Adds a command of the code, in a replay with the line of its call. */
+    void give(Message command) {
+        if (turn.message.replaying && !(turn.message.omitSites && command instanceof Wire.StepCommand)) {
+            command.put("site", Sites.here());
+        }
+        add(command);
+    }
+
+    /** Begins an operation, whose result the host delivers in a later turn. */
+    <T extends Task<?>> T begin(T task, Message command, Attempt.Code code) {
+        refuseAfterContinue();
+        task.bindToCaller();
+        if (!task.hasOutcome()) {
+            Scheduler.Fiber caller = scheduler.current;
+            if (caller.cancelled != null && !caller.isShielded() && code == null && !caller.isWarned) {
+                caller.isWarned = true;
+                warn("a cancelled task waits again at " + Sites.here()
+                        + ", and keeps its run open; a loop must not swallow the CancelledException");
+            }
+            task.id = ++lastId;
+            operations.put(task.id, task);
+            give(command.put("id", task.id));
+            if (code != null) {
+                steps.put(task.id, code);
+            }
+        }
+        return task;
+    }
+
+    Task<Void> begin(Message command) {
+        return begin(new Task<Void>(this, event -> null), command, null);
+    }
+
+    /** The SDK cannot tell {@code finally} from {@code catch (Throwable t)}, where a step would undo a healthy run. */
+    void refuseAfterContinue() {
+        if (next != null && scheduler.current == scheduler.main.first) {
+            throw refuse(
+                    "an operation after continueAsNew, in a catch or finally block; call continueAsNew after the try statement");
+        }
+    }
+
+    /** Lets the caller read the run's state. It ends any thread but the one that has the turn. */
+    void observe() {
+        if (CURRENT.get() != this) {
+            String what = "a call of its context from a step or a foreign thread at " + Sites.here()
+                    + "; use ctx.fork instead of threads, futures and parallel streams, and pass a step what it needs as its input";
+            log(Level.ERROR, "the code has made " + what, null);
+            hold(what);
+            throw new Unwind("run " + info.id() + " has made " + what);
+        }
+        if (isDead) {
+            throw scheduler.unwind();
+        }
+    }
+
+    /** Lets the caller give commands or wait. */
+    void act() {
+        observe();
+        if (scheduler.current == null) {
+            if (!isAnswering()) {
+                throw refuse("a call in a predicate, which must not wait, read the time or change the run");
+            }
+            throw new ReadOnlyViolationException(
+                    "a query handler or a validator must not wait or change the run, as at " + Sites.here(), null);
+        }
+    }
+
+    boolean isAnswering() {
+        return turn.event.type.equals("query") || turn.event.type.equals("validate");
+    }
+
+    static void refuseClientCall() {
+        Execution execution = CURRENT.get();
+        if (execution != null) {
+            throw execution.refuse(
+                    "a call of a client, which every replay would repeat; use the context, or move it into a step");
+        }
+    }
+
+    /** Has the host hold the run. The text continues "the code has made". Any thread may call this. */
+    void hold(String what) {
+        synchronized (this) {
+            if (isDead) {
+                return;
+            }
+            isDead = true;
+            held = what;
+            if (isInTurn) {
+                return;
+            }
+            session.host.queue(
+                    new Wire.StrayMessage().run(number).site(Sites.here() + " (in a step or a foreign thread)"));
+        }
+        session.host.flush();
+    }
+
+    /** Holds the run for a mistake of the caller, who must throw the result. */
+    Unwind refuse(String what) {
+        String site = Sites.here();
+        hold(site.isEmpty() ? what : what + ", at " + site);
+        return scheduler.unwind();
+    }
+
+    /** Returns the result of a function, or holds the run if that throws. */
+    <T> T require(String what, String name, Supplier<T> function) {
+        try {
+            return function.get();
+        } catch (RuntimeException e) {
+            throw refuse("a mistake in " + what + " \"" + name + "\" (" + e.getMessage() + ")");
+        }
+    }
+
+    void check(String name, Type... types) {
+        require("the types of", name, () -> {
+            codec.check(types);
+            return null;
+        });
+    }
+
+    @SuppressWarnings("TypeParameterUnusedInFormals")
+    <T> T decode(Json recorded, Type type, String name) {
+        return require("the type for a recorded value of", name, () -> codec.<T>decode(recorded, type));
+    }
+
+    Json encode(Object value, Type type, String name) {
+        return require("a value of", name, () -> codec.encode(value, type));
+    }
+
+    /** Holds the run after an Error in a task, or after any exception in a predicate. */
+    void holdFor(Throwable error) {
+        if (isDead) {
+            return;
+        }
+        log(Level.ERROR, "the run is held for an error of its code", error);
+        Wire.Failure failure = session.setup.failures().record(error);
+        String site = " at " + Sites.of(error.getStackTrace());
+        if (scheduler.current == scheduler.main.first) {
+            failure.message += session.setup.failures().isDeliberate(error) ? "" : site;
+            add(new Wire.FailCommand().error(failure).hold(true));
+            isDead = true;
+        } else {
+            hold("the error " + failure.type + ": " + failure.message + site);
+        }
+    }
+
+    void evict() {
+        isDead = true;
+        scheduler.evict();
+    }
+
+    void warn(String text) {
+        if (!turn.message.replaying) {
+            log(Level.WARNING, text, null);
+        }
+    }
+
+    void log(Level level, String text, Throwable error) {
+        session.setup.logger().log(level, "run " + info.id() + ": " + text, error);
+    }
+}

@@ -1,0 +1,302 @@
+package fusee;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import fusee.errors.ConfigException;
+import fusee.errors.EngineException;
+import fusee.errors.PayloadTooLargeException;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.MethodType;
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Field;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+
+/** Records exceptions, and restores their copies. Code always gets a copy, so that a replay sees the same. */
+final class Failures {
+    private static final int CHAIN_MAX = 6; // The engine keeps eight errors, and may add two of its own.
+    private static final int TEXT_MAX = 16 << 10;
+    private static final int DATA_BYTES_MAX = 63 << 10;
+    private static final String BASE_MESSAGE = "$message";
+    private static final Pattern FRAME = Pattern.compile("\tat (?:\\S*/)?(\\S+)\\.([^.(]+)\\(([^:)]*):?(\\d{1,9})?\\)");
+
+    /** Like deserialization, these constructors run only the code of Throwable. */
+    private static final ClassValue<Constructor<?>> CONSTRUCTORS = new ClassValue<>() {
+        @Override
+        protected Constructor<?> computeValue(Class<?> type) {
+            try {
+                Class<?> factory = Class.forName("sun.reflect.ReflectionFactory");
+                return (Constructor<?>) factory.getMethod(
+                                "newConstructorForSerialization", Class.class, Constructor.class)
+                        .invoke(
+                                factory.getMethod("getReflectionFactory").invoke(null),
+                                type,
+                                Throwable.class.getConstructor(String.class, Throwable.class));
+            } catch (ReflectiveOperationException e) {
+                throw new ConfigException("Fusee needs the JDK's module jdk.unsupported to restore exceptions", e);
+            }
+        }
+    };
+
+    /** Wraps a step's exception with a decision about its retries. The record leaves the wrapper out. */
+    static final class Verdict extends RuntimeException {
+        /** The time until the next attempt, or null for none. */
+        final Duration delay;
+
+        Verdict(Throwable cause, Duration delay) {
+            super(Objects.requireNonNull(cause));
+            this.delay = delay;
+        }
+    }
+
+    private final Codec codec;
+    private final Map<String, Class<?>> classes;
+    private final Map<Class<?>, String> names = new HashMap<>();
+    private final Set<ClassLoader> loaders;
+    private final System.Logger logger;
+
+    Failures(Codec codec, Map<String, Class<?>> classes, Set<ClassLoader> loaders, System.Logger logger) {
+        this.codec = codec;
+        this.classes = Map.copyOf(classes);
+        this.loaders = new LinkedHashSet<>(loaders);
+        this.logger = logger;
+        classes.forEach((name, type) -> names.putIfAbsent(type, name));
+        CONSTRUCTORS.get(RuntimeException.class);
+    }
+
+    static List<Throwable> chainOf(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause)
+                .limit(1000)
+                .distinct()
+                .toList();
+    }
+
+    /** Reports whether the application has given an exception a meaning, unlike a library's error. */
+    boolean isDeliberate(Throwable error) {
+        return error instanceof NonRetryable
+                || error instanceof ApplicationException
+                || names.containsKey(error.getClass());
+    }
+
+    Wire.Failure record(Throwable error) {
+        var chain = new ArrayList<Throwable>();
+        for (Throwable link : chainOf(error)) {
+            if (!(link instanceof Verdict)) {
+                chain.add(link);
+            }
+            if (link instanceof FuseeException copy && copy.recorded != null) {
+                break;
+            }
+        }
+        for (int i = chain.size() - 2; i > 0 && chain.size() > CHAIN_MAX; i--) {
+            if (!isDeliberate(chain.get(i))) {
+                chain.remove(i);
+            }
+        }
+        Wire.Failure failure = null;
+        for (int i = Math.min(chain.size(), CHAIN_MAX) - 1; i >= 0; i--) {
+            failure = linkOf(chain.get(i), failure);
+        }
+        return failure;
+    }
+
+    private Wire.Failure linkOf(Throwable error, Wire.Failure cause) {
+        var link = new Wire.Failure();
+        link.type = error instanceof CancelledException
+                ? "CancelledError"
+                : names.getOrDefault(error.getClass(), error.getClass().getName());
+        link.cause = cause;
+        link.message = shortened(messageOf(error));
+        var stack = new StringBuilder(link.type);
+        for (Throwable suppressed : error.getSuppressed()) {
+            stack.append("\n\tSuppressed: ")
+                    .append(suppressed.getClass().getName())
+                    .append(": ")
+                    .append(messageOf(suppressed));
+        }
+        Stream.of(error.getStackTrace())
+                .filter(frame -> !Sites.isOwn(frame.getClassName()))
+                .limit(50)
+                .forEach(frame -> stack.append("\n\tat ").append(frame));
+        link.stack = shortened(stack.toString());
+        if (error instanceof FuseeException own && Sites.isOwn(error.getClass().getName())) {
+            link.type = own.type();
+            if (own.recorded != null) {
+                link.data = Json.isNull(own.recorded.data) ? null : own.recorded.data;
+                link.cause = normalized(own.recorded.cause);
+            }
+            return link;
+        }
+        try {
+            link.data = fieldsOf(error);
+            link.exact = link.data != null;
+        } catch (Throwable e) { // That must not hide the error itself.
+            logger.log(
+                    Level.WARNING,
+                    "cannot record the fields of " + link.type + ", so its copy is an ApplicationException: "
+                            + e.getMessage());
+        }
+        return link;
+    }
+
+    /** Prepares a recorded chain for another record, which must keep the fields of its Java exceptions. */
+    private Wire.Failure normalized(Wire.Failure failure) {
+        for (Wire.Failure link = failure; link != null; link = link.cause) {
+            link.data = Json.isNull(link.data) ? null : link.data;
+            link.exact = link.data != null && classOf(link.type) != null;
+        }
+        return failure;
+    }
+
+    private static String messageOf(Throwable error) {
+        try {
+            return Objects.toString(error.getMessage(), "");
+        } catch (RuntimeException e) {
+            return "its getMessage has thrown " + e.getClass().getName();
+        }
+    }
+
+    private static String shortened(String text) {
+        return text.substring(0, Math.min(text.length(), TEXT_MAX));
+    }
+
+    private Json fieldsOf(Throwable error) throws Throwable {
+        var data = new Message();
+        for (Field field : Differences.FIELDS.get(error.getClass())) {
+            if (!Throwable.class.isAssignableFrom(field.getType())) {
+                Object value = field.get(error);
+                data.put(field.getName(), value == null ? Json.NULL : codec.encode(value, field.getGenericType()));
+            }
+        }
+        // An own getMessage may add to the message of Throwable, and must not do so twice in the copy.
+        Class<?> top = error.getClass();
+        while (!top.getName().startsWith("java")
+                && !top.getSuperclass().getName().startsWith("java")) {
+            top = top.getSuperclass();
+        }
+        if (!error.getClass()
+                .getMethod("getMessage")
+                .getDeclaringClass()
+                .getName()
+                .startsWith("java")) {
+            data.put(
+                    BASE_MESSAGE,
+                    Json.of(MethodHandles.privateLookupIn(top, MethodHandles.lookup())
+                            .findSpecial(top.getSuperclass(), "getMessage", MethodType.methodType(String.class), top)
+                            .invoke(error)));
+        }
+        Json json = Json.of(data);
+        if (json.text().getBytes(UTF_8).length > DATA_BYTES_MAX) {
+            throw new PayloadTooLargeException("they have over 63 KiB", null);
+        }
+        return data.fields.isEmpty() ? null : json;
+    }
+
+    /** Returns a copy that code can throw without declaring it. */
+    RuntimeException restore(Wire.Failure failure) {
+        Throwable copy = copyOf(failure);
+        if (copy instanceof RuntimeException unchecked) {
+            return unchecked;
+        }
+        var wrapper = new ApplicationException(failure.type, failure.message, copy);
+        wrapper.recorded = failure;
+        return wrapper;
+    }
+
+    Throwable copyOf(Wire.Failure failure) {
+        if (failure.type.equals("RetryAfter") && failure.cause != null) { // The host's form of Step.retryAfter.
+            return copyOf(failure.cause);
+        }
+        Throwable cause = failure.cause == null ? null : copyOf(failure.cause);
+        FuseeException own = Wire.engineError(failure.type, failure.message, cause);
+        Class<?> type = own == null ? classOf(failure.type) : null;
+        if (type != null) {
+            try {
+                return withStack(instantiate(type, failure, cause), failure);
+            } catch (ReflectiveOperationException | IOException | RuntimeException | LinkageError e) {
+                logger.log(
+                        Level.WARNING,
+                        "cannot restore " + type.getName() + ", so its copy is an ApplicationException: "
+                                + e.getMessage());
+            }
+        }
+        own = own == null ? new ApplicationException(failure.type, failure.message, cause) : own;
+        own.recorded = failure;
+        return withStack(own, failure);
+    }
+
+    private Class<?> classOf(String name) {
+        if (classes.containsKey(name) || Sites.isOwn(name)) {
+            return classes.get(name);
+        }
+        for (ClassLoader loader : loaders) {
+            try {
+                return Class.forName(name, false, loader).asSubclass(Throwable.class);
+            } catch (ClassNotFoundException | ClassCastException | LinkageError e) {
+                // Another loader may have it, or it is the name of an error in another language.
+            }
+        }
+        return null;
+    }
+
+    private Throwable instantiate(Class<?> type, Wire.Failure failure, Throwable cause)
+            throws ReflectiveOperationException, IOException {
+        Map<String, Json> data = Json.isNull(failure.data) ? new HashMap<>() : failure.data.members();
+        String message = failure.message.isEmpty() ? null : failure.message;
+        message = data.containsKey(BASE_MESSAGE) ? data.remove(BASE_MESSAGE).as(String.class) : message;
+        var copy = (Throwable) CONSTRUCTORS.get(type).newInstance(message, cause);
+        for (Field field : Differences.FIELDS.get(type)) {
+            Json value = data.get(field.getName());
+            if (Throwable.class.isAssignableFrom(field.getType())) {
+                field.set(copy, field.getType().isInstance(cause) ? cause : null);
+            } else if (value == null) {
+                throw new IOException("the record lacks its field " + field.getName());
+            } else if (!value.equals(Json.NULL) || field.getType() == Optional.class) {
+                field.set(copy, codec.decode(value, field.getGenericType()));
+            }
+        }
+        var unused = Arrays.asList(copy.getMessage(), copy.getCause()); // An override may fail on a copy.
+        return copy;
+    }
+
+    private static Throwable withStack(Throwable copy, Wire.Failure failure) {
+        StackTraceElement[] frames = FRAME.matcher(Objects.toString(failure.stack, ""))
+                .results()
+                .map(it -> new StackTraceElement(
+                        it.group(1),
+                        it.group(2),
+                        it.group(3),
+                        it.group(4) == null ? -1 : Integer.parseInt(it.group(4))))
+                .toArray(StackTraceElement[]::new);
+        if (frames.length > 0) {
+            copy.setStackTrace(frames);
+        }
+        return copy;
+    }
+
+    /** Returns the exception for an answer of the API that is no success. */
+    RuntimeException ofAnswer(int status, Json body) {
+        Answer answer = body == null || !body.text().startsWith("{") ? null : body.as(Answer.class);
+        if (answer == null || answer.error == null || answer.error.type == null) {
+            return new EngineException("the answer with the status " + status + " is not from Fusee", null);
+        }
+        answer.error.cause = answer.cause;
+        answer.error.type = status == 413 ? "PayloadTooLarge" : answer.error.type;
+        RuntimeException error = restore(answer.error);
+        return error instanceof ApplicationException
+                ? new FuseeException(answer.error.type, error.getMessage(), error.getCause())
+                : error;
+    }
+}

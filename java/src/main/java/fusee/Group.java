@@ -1,0 +1,112 @@
+package fusee;
+
+import java.util.Comparator;
+import java.util.List;
+
+/** Some tasks that the current one waits for together. */
+final class Group<T extends Task<?>> {
+    private final Execution execution;
+    private final Scheduler scheduler;
+    private final Scheduler.Fiber caller;
+    private final List<T> tasks;
+    private int endedCount;
+    private Task<?> firstFailed;
+
+    Group(Execution execution, List<? extends T> tasks) {
+        execution.act();
+        this.execution = execution;
+        this.scheduler = execution.scheduler;
+        this.caller = scheduler.current;
+        this.tasks = List.copyOf(tasks);
+        if (tasks.stream().anyMatch(task -> task.execution != execution)) {
+            throw execution.refuse("a wait for a task of another run");
+        }
+    }
+
+    T first() {
+        if (tasks.isEmpty()) {
+            throw execution.refuse("a race without tasks");
+        }
+        if (tasks.stream().anyMatch(task -> task.hasLost)) {
+            throw execution.refuse(
+                    "a race with a task that an earlier race has cancelled; begin it anew, or use first");
+        }
+        scheduler.waitUntil(tasks, () -> caller.mustStop() || tasks.stream().anyMatch(Task::hasOutcome));
+        T winner = tasks.stream()
+                .filter(Task::hasOutcome)
+                .min(Comparator.comparingLong(task -> task.order))
+                .orElse(null);
+        if (winner == null || (winner.isCancelled && caller.mustStop())) {
+            throw caller.takeCancellation();
+        }
+        if (!winner.hasFailed()) {
+            winner.await(); // Its signal counts as read.
+        }
+        return winner;
+    }
+
+    T race() {
+        T winner;
+        try {
+            winner = first();
+        } catch (CancelledException e) {
+            stopAll();
+            throw withFailedCleanup(e);
+        }
+        tasks.forEach(task -> task.hasLost = !task.hasOutcome() || task.hasUnreadSignal());
+        stopAll();
+        if (winner.hasFailed()) {
+            withFailedCleanup(winner.error());
+        }
+        winner.await();
+        return winner;
+    }
+
+    /** Waits until all tasks have a result, or else stops them and throws the earliest exception. */
+    void all() {
+        tasks.stream().filter(Task::hasOutcome).forEach(this::count);
+        scheduler.waitUntil(
+                tasks, this::count, () -> endedCount == tasks.size() || firstFailed != null || caller.mustStop());
+        if (endedCount == tasks.size() && firstFailed == null) {
+            return;
+        }
+        stopAll();
+        if (caller.mustStop()) {
+            throw withFailedCleanup(caller.takeCancellation());
+        }
+        withFailedCleanup(firstFailed.error());
+        firstFailed.await();
+    }
+
+    private void count(Task<?> task) {
+        endedCount++;
+        if (task.hasFailed() && (firstFailed == null || task.order < firstFailed.order)) {
+            firstFailed = task;
+        }
+    }
+
+    /** Cancels the tasks that no cancellation has reached, and waits for them and for their cancelled subtasks. */
+    private void stopAll() {
+        // The pending ones go first, so that none of them gets a signal that another gives back.
+        tasks.stream().filter(task -> !task.hasOutcome()).forEach(Task::stop);
+        tasks.forEach(Task::stop);
+        for (T task : tasks) {
+            scheduler.waitUntil(List.of(task), task::hasOutcome);
+            for (var fiber : task.scope == null ? List.<Scheduler.Fiber>of() : List.copyOf(task.scope.fibers)) {
+                if (fiber.cancelled != null && fiber != caller) {
+                    scheduler.waitUntil(List.of(fiber.outcome), fiber.outcome::hasOutcome);
+                }
+            }
+        }
+    }
+
+    /** Adds the failures of the other tasks, such as that of a refund, as suppressed exceptions. */
+    private <E extends Exception> E withFailedCleanup(E error) {
+        for (T task : tasks) {
+            if (execution.failed.remove(task) && task.error() != error) {
+                error.addSuppressed(Task.besidesCancellation(task.error()));
+            }
+        }
+        return error;
+    }
+}

@@ -1,0 +1,120 @@
+package fusee;
+
+import fusee.errors.EngineStoppedException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.stream.Stream;
+
+/** The transport through a host's pipe. Each open call has a waiting thread, which bounds their number. */
+final class HostCalls implements Transport {
+    /** How long a test must be silent before its simulation moves the clock. */
+    private static final int IDLE_MILLIS = 3;
+
+    private final Session session;
+    private final Map<Long, CompletableFuture<Wire.HostMessage>> open = new ConcurrentHashMap<>();
+    private final AtomicLong activity = new AtomicLong();
+    private volatile boolean hasEnded;
+
+    HostCalls(Session session) {
+        this.session = session;
+    }
+
+    Wire.HostMessage ask(Message question) {
+        return ask(question, Long.MAX_VALUE);
+    }
+
+    private Wire.HostMessage ask(Message question, long nanos) {
+        Execution.refuseClientCall();
+        long id = activity.incrementAndGet();
+        var future = new CompletableFuture<Wire.HostMessage>();
+        open.put(id, future);
+        try {
+            if (hasEnded) {
+                throw session.stopped();
+            }
+            session.host.send(question.put("id", id));
+            Wire.HostMessage answer = future.get(nanos, TimeUnit.NANOSECONDS);
+            if (answer.type.equals("page") || Integer.parseInt(answer.status) < 300) {
+                return answer;
+            }
+            RuntimeException error = session.setup.failures().ofAnswer(Integer.parseInt(answer.status), answer.body);
+            if (error instanceof EngineStoppedException) { // A calling step must run again, whatever it makes of this.
+                Step.find()
+                        .map(step -> step.running)
+                        .filter(attempt -> attempt.session == session)
+                        .ifPresent(attempt -> attempt.hasSeenClosing = true);
+            }
+            throw error;
+        } catch (InterruptedException | TimeoutException e) {
+            session.host.send(new Wire.AbortMessage().id(id));
+            throw e instanceof InterruptedException interruption
+                    ? Threads.interrupted(interruption)
+                    : Request.timedOut();
+        } catch (ExecutionException e) {
+            throw session.stopped();
+        } finally {
+            open.remove(id);
+            activity.incrementAndGet();
+        }
+    }
+
+    void receive(Wire.HostMessage answer) {
+        Optional.ofNullable(open.get(answer.id)).ifPresent(future -> future.complete(answer));
+    }
+
+    void end() {
+        hasEnded = true;
+        open.values().forEach(future -> future.completeExceptionally(session.stopped()));
+    }
+
+    /** Lets a simulation move its clock, once no call has begun or ended for a moment. */
+    void answerIdle() {
+        long seen = activity.get();
+        session.threads.later(IDLE_MILLIS, () -> {
+            if (seen == activity.get()) {
+                session.host.send(new Wire.WaitingMessage());
+            } else {
+                answerIdle();
+            }
+        });
+    }
+
+    @Override
+    public Json send(Request request) {
+        Message message = request.direct;
+        if (message == null) {
+            message = new Wire.CallMessage()
+                    .method(request.method)
+                    .path(request.target(Request.LONG_WAIT))
+                    .headers(request.allHeaders())
+                    .body(request.body);
+        } else if (message instanceof Wire.StartMessage start) {
+            start.key(request.key).trace(request.headers);
+        }
+        return ask(message, request.nanosLeft()).body;
+    }
+
+    @Override
+    public Stream<Wire.StreamEntry> read(Run<?> run, String stream, long after) {
+        var from = new Wire.ReadMessage()
+                .workflowId(run.id()).stream(stream).after(after).allRestarts(true);
+        from.put("ordinal", run.ordinalOrNull());
+        var isOver = new AtomicBoolean();
+        return Transport.paged(() -> {
+            if (isOver.get()) {
+                return null;
+            }
+            Wire.HostMessage page = ask(from);
+            from.ordinal(page.ordinal).after(page.after);
+            isOver.set(page.status != null && !page.status.isEmpty());
+            return page.entries;
+        });
+    }
+}

@@ -1,0 +1,222 @@
+package fusee;
+
+import fusee.errors.DecodeException;
+import java.lang.reflect.Type;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.PriorityQueue;
+import java.util.Set;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
+
+/** A run's handlers and waits for signals, queries and updates. */
+final class Inbox {
+    /** The running calls of handlers, oldest first. */
+    final Map<Long, Scheduler.Root> handlers = new LinkedHashMap<>();
+
+    /** The signals that waits have taken, and that the code has not got. */
+    final Set<Wire.Event> unread = new LinkedHashSet<>();
+
+    private final Execution execution;
+    private final Map<String, UnaryOperator<Json>> readers = new HashMap<>(); // By the event's type and name.
+    private final List<Type> schemas = new ArrayList<>();
+    private final Map<String, PriorityQueue<Wire.Event>> givenBack = new HashMap<>();
+    private final List<Task<?>> handlersOfGivenBack = new ArrayList<>();
+
+    Inbox(Execution execution) {
+        this.execution = execution;
+    }
+
+    /** Returns the number under which the host asks whether a signal has its type. One that has not stays unread. */
+    private Integer schemaOf(Signal<?> signal) {
+        if (Codec.takesAnything(signal.type)) {
+            return null;
+        }
+        execution.check(signal.name(), signal.type);
+        if (!schemas.contains(signal.type)) {
+            schemas.add(signal.type);
+        }
+        return schemas.indexOf(signal.type) + 1;
+    }
+
+    <T> Task<T> startWait(Signal<?> signal, Duration timeout, Function<Wire.Event, T> reader) {
+        execution.act();
+        var task = new Task<>(execution, reader);
+        task.signal = signal.name();
+        if (hasGivenBack(signal.name())) {
+            task.settle(givenBack.get(signal.name()).remove());
+            return task;
+        }
+        return execution.begin(
+                task,
+                new Wire.WaitCommand().name(signal.name()).timeout(timeout).put("schema", schemaOf(signal)),
+                null);
+    }
+
+    private boolean hasGivenBack(String name) {
+        return givenBack.containsKey(name)
+                && !givenBack.get(name).isEmpty()
+                && execution.next == null
+                && !execution.scheduler.current.mustStop();
+    }
+
+    void deliver(Task<?> wait, Wire.Event signal) {
+        if (execution.next != null && wait.root == execution.scheduler.main) {
+            execution.operations.remove(wait.id);
+            execution.add(new Wire.UnreadCommand().number(signal.number));
+            return;
+        }
+        if (wait.watchers.isEmpty() && waitsFor(wait.signal).anyMatch(other -> !other.watchers.isEmpty())) {
+            execution.warn("an earlier wait has taken the signal \"" + wait.signal
+                    + "\" that the code awaits; cancel that wait, or use race instead of first");
+        }
+        unread.add(signal);
+        wait.settle(signal);
+    }
+
+    private Stream<Task<?>> waitsFor(String name) {
+        return execution.operations.values().stream().filter(task -> name.equals(task.signal));
+    }
+
+    /** Leaves a signal that the code has not read to the oldest pending wait, or else to the next wait or handler. */
+    void giveBack(String name, Wire.Event signal) {
+        Task<?> pending = execution.next == null ? waitsFor(name).findFirst().orElse(null) : null;
+        if (pending == null) {
+            givenBack
+                    .computeIfAbsent(name, key -> new PriorityQueue<>(Comparator.comparingLong(event -> event.number)))
+                    .add(signal);
+            handleGivenBack(name);
+        } else {
+            execution.add(new Wire.CancelCommand().id(pending.id));
+            pending.settle(signal);
+        }
+    }
+
+    /** The host has delivered these signals to a wait, and will not call their handler. */
+    private void handleGivenBack(String name) {
+        UnaryOperator<Json> handler = readers.get("signal " + name);
+        while (handler != null && hasGivenBack(name)) {
+            Wire.Event signal = givenBack.get(name).remove();
+            handlersOfGivenBack.add(execution.scheduler.fork(
+                    () -> execution.next == null && unread.remove(signal) ? handler.apply(signal.value) : null));
+        }
+    }
+
+    void leave(boolean continues) {
+        if (continues) {
+            unread.forEach(signal -> execution.add(new Wire.UnreadCommand().number(signal.number)));
+        } else if (!unread.isEmpty()) {
+            execution.warn(
+                    "the workflow ends without having read " + unread.size() + " signals that its waits have taken");
+        }
+    }
+
+    <T> void onSignal(Signal<T> signal, Consumer<? super T> handler) {
+        execution.give(new Wire.OnSignalCommand().name(signal.name()).put("schema", schemaOf(signal)));
+        readers.put("signal " + signal.name(), value -> {
+            handler.accept(execution.<T>decode(value, signal.type, signal.name()));
+            return null;
+        });
+        handleGivenBack(signal.name());
+    }
+
+    <I, O> void onQuery(Query<I, O> query, Function<I, O> handler) {
+        Codec codec = execution.codec;
+        execution.check(query.name(), query.input, query.output);
+        execution.give(new Wire.OnQueryCommand().name(query.name()));
+        readers.put(
+                "query " + query.name(),
+                value -> codec.encode(handler.apply(codec.<I>decode(value, query.input)), query.output));
+    }
+
+    <I, O> void onUpdate(Update<I, O> update, Function<I, O> handler, Predicate<I> validator) {
+        String name = update.name();
+        execution.check(name, update.input, update.output);
+        execution.give(new Wire.OnUpdateCommand()
+                .name(name)
+                .validates(validator != null || !Codec.takesAnything(update.input)));
+        readers.put(
+                "update " + name,
+                value -> execution.encode(
+                        handler.apply(execution.<I>decode(value, update.input, name)), update.output, name));
+        readers.put("validate " + name, value -> {
+            I input = execution.codec.decode(value, update.input);
+            if (validator != null && !validator.test(input)) {
+                throw new IllegalArgumentException("the validator has returned false");
+            }
+            return null;
+        });
+    }
+
+    /** Answers an event whose code only reads. */
+    Message answer(Wire.Event event) {
+        try {
+            return new Wire.AnswerCommand().value(event.type.equals("check") ? check(event) : read(event));
+        } catch (Throwable e) {
+            return new Wire.AnswerCommand()
+                    .error(execution.session.setup.failures().record(e));
+        }
+    }
+
+    private Json check(Wire.Event event) {
+        if (execution.number == 0) {
+            return execution.session.turns.workflows.get((int) event.schema).check(execution.codec, event.value);
+        }
+        if (execution.codec.decode(event.value, schemas.get((int) event.schema - 1)) == null) {
+            throw new DecodeException("the signal needs a value that is not null", null);
+        }
+        return null;
+    }
+
+    private Json read(Wire.Event event) {
+        return readers.get(event.type + " " + event.name).apply(event.value);
+    }
+
+    void callHandler(Wire.Event event) {
+        var end = new Wire.HandledCommand().handler(event.handler);
+        if (event.type.equals("signal") && execution.next != null) { // The next run's input would lack its effect.
+            execution.add(new Wire.UnreadCommand().number(event.number));
+            execution.add(end);
+            return;
+        }
+        if (event.type.equals("signal") && execution.scheduler.main.end != null) {
+            execution.warn("a handler gets the signal \"" + event.name
+                    + "\" after the workflow has returned, so the result lacks"
+                    + " its effect; to take buffered signals at once, use waitFor with Duration.ZERO");
+        }
+        Scheduler.Root root = execution.scheduler.spawnRoot(() -> {
+            try {
+                return end.value(read(event));
+            } catch (Exception e) {
+                Wire.Failure failure = execution.isDead ? null : execution.failureOf(e);
+                return end.error(failure).cancelled(failure == null);
+            }
+        });
+        root.event = event;
+        handlers.put(event.handler, root);
+    }
+
+    /** Cancels a handler together with the others of its kind, as Python does. */
+    void cancelHandlers(Wire.Event event) {
+        Scheduler.Root named = handlers.get(event.handler);
+        if (named != null && !named.isCancelled) {
+            handlers.values().stream()
+                    .filter(root -> root.event.type.equals(named.event.type) && !root.isCancelled)
+                    .forEach(root -> root.cancel(event.reason));
+        }
+    }
+
+    boolean areHandlersDone() {
+        handlersOfGivenBack.removeIf(Task::hasOutcome);
+        return handlers.isEmpty() && handlersOfGivenBack.isEmpty();
+    }
+}

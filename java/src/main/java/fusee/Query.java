@@ -1,0 +1,37 @@
+package fusee;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import java.lang.reflect.Type;
+
+/**
+ * The name and the types of a question to a run.
+ *
+ * @param <I> the type of its input, or {@link Void} for none
+ * @param <O> the type of its result, or {@link Void} for none
+ */
+public final class Query<I, O> {
+    final Type input;
+    final Type output;
+    private final String name;
+
+    private Query(String name, Type input, Type output) {
+        this.name = Json.name(name);
+        this.input = Signature.complete(input);
+        this.output = Signature.complete(output);
+    }
+
+    /** Declares a query. */
+    public static <I, O> Query<I, O> of(String name, Class<I> input, Class<O> output) {
+        return new Query<>(name, input, output);
+    }
+
+    /** Declares a query with a generic type, such as {@code List<Order>}. */
+    public static <I, O> Query<I, O> of(String name, TypeReference<I> input, TypeReference<O> output) {
+        return new Query<>(name, input.getType(), output.getType());
+    }
+
+    /** Returns the name. */
+    public String name() {
+        return name;
+    }
+}

@@ -1,0 +1,211 @@
+package fusee;
+
+import fusee.errors.ConfigException;
+import fusee.errors.EngineStoppedException;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Function;
+
+/** The life of one host: its opening, the dispatch of its messages, and its end. */
+final class Session {
+    static final int TICK_MILLIS = 100;
+
+    /** How long a closing host may take beyond the drain of its steps. */
+    private static final int EXIT_MILLIS = 30_000;
+
+    final Setup setup;
+    final Threads threads = new Threads();
+    final HostProcess host;
+    final HostCalls calls = new HostCalls(this);
+    final Turns turns;
+    final Map<Long, Attempt> attempts = new ConcurrentHashMap<>();
+    final CompletableFuture<Void> ended = new CompletableFuture<>();
+
+    volatile Wire.HostMessage replayed;
+
+    private final Wire.OpenMessage open;
+    private final Function<Wire.HostMessage, Attempt.Code> stepsByName;
+    private final CompletableFuture<Void> opened = new CompletableFuture<>();
+    private final AtomicBoolean isClosing = new AtomicBoolean();
+    private final long began = System.nanoTime();
+    private boolean hasClosed;
+    private volatile RuntimeException failure;
+
+    /** Starts a host. A function from {@code stepsByName}, unless it is null, takes the place of the run's own. */
+    Session(
+            HostBuilder<?> builder,
+            Wire.OpenMessage open,
+            List<Definition<?, ?>> workflows,
+            Duration turnTimeout,
+            Function<Wire.HostMessage, Attempt.Code> stepsByName) {
+        this.setup = builder.setup();
+        this.open = open;
+        this.stepsByName = stepsByName;
+        this.turns = new Turns(this, List.copyOf(workflows), turnTimeout);
+        this.host = new HostProcess(builder.command, builder.hostLog, threads);
+        threads.pool.execute(this::read);
+        Thread watchdog = threads.platform("fusee-watchdog", () -> {
+            while (!ended.isDone()) {
+                LockSupport.parkNanos(Thread.interrupted() ? 0 : TimeUnit.MILLISECONDS.toNanos(TICK_MILLIS));
+                turns.watch();
+            }
+        });
+        watchdog.setDaemon(false); // Like a server, an open engine keeps the JVM alive.
+        watchdog.start();
+    }
+
+    Session awaitOpening() {
+        try {
+            CompletableFuture.anyOf(opened, ended).get();
+        } catch (InterruptedException e) {
+            host.kill();
+            ended.join();
+            throw Threads.interrupted(e);
+        } catch (ExecutionException e) {
+            throw new IllegalStateException(e);
+        }
+        if (failure != null) {
+            throw (RuntimeException) failure.fillInStackTrace();
+        }
+        return this;
+    }
+
+    private void read() {
+        Attempt own = null;
+        try {
+            own = readUntilAttempt();
+        } catch (Throwable e) {
+            failure = e instanceof ConfigException refusal
+                    ? refusal
+                    : new EngineStoppedException("the SDK cannot go on: " + e, e);
+            host.kill();
+        }
+        if (own == null) {
+            end();
+        } else {
+            own.run();
+        }
+    }
+
+    /**
+     * Handles messages until the host ends. At an attempt that no line follows, it leaves the reading to another thread
+     * instead and returns the attempt, which thus need not wait for a thread to wake.
+     */
+    private Attempt readUntilAttempt() throws IOException {
+        for (Json line = host.read(); line != null; line = host.read()) {
+            var message = line.as(Wire.HostMessage.class);
+            if (!message.type.equals("attempt")) {
+                receive(message);
+                continue;
+            }
+            var attempt = new Attempt(this, message, turns.executionOf(message.run), stepsByName.apply(message));
+            attempts.put(message.token, attempt);
+            if (!host.hasUnread()) {
+                threads.pool.execute(this::read);
+                return attempt;
+            }
+            threads.pool.execute(attempt);
+        }
+        return null;
+    }
+
+    private void receive(Wire.HostMessage message) {
+        switch (message.type) {
+            case "hello" -> greet(message);
+            case "opened" -> opened.complete(null);
+            case "closed" -> hasClosed = true;
+            case "replayed" -> replayed = message;
+            case "fatal" -> {
+                RuntimeException error = setup.failures().restore(message.error);
+                failure = error instanceof ApplicationException && !opened.isDone()
+                        ? new ConfigException(error.getMessage(), null)
+                        : error;
+            }
+            case "turn" -> turns.receive(message);
+            case "evict" -> turns.evict(message.run);
+            case "stop", "closing", "written" ->
+                Optional.ofNullable(attempts.get(message.token)).ifPresent(attempt -> attempt.receive(message));
+            case "reply", "page" -> calls.receive(message);
+            case "idle" -> calls.answerIdle();
+            default -> {}
+        }
+    }
+
+    private void greet(Wire.HostMessage hello) {
+        var needed = (List<?>) open.fields.get("features");
+        if (hello.protocol != Wire.PROTOCOL || !hello.features.containsAll(needed)) {
+            throw new ConfigException(
+                    "the host of Fusee %s has protocol %s with %s, but this SDK needs protocol %s with %s; use the host of the SDK's release"
+                            .formatted(hello.version, hello.protocol, hello.features, Wire.PROTOCOL, needed),
+                    null);
+        }
+        host.send(open.protocol(Wire.PROTOCOL).clock(clock()));
+    }
+
+    private void end() {
+        attempts.values().forEach(Attempt::abandon);
+        String exit = host.awaitExit();
+        if (failure == null && !hasClosed && replayed == null) {
+            failure = new EngineStoppedException(exit, null);
+        }
+        turns.evictAll();
+        calls.end();
+        threads.pool.setKeepAliveTime(1, TimeUnit.MILLISECONDS);
+        if (failure != null && opened.isDone()) {
+            setup.logger().log(Level.ERROR, "the engine has stopped", failure);
+        }
+        ended.complete(null);
+    }
+
+    /** Returns the milliseconds on this program's monotonic clock. */
+    double clock() {
+        return (System.nanoTime() - began) / 1e6;
+    }
+
+    EngineStoppedException stopped() {
+        return new EngineStoppedException(
+                failure == null ? "the engine is closed" : "the engine has stopped: " + failure.getMessage(), failure);
+    }
+
+    CompletableFuture<Void> onExit() {
+        return ended.thenRunAsync(
+                () -> {
+                    if (failure != null) {
+                        throw stopped();
+                    }
+                },
+                threads.pool);
+    }
+
+    /** Closes the host, and kills one that neither drains a step nor exits. */
+    void close(Duration drain) {
+        Execution.refuseClientCall();
+        if (!isClosing.getAndSet(true)) {
+            threads.pool.execute(() -> host.send(new Wire.CloseMessage().drain(drain))); // The pipe may be full.
+        }
+        for (int idle = 0; !Threads.endsWithin(ended, TICK_MILLIS); idle += TICK_MILLIS) {
+            if (attempts.values().stream().anyMatch(Attempt::isDraining)) {
+                idle = 0;
+            } else if (idle == EXIT_MILLIS) {
+                failure = new EngineStoppedException("the host did not close, so the SDK has killed it", null);
+                host.kill();
+            } else if (idle > 2 * EXIT_MILLIS) { // Even a kill waits for a stuck disk.
+                throw stopped();
+            }
+        }
+        var steps = attempts.values().stream().map(attempt -> attempt.ended).toArray(CompletableFuture<?>[]::new);
+        if (!Threads.endsWithin(CompletableFuture.allOf(steps), 1000)) {
+            setup.logger().log(Level.WARNING, "a step ignores its interruption, and outlives the engine");
+        }
+    }
+}

@@ -1,0 +1,54 @@
+package fusee;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import java.lang.reflect.Type;
+import java.util.Objects;
+
+/**
+ * The name and the type of a message to a run. The run buffers a signal until its code reads it. One whose value is
+ * null or has another type stays unread.
+ *
+ * @param <T> the type of its values
+ */
+public final class Signal<T> {
+    final Type type;
+    private final String name;
+
+    private Signal(String name, Type type) {
+        if (type.equals(Void.class) || type.equals(void.class)) {
+            throw new IllegalArgumentException("declare a signal without a value with Signal.of(name)");
+        }
+        this.name = Json.name(name);
+        this.type = Signature.complete(type);
+    }
+
+    /** Declares a signal. */
+    public static <T> Signal<T> of(String name, Class<T> type) {
+        return new Signal<>(name, type);
+    }
+
+    /** Declares a signal with a generic type, such as {@code List<Order>}. */
+    public static <T> Signal<T> of(String name, TypeReference<T> type) {
+        return new Signal<>(name, type.getType());
+    }
+
+    /** Declares a signal without a value. */
+    public static Signal<Empty> of(String name) {
+        return of(name, Empty.class);
+    }
+
+    /** Returns the name. */
+    public String name() {
+        return name;
+    }
+
+    Json encode(Codec codec, T value) {
+        return codec.encode(Objects.requireNonNull(value, "the value of a signal must not be null"), type);
+    }
+
+    /** What code gets for a signal without a value. Unlike null, it cannot be mistaken for a timeout. */
+    public enum Empty {
+        /** The only value. */
+        VALUE
+    }
+}

@@ -1,0 +1,145 @@
+package fusee;
+
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.type.TypeFactory;
+import java.io.Serializable;
+import java.lang.invoke.MethodType;
+import java.lang.invoke.SerializedLambda;
+import java.lang.reflect.GenericArrayType;
+import java.lang.reflect.Method;
+import java.lang.reflect.ParameterizedType;
+import java.lang.reflect.Type;
+import java.lang.reflect.WildcardType;
+import java.util.Arrays;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/** The types of a function's input and result. Java erases them, but a serializable lambda tells of its method. */
+record Signature(Type input, Type output) {
+    /** A function whose types the application has stated. */
+    record Typed<I, O>(Signature signature, Step.Function<I, O> function) implements Step.Function<I, O> {
+        @Override
+        public O apply(I input) throws Exception {
+            return function.apply(input);
+        }
+    }
+
+    private static final class Known {
+        Method writeReplace;
+        volatile Signature signature;
+    }
+
+    private static final ClassValue<Known> KNOWN = new ClassValue<>() {
+        @Override
+        protected Known computeValue(Class<?> type) {
+            var known = new Known();
+            for (Method method : type.getDeclaredMethods()) {
+                if (type.isSynthetic() && method.getName().equals("writeReplace")) {
+                    method.setAccessible(true);
+                    known.writeReplace = method;
+                }
+            }
+            return known;
+        }
+    };
+
+    static Signature of(Serializable function) {
+        if (function instanceof Typed<?, ?> typed) {
+            return typed.signature;
+        }
+        Known known = KNOWN.get(function.getClass());
+        if (known.signature == null) {
+            known.signature = known.writeReplace == null ? ofClass(function) : ofLambda(function);
+        }
+        return known.signature;
+    }
+
+    private static Signature ofClass(Serializable function) {
+        for (Method method : function.getClass().getMethods()) {
+            if (!method.isBridge()
+                    && method.getParameterCount() < 2
+                    && Set.of("apply", "accept", "get", "run").contains(method.getName())) {
+                Type input = method.getParameterCount() == 0 ? void.class : method.getGenericParameterTypes()[0];
+                return new Signature(choose(Object.class, input), choose(Object.class, method.getGenericReturnType()));
+            }
+        }
+        throw unknown(function.getClass());
+    }
+
+    private static Signature ofLambda(Serializable function) {
+        SerializedLambda lambda = describe(function);
+        ClassLoader loader = function.getClass().getClassLoader();
+        var erased = MethodType.fromMethodDescriptorString(lambda.getInstantiatedMethodType(), loader);
+        var target = MethodType.fromMethodDescriptorString(lambda.getImplMethodSignature(), loader);
+        Class<?> owner = MethodType.fromMethodDescriptorString("()L" + lambda.getImplClass() + ";", loader)
+                .returnType();
+        Optional<Method> method = Stream.concat(Stream.of(owner.getDeclaredMethods()), Stream.of(owner.getMethods()))
+                .filter(one -> one.getName().equals(lambda.getImplMethodName())
+                        && !one.isSynthetic()
+                        && Arrays.equals(one.getParameterTypes(), target.parameterArray()))
+                .findFirst();
+        Type input = method.filter(one -> one.getParameterCount() == 1)
+                .map(one -> one.getGenericParameterTypes()[0])
+                .orElse(null);
+        Type output = method.map(Method::getGenericReturnType).orElse(null);
+        return new Signature(
+                erased.parameterCount() == 0 ? void.class : choose(erased.parameterType(0), input),
+                choose(erased.returnType(), output));
+    }
+
+    /** Returns the method's declared type if the call site can take that, and otherwise the call site's. */
+    private static Type choose(Class<?> erased, Type declared) {
+        if (isComplete(declared)) {
+            JavaType resolved = TypeFactory.defaultInstance().constructType(declared);
+            if (erased.isAssignableFrom(
+                    MethodType.methodType(resolved.getRawClass()).wrap().returnType())) {
+                return declared;
+            }
+            if (!isComplete(erased) && resolved.hasGenericTypes()) { // Such as an ArrayList for a List<Order>.
+                return TypeFactory.defaultInstance().constructSpecializedType(resolved, erased);
+            }
+        }
+        if (erased == Object.class || !isComplete(erased)) {
+            throw unknown(erased);
+        }
+        return erased;
+    }
+
+    private static IllegalArgumentException unknown(Class<?> erased) {
+        return new IllegalArgumentException("Java has erased one of its types to " + erased.getSimpleName()
+                + "; pass a reference to a method that declares the type, put the value into a record, or use"
+                + " Step.typed. For a function without a result, use ctx.run");
+    }
+
+    /** Refuses a raw type, such as {@code List.class}. */
+    static Type complete(Type type) {
+        if (!isComplete(type)) {
+            throw new IllegalArgumentException("the type " + type.getTypeName()
+                    + " is incomplete; use a type token, such as new TypeReference<List<Order>>() {}");
+        }
+        return type;
+    }
+
+    private static boolean isComplete(Type type) {
+        if (type instanceof Class<?> plain) {
+            return plain.isArray() ? isComplete(plain.getComponentType()) : plain.getTypeParameters().length == 0;
+        }
+        if (type instanceof ParameterizedType generic) {
+            return Stream.of(generic.getActualTypeArguments()).allMatch(Signature::isComplete);
+        }
+        if (type instanceof WildcardType wildcard) {
+            return isComplete(wildcard.getUpperBounds()[0]);
+        }
+        return type instanceof GenericArrayType array && isComplete(array.getGenericComponentType());
+    }
+
+    static SerializedLambda describe(Serializable function) {
+        Method writeReplace = KNOWN.get(function.getClass()).writeReplace;
+        try {
+            return writeReplace == null ? null : (SerializedLambda) writeReplace.invoke(function);
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalArgumentException("cannot inspect the lambda", e);
+        }
+    }
+}

@@ -1,0 +1,185 @@
+package fusee;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.stream.Stream;
+
+/**
+ * An operation or a forked function that has begun. Only the workflow code of its run may use it.
+ *
+ * @param <T> the type of its result
+ */
+public sealed class Task<T> permits Child {
+    final Execution execution;
+    final List<Consumer<Task<?>>> watchers = new ArrayList<>();
+    long id; // That of its operation, if it has one.
+    long order; // Its place among the run's outcomes, once it has one.
+    Scheduler.Scope scope; // That of a forked function.
+    Scheduler.Root root;
+    String signal; // The name of the signal that it waits for.
+    boolean isCancelled;
+    boolean hasLost; // A race has cancelled it.
+    T value;
+
+    private final Function<Wire.Event, T> reader;
+    private Wire.Event unread; // The host's result, until the code has got it.
+    private Exception error;
+    private Runnable release;
+
+    Task(Execution execution, Function<Wire.Event, T> reader) {
+        this.execution = execution;
+        this.reader = reader;
+    }
+
+    /**
+     * Waits for the outcome, and returns the result or throws the exception. It may be called many times.
+     *
+     * @throws CancelledException if this task or the caller is cancelled first
+     */
+    public final T get() {
+        execution.observe();
+        if (execution.scheduler.current == null && hasOutcome()) { // A query must leave the run as it is.
+            if (hasFailed()) {
+                throw Task.<RuntimeException>rethrow(error());
+            }
+            return unread == null ? value : reader.apply(unread);
+        }
+        execution.act();
+        return await();
+    }
+
+    /** Reports whether there is an outcome, so that {@link #get} would not wait. */
+    public final boolean isDone() {
+        execution.observe();
+        return hasOutcome();
+    }
+
+    /**
+     * Cancels this task, unless it has ended or is already cancelled. A step that has begun may still have its effect. A
+     * forked function can clean up. A wait whose signal {@link #get} has not returned leaves that to the next reader.
+     */
+    public final void cancel() {
+        execution.act();
+        stop();
+    }
+
+    boolean hasOutcome() {
+        return order > 0;
+    }
+
+    boolean hasFailed() {
+        return error != null || (unread != null && unread.error != null);
+    }
+
+    boolean hasUnreadSignal() {
+        return signal != null && unread != null && !unread.timedOut && !hasFailed();
+    }
+
+    /** Lets the cancellation of the current task end this one, perhaps at once. */
+    void bindToCaller() {
+        Scheduler.Fiber caller = execution.scheduler.current;
+        root = caller.root;
+        release = caller.scope.onCancel(this::abort);
+        if (caller.mustStop()) {
+            abort(caller.cancelled);
+        }
+    }
+
+    private void abort(String reason) {
+        if (execution.operations.containsKey(id)) {
+            execution.add(new Wire.CancelCommand().id(id).reason(reason.isEmpty() ? null : reason));
+        }
+        isCancelled = true;
+        end(new CancelledException(reason));
+    }
+
+    void stop() {
+        if (hasUnreadSignal()) {
+            error = new CancelledException("");
+            execution.inbox.giveBack(signal, unread);
+        } else if (!hasOutcome() && !isCancelled) {
+            if (scope == null) {
+                abort("");
+            } else {
+                scope.cancel("");
+            }
+        }
+    }
+
+    void settle(Wire.Event result) {
+        unread = result;
+        end(null);
+    }
+
+    void end(Exception failure) {
+        error = failure;
+        order = execution.scheduler.nextNumber();
+        execution.operations.remove(id);
+        if (release != null) {
+            release.run();
+        }
+        if (failure == null ? hasFailed() : besidesCancellation(failure) != null) {
+            execution.failed.add(this);
+        }
+        watchers.forEach(watcher -> watcher.accept(this));
+    }
+
+    /**
+     * Waits for the outcome. If the caller's cancellation has reached this task too, it waits for the cleanup. It never
+     * drops an outcome for a cancellation, which then fails the next call.
+     */
+    T await() {
+        Scheduler.Fiber caller = execution.scheduler.current;
+        execution.scheduler.waitUntil(List.of(this), () -> hasOutcome() || (caller.mustStop() && !isCancelled));
+        if (!hasOutcome()) {
+            throw caller.takeCancellation();
+        }
+        if (hasFailed()) {
+            execution.failed.remove(this);
+            if (isCancelled
+                    && caller.mustStop()
+                    && FuseeException.find(error(), CancelledException.class).isPresent()) {
+                caller.isCancellationUnseen = false;
+            }
+            throw Task.<RuntimeException>rethrow(isCancelled && scope == null ? error.fillInStackTrace() : error());
+        }
+        if (unread != null) {
+            value = reader.apply(unread);
+            execution.inbox.unread.remove(unread);
+            unread = null;
+        }
+        return value;
+    }
+
+    Exception error() {
+        if (error == null) {
+            error = execution.session.setup.failures().restore(unread.error);
+        }
+        return error;
+    }
+
+    String failureText() {
+        return error == null ? unread.error.type + ": " + unread.error.message : error.toString();
+    }
+
+    /** Returns the failure in an exception, such as a suppressed one of a refund, or null if it is only a cancellation. */
+    static Throwable besidesCancellation(Throwable error) {
+        if (FuseeException.find(error, CancelledException.class).isEmpty()) {
+            return error;
+        }
+        return Failures.chainOf(error).stream()
+                .flatMap(link -> Stream.of(link.getSuppressed()))
+                .filter(suppressed -> FuseeException.find(suppressed, CancelledException.class)
+                        .isEmpty())
+                .findFirst()
+                .orElse(null);
+    }
+
+    /** Throws an exception as it is. Only Kotlin or Lombok can have thrown a checked one in a task. */
+    @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"})
+    private static <E extends Throwable> E rethrow(Throwable error) throws E {
+        throw (E) error;
+    }
+}

@@ -1,0 +1,236 @@
+package fusee;
+
+import fusee.errors.PayloadException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/**
+ * The real engine on a simulated machine, for JUnit or any other test framework.
+ *
+ * <p>Its clock jumps whenever the test waits for a run, so a month takes no time. {@link #close} replays each run 20
+ * times, and fails the test if a call, an input or a result differs. Drive a test from one thread: while one thread waits,
+ * the clock may jump ahead of another.
+ */
+public final class TestEngine extends Client implements AutoCloseable {
+    private static final int REPLAYS = 20;
+
+    /**
+     * The probability of each fault, from 0 to 1. The seed decides where they occur. At most 20 processes end in one test.
+     *
+     * @param crash the process crashes around a step, an answer to a client, or a write
+     * @param flushFail a write to the disk fails, which ends the process
+     * @param evict the engine removes a run from memory, and replays it
+     */
+    public record Faults(double crash, double flushFail, double evict) {
+        /** Returns faults that are only crashes. */
+        public static Faults crashes(double probability) {
+            return new Faults(probability, 0, 0);
+        }
+    }
+
+    private final Session session;
+    private final Map<String, Attempt.Code> stubs;
+
+    /** These fail the test even if the workflow handles the step's exception. */
+    private final Set<String> misuses;
+
+    private boolean isClosed;
+
+    private TestEngine(Session session, Map<String, Attempt.Code> stubs, Set<String> misuses) {
+        super(session.calls, session.setup);
+        this.session = session;
+        this.stubs = stubs;
+        this.misuses = misuses;
+    }
+
+    /** Opens an engine without faults. It ignores the builder's directory or server. */
+    public static TestEngine open(Engine.Builder builder) {
+        return open(builder, Faults.crashes(0), 0);
+    }
+
+    /** Opens an engine with faults, to repeat one seed. */
+    public static TestEngine open(Engine.Builder builder, Faults faults, long seed) {
+        var stubs = new ConcurrentHashMap<String, Attempt.Code>();
+        Set<String> misuses = ConcurrentHashMap.newKeySet();
+        var open = new Wire.OpenMessage()
+                .dir(":memory:")
+                .simulation(new Wire.SimulationFields().seed(seed).faults(faults));
+        Session session = builder.start(
+                open,
+                attempt -> stubs.getOrDefault(
+                        attempt.name,
+                        attempt.pool == null
+                                ? null
+                                : (codec, input) -> {
+                                    String text = "the remote step \"" + attempt.name + "\" needs a stub";
+                                    misuses.add(text);
+                                    throw Step.nonRetryable(new IllegalStateException(text));
+                                }));
+        return new TestEngine(session, stubs, misuses);
+    }
+
+    /** Runs a test with faults, once for each seed below {@code count} and each time on an empty engine. A failure names its seed. */
+    public static void forSeeds(Engine.Builder builder, Faults faults, int count, Step.Consumer<TestEngine> test) {
+        if (count < 1) {
+            throw new IllegalArgumentException("the count of seeds must be at least 1, not " + count);
+        }
+        TestEngine engine = open(builder, faults, 0);
+        try {
+            for (int seed = 0; seed < count; seed++) {
+                engine.session.calls.ask(new Wire.ReseedMessage().seed(seed));
+                engine.stubs.clear();
+                try {
+                    test.accept(engine);
+                } catch (Exception | AssertionError e) {
+                    throw new AssertionError("seed " + seed + " fails: " + e + "\n" + engine.report(0).trace, e);
+                }
+                engine.verify();
+            }
+        } finally {
+            engine.session.close(null);
+        }
+    }
+
+    /**
+     * Checks that the builder's workflows can continue the runs that {@code fusee export} has written. It calls no step,
+     * and logs each run whose code now passes another input, which a deploy may do.
+     *
+     * @throws AssertionError if a run would be held or has no code, or if there is no run
+     */
+    public static void replay(Engine.Builder builder, Path export) {
+        Session session = builder.start(
+                new Wire.OpenMessage().replay(export.toAbsolutePath().toString()), attempt -> null);
+        session.close(null);
+        Wire.HostMessage found = session.replayed;
+        var problems = new ArrayList<String>();
+        found.different.forEach((run, text) -> problems.add("run " + run + ": " + text));
+        found.withoutCode.forEach(
+                run -> problems.add("run " + run + " needs a workflow or a version that the builder lacks"));
+        found.changedInputs.forEach(
+                (run, text) -> session.setup.logger().log(Level.WARNING, "run " + run + ": " + text));
+        if (!problems.isEmpty() || found.same + found.changedInputs.size() == 0) {
+            throw new AssertionError(problems.isEmpty() ? export + " has no run" : String.join("\n", problems));
+        }
+    }
+
+    /** Calls a step's function without an engine, as a first attempt with a key. It discards heartbeats and items of streams. */
+    public static <T> T asStep(String key, Callable<T> function) throws Exception {
+        var attempt = new Wire.HostMessage();
+        attempt.key = key;
+        attempt.name = "test";
+        attempt.attempt = 1;
+        Step outer = Step.CURRENT.get();
+        Step.CURRENT.set(new Step(null, attempt, Codec.DEFAULT));
+        try {
+            return function.call();
+        } finally {
+            Step.CURRENT.set(outer);
+        }
+    }
+
+    /**
+     * Replaces the function of every step with a name. The step's retries and timeouts still apply. Each remote step needs
+     * a stub. With {@code Void.class}, the stub ignores the input.
+     */
+    public <I> void stub(String step, Class<I> input, Step.Function<I, ?> function) {
+        Signature.complete(input);
+        stubs.put(step, (codec, json) -> {
+            try {
+                return codec.encodeUntyped(function.apply(codec.<I>decode(json, input)));
+            } catch (PayloadException | AssertionError e) {
+                misuses.add("the stub of \"" + step + "\" has failed: " + e);
+                throw Step.nonRetryable(e);
+            }
+        });
+    }
+
+    /** Returns the input of each call of a step's function, with retries and repeats after crashes. */
+    public <I> List<I> calls(String step, Class<I> input) {
+        return inputs(input, call -> call.name.equals(step));
+    }
+
+    /** Returns the input of the first successful call of each key. That is what a service sees if it gets {@link Step#key}. */
+    public <I> List<I> effects(String step, Class<I> input) {
+        return inputs(input, call -> call.name.equals(step) && call.effect);
+    }
+
+    private <I> List<I> inputs(Class<I> type, Predicate<Wire.StepCall> filter) {
+        return report(0).calls.stream()
+                .filter(filter)
+                .map(call -> setup.codec().<I>decode(call.input, type))
+                .toList();
+    }
+
+    /** Moves the clock, and fires the timers on the way. In a stub, it lets that step take so much simulated time. */
+    public void skip(Duration duration) {
+        Options.checked("duration", duration);
+        Step.find()
+                .map(step -> step.running)
+                .ifPresentOrElse(
+                        attempt -> attempt.skip(duration),
+                        () -> session.calls.ask(new Wire.SkipMessage().duration(duration)));
+    }
+
+    /** Returns the simulated time. */
+    public Instant now() {
+        return Json.instantOf(session.calls
+                .ask(new Wire.SkipMessage().duration(Duration.ZERO))
+                .body
+                .as(Long.class));
+    }
+
+    /** Kills the simulated process. The next one recovers the runs. */
+    public void crash() {
+        session.calls.ask(new Wire.CrashMessage());
+    }
+
+    /** Returns how many simulated processes have ended. */
+    public long crashes() {
+        return report(0).crashes;
+    }
+
+    /**
+     * Checks the runs, and ends the host.
+     *
+     * @throws AssertionError if a replay differs, a key had two inputs, or a stub was missing or has failed an assertion
+     */
+    @Override
+    public void close() {
+        if (!isClosed) {
+            isClosed = true;
+            try {
+                verify();
+            } finally {
+                session.close(null);
+            }
+        }
+    }
+
+    private void verify() {
+        Wire.SimulationReport report = report(REPLAYS);
+        for (String step : stubs.keySet()) {
+            if (report.calls.stream().noneMatch(call -> call.name.equals(step))) {
+                setup.logger().log(Level.WARNING, "no step has used the stub \"" + step + "\"");
+            }
+        }
+        if (!misuses.isEmpty() || !report.problems.isEmpty()) {
+            throw new AssertionError(Stream.concat(misuses.stream(), report.problems.stream())
+                    .collect(Collectors.joining("\n", "", "\n" + report.trace)));
+        }
+    }
+
+    private Wire.SimulationReport report(int replays) {
+        return session.calls.ask(new Wire.ReportMessage().replays(replays)).body.as(Wire.SimulationReport.class);
+    }
+}

@@ -1,0 +1,89 @@
+package fusee;
+
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+
+/** Makes the threads of a session. None inherits a thread-local value, which would belong to another request or run. */
+final class Threads {
+    private static final ThreadFactory VIRTUAL = virtualThreads();
+
+    private final ClassLoader loader = Thread.currentThread().getContextClassLoader();
+    private final AtomicLong count = new AtomicLong();
+
+    /** It is never shut down, because a step may outlive the host. The host bounds the number of attempts. */
+    final ThreadPoolExecutor pool = new ThreadPoolExecutor(
+            0,
+            Integer.MAX_VALUE,
+            10,
+            TimeUnit.SECONDS,
+            new SynchronousQueue<>(),
+            code -> platform("fusee-" + count.incrementAndGet(), code));
+
+    /** An endless loop on a virtual thread keeps a carrier, so after one blocked turn no more are put at risk. */
+    volatile boolean avoidsVirtual;
+
+    /** Before Java 25, a virtual thread that waits inside {@code synchronized} could stop all others. */
+    private static ThreadFactory virtualThreads() {
+        if (Runtime.version().feature() < 25) {
+            return null;
+        }
+        try {
+            Class<?> type = Class.forName("java.lang.Thread$Builder");
+            Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
+            type.getMethod("inheritInheritableThreadLocals", boolean.class).invoke(builder, false);
+            return (ThreadFactory) type.getMethod("factory").invoke(builder);
+        } catch (ReflectiveOperationException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    Thread platform(String name, Runnable code) {
+        var thread = new Thread(null, code, name, 0, false);
+        thread.setDaemon(true);
+        thread.setContextClassLoader(loader);
+        return thread;
+    }
+
+    /** Returns a new thread for workflow code, so that no run sees the thread-local values of another. */
+    Thread forTask(String name, Runnable code) {
+        if (VIRTUAL == null || avoidsVirtual) {
+            return platform(name, code);
+        }
+        Thread thread = VIRTUAL.newThread(code);
+        thread.setName(name);
+        thread.setContextClassLoader(loader);
+        return thread;
+    }
+
+    void later(long millis, Runnable code) {
+        CompletableFuture.delayedExecutor(millis, TimeUnit.MILLISECONDS, pool).execute(code);
+    }
+
+    /** Returns the unchecked form of an interruption, and keeps the thread's flag set. */
+    static CancellationException interrupted(InterruptedException cause) {
+        Thread.currentThread().interrupt();
+        var error = new CancellationException("the thread was interrupted; its call may still take effect");
+        error.initCause(cause);
+        return error;
+    }
+
+    static void pause(long millis) {
+        try {
+            Thread.sleep(millis);
+        } catch (InterruptedException e) {
+            throw interrupted(e);
+        }
+    }
+
+    /** Reports whether a future ends in time. An interruption does not end the wait. */
+    static boolean endsWithin(CompletableFuture<?> future, long millis) {
+        return future.handle((value, error) -> true)
+                .completeOnTimeout(false, millis, TimeUnit.MILLISECONDS)
+                .join();
+    }
+}

@@ -1,0 +1,164 @@
+package fusee.tests;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+
+import fusee.ApplicationException;
+import fusee.NonRetryable;
+import fusee.Retry;
+import fusee.Step;
+import fusee.StepOption;
+import fusee.StepOptions;
+import fusee.TestEngine;
+import fusee.errors.EncodeException;
+import fusee.errors.PayloadTooLargeException;
+import fusee.errors.RetriesExhaustedException;
+import fusee.errors.StepException;
+import fusee.errors.StepTimeoutException;
+import java.io.IOException;
+import java.math.BigDecimal;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+
+class ExceptionsTest extends Scripts {
+    @AutoClose
+    static final TestEngine engine = TestEngine.open(builder().error("SoldOut", SoldOut.class));
+
+    static final class SoldOut extends IllegalStateException implements NonRetryable {}
+
+    static final class Detailed extends RuntimeException {
+        final String token;
+        final List<BigDecimal> amounts = List.of(new BigDecimal("19.90"));
+
+        Detailed(String token) {
+            super("no");
+            this.token = token;
+        }
+
+        @Override
+        public String getMessage() {
+            return "the bank says " + super.getMessage();
+        }
+    }
+
+    /** Returns what the workflow makes of the exception that it gets for a step's. */
+    private static String caught(Exception original, Function<RuntimeException, Object> look, StepOption... options) {
+        return start(engine, ctx -> {
+                    try {
+                        return failWith(ctx, original, options);
+                    } catch (RuntimeException e) {
+                        return look.apply(e);
+                    }
+                })
+                .result();
+    }
+
+    @Test
+    void aCopyHasItsClassItsMessageItsUnmaskedFieldsAndItsStack() {
+        assertEquals(
+                "[the bank says no, password=tok_1, [19.90], ExceptionsTest.java]",
+                caught(
+                        new Detailed("password=tok_1"),
+                        e -> List.of(
+                                e.getMessage(),
+                                ((Detailed) e).token,
+                                ((Detailed) e).amounts,
+                                e.getStackTrace()[0].getFileName())));
+        assertEquals("java.lang.NullPointerException: x", caught(new NullPointerException("x"), e -> e));
+    }
+
+    @Test
+    void aCheckedExceptionIsTheCause() {
+        assertEquals(
+                "java.io.IOException: gone",
+                caught(new IOException("gone"), e -> ((ApplicationException) e).getCause()));
+        contains(caught(new SQLException("locked", "40001"), e -> e), "java.sql.SQLException: locked");
+    }
+
+    @Test
+    void anErrorOfAnotherLanguageGetsItsRegisteredClass() {
+        assertEquals("true", caught(new ApplicationException("SoldOut", "none left"), e -> e instanceof SoldOut));
+        assertEquals(
+                "java.lang.String",
+                caught(new ApplicationException("java.lang.String", ""), e -> ((ApplicationException) e).type()));
+    }
+
+    @Test
+    void aClientFindsTheRootOfALongChain() {
+        var original = Stream.<RuntimeException>iterate(
+                        new Declined(Long.MAX_VALUE), cause -> new IllegalStateException("layer", cause))
+                .skip(20)
+                .findFirst()
+                .orElseThrow();
+        var run = start(engine, ctx -> failWith(ctx, original, Retry.attempts(2)));
+        assertEquals("RetriesExhausted", causeOf(run, StepException.class).type());
+        assertEquals(Long.MAX_VALUE, causeOf(run, Declined.class).code);
+    }
+
+    @Test
+    void anErrorIsRetriedAndVerdictsSteerTheRetries() {
+        var run = start(engine, ctx -> {
+            Instant began = ctx.now();
+            try {
+                ctx.run(
+                        "flaky",
+                        () -> {
+                            switch (Step.current().attempt()) {
+                                case 1 -> throw new AssertionError("oops");
+                                case 2 -> throw Step.retryAfter(new IOException(), Duration.ofHours(5));
+                                default -> throw Step.retryAfter(new SoldOut(), HOUR);
+                            }
+                        },
+                        Retry.unlimited().withInitial(HOUR).withJitter(0));
+                return "no exception";
+            } catch (SoldOut e) {
+                return Duration.between(began, ctx.now()).toHours();
+            }
+        });
+        assertEquals("6", run.result());
+        assertEquals("4", caught(Step.nonRetryable(new Declined(4)), e -> ((Declined) e).code, Retry.attempts(2)));
+        assertEquals(
+                "5",
+                caught(Step.retryAfter(new Declined(5), HOUR), e -> ((Declined) e.getCause()).code, Retry.attempts(2)));
+    }
+
+    @Test
+    void laterOptionsAddToEarlierOnes() {
+        var run = start(engine, ctx -> {
+            ctx.run(
+                    "slow",
+                    () -> engine.skip(HOUR),
+                    new StepOptions().withTimeout(Duration.ofMinutes(1)),
+                    Retry.attempts(2));
+            return "";
+        });
+        assertInstanceOf(
+                StepTimeoutException.class,
+                causeOf(run, RetriesExhaustedException.class).getCause());
+    }
+
+    @Test
+    void aResultThatCannotBeStoredIsNotRetried() {
+        causeOf(start(engine, ctx -> ctx.step("bad", () -> "\ud83d", Retry.attempts(3))), EncodeException.class);
+        causeOf(
+                start(engine, ctx -> ctx.step("bad", () -> "x".repeat(5 << 20), Retry.attempts(3))),
+                PayloadTooLargeException.class);
+        assertEquals(2, engine.calls("bad", Void.class).size());
+        assertEquals("cut ?", caught(new IllegalStateException("cut \ud83d"), Throwable::getMessage));
+    }
+
+    @Test
+    void aTaskThatHasFailedCanBeAwaitedLater() {
+        var run = start(engine, ctx -> {
+            var task = ctx.fork(() -> failWith(ctx, new Declined(9)));
+            return sleep(ctx) + task.get();
+        });
+        assertEquals(9, causeOf(run, Declined.class).code);
+    }
+}

@@ -1,0 +1,177 @@
+package fusee.tests;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import com.fasterxml.jackson.annotation.JsonSubTypes;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import fusee.Query;
+import fusee.Retry;
+import fusee.Run;
+import fusee.Signal;
+import fusee.Step;
+import fusee.TestEngine;
+import fusee.WorkflowOptions;
+import fusee.errors.DecodeException;
+import fusee.errors.EncodeException;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.time.Duration;
+import java.time.OffsetDateTime;
+import java.time.ZonedDateTime;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+class ValuesTest extends Scripts {
+    @AutoClose
+    static final TestEngine engine = TestEngine.open(builder());
+
+    record Quote(long cents, String note) {
+        public boolean isFree() {
+            return cents == 0;
+        }
+    }
+
+    @JsonTypeInfo(use = JsonTypeInfo.Id.NAME)
+    @JsonSubTypes(@JsonSubTypes.Type(Card.class))
+    sealed interface Payment {}
+
+    record Card(String number) implements Payment {}
+
+    record Mixed(
+            BigDecimal price,
+            BigInteger big,
+            ZonedDateTime zoned,
+            OffsetDateTime at,
+            Duration gap,
+            Optional<UUID> id,
+            Set<TimeUnit> units,
+            Map<Long, Quote> quotes,
+            List<Payment> payments,
+            String empty) {}
+
+    static class Animal {
+        private int legs = 4;
+
+        @Override
+        public String toString() {
+            return legs + " legs";
+        }
+    }
+
+    static final class Dog extends Animal {}
+
+    record Box(Object value) {}
+
+    record Owner(Animal pet) {}
+
+    record Doubled(int n) {
+        Doubled {
+            n *= 2;
+        }
+    }
+
+    private static List<Quote> quotes(List<Long> amounts) {
+        return amounts.stream().map(cents -> new Quote(cents, null)).toList();
+    }
+
+    private static <T> Run<String> echo(Class<T> type, T value) {
+        return start(engine, ctx -> ctx.step("echo", Step.typed(type, type, copy -> copy), value));
+    }
+
+    private static <T> T read(String json, Class<T> type) {
+        var run = start(engine, ctx -> {
+            JsonNode node = new ObjectMapper().readTree(json);
+            ctx.onQuery(Query.of("value", Void.class, JsonNode.class), () -> node);
+            return "";
+        });
+        return run.query(Query.of("value", Void.class, type));
+    }
+
+    @Test
+    void theUsualTypesComeBackEqual() {
+        var zoned = ZonedDateTime.parse("2026-01-15T09:00:00.123456789+01:00[Europe/Berlin]");
+        var value = new Mixed(
+                new BigDecimal("19.90"),
+                BigInteger.TWO.pow(80),
+                zoned,
+                zoned.toOffsetDateTime(),
+                Duration.ofMillis(-1500),
+                Optional.empty(),
+                Set.of(TimeUnit.values()),
+                Map.of(1L, new Quote(Long.MAX_VALUE, "\n😀")),
+                List.of(new Card("4")),
+                "");
+        assertEquals(value.toString(), echo(Mixed.class, value).result());
+        var bird = new Animal();
+        bird.legs = 2;
+        assertEquals("2 legs", echo(Animal.class, bird).result());
+        assertEquals("null", echo(Quote.class, null).result());
+    }
+
+    @Test
+    void aMethodReferenceKeepsItsGenericTypes() {
+        var run = start(
+                engine,
+                ctx -> ctx.step("quotes", ValuesTest::quotes, new ArrayList<>(List.of(5L)))
+                        .get(0)
+                        .cents);
+        assertEquals("5", run.result());
+        assertEquals("[{\"cents\":5,\"note\":null}]", run.journal().get(0).outcome());
+    }
+
+    @Test
+    void aValueThatWouldChangeIsRefused() {
+        var cycle = new ArrayList<Object>();
+        cycle.add(List.of(cycle));
+        Map.of(
+                        ".value is a java.lang.Long", echo(Box.class, new Box(5L)),
+                        ".pet is a fusee.tests.ValuesTest$Dog", echo(Owner.class, new Owner(new Dog())),
+                        ".n would come back changed", echo(Doubled.class, new Doubled(1)),
+                        "comparator", echo(Box.class, new Box(new TreeMap<>(String.CASE_INSENSITIVE_ORDER))),
+                        "Infinity", echo(double[].class, new double[] {Double.POSITIVE_INFINITY}),
+                        "cannot store", echo(Box.class, new Box(cycle)))
+                .forEach((expected, run) -> contains(causeOf(run, EncodeException.class), expected));
+    }
+
+    @Test
+    void aFieldMayBeAddedOrRemoved() {
+        assertEquals(new Quote(5, null), read("{\"cents\":5}", Quote.class));
+        assertEquals(new Quote(5, "a"), read("{\"cents\":5,\"note\":\"a\",\"old\":1}", Quote.class));
+    }
+
+    @ParameterizedTest
+    @ValueSource(
+            strings = {
+                "{'cents':5.5}",
+                "{'cents':null}",
+                "{'cents':''}",
+                "{'cents':5,'note':1}",
+                "{'cents':5,'text':'a'}",
+                "{}"
+            })
+    void whatWouldBeReadWronglyIsRefused(String json) {
+        assertThrows(DecodeException.class, () -> read(json.replace('\'', '"'), Quote.class));
+    }
+
+    @Test
+    void badDeclarationsAndOptionsAreRefusedAtOnce() {
+        assertThrows(IllegalArgumentException.class, () -> Signal.of("a", List.class));
+        assertThrows(IllegalArgumentException.class, () -> Signal.of("a", Void.class));
+        assertThrows(IllegalArgumentException.class, () -> new WorkflowOptions().withRetention(HOUR.negated()));
+        assertThrows(IllegalArgumentException.class, () -> Retry.attempts(0));
+        assertThrows(IllegalArgumentException.class, () -> engine.get("\ud83d"));
+    }
+}
