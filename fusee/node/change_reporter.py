@@ -11,6 +11,7 @@ from fusee.vr.reads import quorum_ns
 from fusee.vr.status import Cause
 
 if TYPE_CHECKING:
+    from fusee.log.superblock import Member
     from fusee.vr.state import ReplicaState
     from fusee.vr.status import ViewChange
 
@@ -31,8 +32,10 @@ _FAILURES = Cause.SILENCE, Cause.CONNECTION_LOST, Cause.NO_QUORUM
 class ChangeReporter:
     """Writes the log lines of one replica about its group. Use it on the node's thread."""
 
-    def __init__(self, state: ReplicaState) -> None:
+    def __init__(self, state: ReplicaState, own: Member | None) -> None:
         self._state = state
+        self._own = own
+        """This replica's row, which the member table lacks while the replica is a learner."""
         self._outage_ns: int | None = None
         """Since when this replica has been without a working primary."""
         self._is_loss_reported = False
@@ -114,5 +117,7 @@ class ChangeReporter:
         return (now_ns - self._outage_ns) / 1e9
 
     def _name(self, slot: int) -> str:
+        if slot == self._state.slot and self._own is not None:
+            return self._own.name
         members = self._state.table.members
         return next((one.name for one in members if one.slot == slot), f"slot {slot}")

@@ -356,7 +356,7 @@ class NodeThread:
                 self._alarm.set,
             )
             self._clocks = ClockSkewMonitor(opened.state)
-            self._reporter = ChangeReporter(opened.state)
+            self._reporter = ChangeReporter(opened.state, self._me.own)
             self.engine_monitor = EngineMonitor(
                 self.node, self._wake_engine, self._wake, self._environment.clock
             )

@@ -117,7 +117,7 @@ def recall(directory: Path, identity: DiskIdentity) -> Calibration | str:
         with (directory / CALIBRATION_FILE).open("rb") as file:
             data = file.read(_FILE_BYTES_MAX)
     except FileNotFoundError:
-        return "it was not measured before"
+        return "the directory has no saved measurement"
     except OSError as error:  # For example, root owns it because an engine once ran with sudo.
         return f"{CALIBRATION_FILE} cannot be read ({error.strerror})"
     try:

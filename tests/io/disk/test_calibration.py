@@ -41,7 +41,7 @@ def measured(tmp_path):
 
 
 def test_the_first_open_measures_every_method_and_remembers(tmp_path):
-    assert why_not(tmp_path) == "it was not measured before"
+    assert why_not(tmp_path) == "the directory has no saved measurement"
     made = calibrate(tmp_path)
     assert [timing.method for timing in made.timings] == list(candidate_methods())
     assert made.flush_ns > 0
