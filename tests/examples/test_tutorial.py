@@ -172,7 +172,7 @@ def test_an_order_survives_a_failover_and_a_kill_in_a_group_of_three(tmp_path: P
     ports = free_ports(3)
     (tmp_path / "fusee.toml").write_text(re.sub(r":\d+", lambda _: f":{ports.pop()}", config))
     (tmp_path / "shop.py").write_text(without_sleep(SHOP.code))
-    (waiting,) = re.findall(r"has logged that it `(.*?)`", SECTIONS[8])
+    (waiting,) = re.findall(r"Each logs that it `(.*?)`", SECTIONS[8])
     init, healthy = console(8)
     start, failover = console(9)
     degraded, signal, watch = console(10)

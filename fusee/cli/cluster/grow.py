@@ -20,6 +20,7 @@ from fusee.cli.cluster.learners import (
     wait_for_primary,
     wait_until_members,
 )
+from fusee.cli.cluster.starting import wait_until_listening
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
@@ -60,6 +61,7 @@ def grow(
     The group keeps serving requests. Exits with 0 once the new members hold the log and the
     enlarged group has a primary. If the command is interrupted, repeat it to resume.
     """
+    asyncio.run(wait_until_listening(addresses, target.tls, timeout_s))
     view = require_initialised(target.poll())
     target, grace = target.pinned_to(view), StepGrace(grace_s)
     try:

@@ -19,6 +19,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.cli.cluster.starting import wait_until_listening
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
@@ -55,7 +56,7 @@ POLL_S = 0.05
     " [default: the newest that all replicas read]",
 )
 @click.option("--abort", is_flag=True, help="Undo an init that did not finish.")
-@waiting_option("How long to wait for a primary.", 30.0)
+@waiting_option("How long to wait for the replicas to start, and then for a primary.", 30.0)
 @output_option
 @seeded_options
 def init(
@@ -87,6 +88,7 @@ def init(
 async def _init(
     target: GroupTarget, output: str, log_of: str | None, level_max: int | None, timeout_s: float
 ) -> None:
+    await wait_until_listening(target.seeds, target.tls, timeout_s)
     asked = await poll_group(target.seeds, target.tls, REPLY_S)
     if evaluate_group(asked) is None:
         raise unreachable_failure(asked)

@@ -27,7 +27,9 @@ DISK_S = 10.0
 """How long a new replica may take to answer, including the creation of its directory."""
 
 join_timeout_option = waiting_option(
-    "How long to wait. A new replica must first copy the whole log.", 60.0, max_s=24 * 3600
+    "How long to wait for a new replica to start, and then for it to copy the whole log.",
+    60.0,
+    max_s=24 * 3600,
 )
 
 

@@ -20,6 +20,7 @@ from fusee.cli.cluster.learners import (
     wait_for_primary,
     wait_until_members,
 )
+from fusee.cli.cluster.starting import wait_until_listening
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
@@ -69,6 +70,7 @@ def replace(
         address = join_address(*split_address(address))
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--with") from None
+    asyncio.run(wait_until_listening([address], target.tls, timeout_s))
     view = require_initialised(target.poll())
     target, grace = target.pinned_to(view), StepGrace(grace_s)
     if (old := view.named(replica)) is not None and (warning := election_warning(view, old)):

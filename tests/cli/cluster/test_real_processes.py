@@ -168,7 +168,7 @@ def test_what_was_reserved_survives_its_process_and_is_released_or_used(fusee, m
     for slot in (0, 1):
         assert machines.start(slot) == "blank"
     seeds = ",".join(machines.addresses)
-    missing = fusee("cluster", "init", "--seed", seeds)
+    missing = fusee("cluster", "init", "--seed", seeds, "--timeout", "0.1")
     assert missing.exit_code == 5
     assert "every replica must answer: connection refused" in missing.stderr
 
@@ -322,10 +322,10 @@ def test_a_growth_that_was_cut_off_is_finished_by_the_same_command(fusee, machin
     assert f"To resume: fusee cluster grow --with {one},{two} --seed {seed}," in look.stdout
     machines.kill(0)
     machines.kill(2)
-    assert fusee(*command).exit_code == 7
+    assert fusee(*command, "--timeout", "0.1").exit_code == 7
     assert machines.start(0) == "member"
     machines.have_committed("still alone", 0)
-    assert fusee(*command).exit_code == 7
+    assert fusee(*command, "--timeout", "0.1").exit_code == 7
     assert machines.start(2) == "member"
 
     grown = fusee(*command)
