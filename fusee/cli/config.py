@@ -17,6 +17,7 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.embed.arguments import cluster_of, resolve_cipher
 from fusee.io.net.tls import TlsRefused
+from fusee.runtime.cluster import certificate_mismatch
 from fusee.runtime.config import SETTINGS, check_backup, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN
 
@@ -37,7 +38,7 @@ def config() -> None:
 def check() -> None:
     """Check the configuration, its certificates and its keys without opening the data directory.
 
-    Exits with 0 if an engine would accept the configuration, and with 2 otherwise.
+    Exits with 0 if an engine can work with the configuration, and with 2 otherwise.
     """
     loaded = loaded_config()
     for warning in loaded.warnings:
@@ -74,6 +75,10 @@ def _check_certificates(cluster: Cluster) -> None:
         raise ConfigError(str(error)) from None
     if tls is None:
         return
+    if mismatch := certificate_mismatch(cluster, tls):
+        if len(cluster.replicas) > 1:
+            raise ConfigError(mismatch)
+        click.echo(f"fusee: warning: {mismatch}", err=True)  # A group of one works until it grows.
     days_left = (tls.expires_at_s - time.time()) / 86_400
     if days_left < EXPIRY_WARNING_DAYS:
         issuer = tls.expiry(time.time()).issuer_name

@@ -16,6 +16,7 @@ from fusee.io.net.tls import Tls, TlsFiles
 from fusee.runtime.config import tls_files_of
 from fusee.vr.quorum import GROUP_SIZES
 from fusee.vr.state import ProtocolTiming
+from fusee.wire.hello import certificate_name
 
 
 class Cluster:
@@ -117,6 +118,18 @@ class Cluster:
     def tls(self) -> Tls | None:
         """Load the TLS settings, or return None without certificates. Raises `TlsRefused`."""
         return None if self.tls_files is None else Tls(self.tls_files)
+
+
+def certificate_mismatch(cluster: Cluster, tls: Tls) -> str | None:
+    """Return a message if the certificate lacks the name that the other replicas expect."""
+    wanted = certificate_name(cluster.name, cluster.me)
+    if wanted in tls.names:
+        return None
+    return (
+        f"the certificate is for {', '.join(sorted(tls.names))}, but replica {cluster.me!r} of"
+        f" cluster {cluster.name!r} needs one for {wanted}, so other replicas will refuse it."
+        " Correct the name of the cluster or the replica, or use another certificate"
+    )
 
 
 def _timing(

@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from cluster.local.ports import free_ports
+from fusee import Cluster, Engine
 from tests.support.waiting import wait_until
 
 
@@ -43,6 +44,40 @@ def test_check_reads_the_certificates(fusee, file):
 
     assert result.exit_code == 2
     assert str(file.parent / "tls") in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("me", "name", "replicas", "exit_code", "is_reported"),
+    [
+        ("a", "bikes", "abc", 0, False),
+        ("a", "fusee", "abc", 2, True),
+        ("b", "bikes", "abc", 2, True),
+        ("a", "fusee", "a", 0, True),
+    ],
+)
+def test_check_compares_the_name_in_the_certificate(
+    fusee, file, me, name, replicas, exit_code, is_reported
+):
+    fusee("cluster", "certs", file.parent, "a", "--cluster", "bikes")
+    addresses = ",".join(f"{one}=127.0.0.1:{port}" for port, one in enumerate(replicas, 7001))
+    file.write_text(
+        f'[cluster]\nme = "{me}"\nname = "{name}"\nreplicas = "{addresses}"\n'
+        'cert_file = "a.pem"\nkey_file = "a.key"\nca_file = "ca.pem"'
+    )
+
+    result = fusee("--config", file, "config", "check")
+
+    assert result.exit_code == exit_code
+    assert (f"needs one for {me}.{name}.fusee.internal" in result.stderr) is is_reported
+
+
+@pytest.mark.real
+def test_a_replica_warns_of_a_certificate_for_another_name(fusee, tmp_path, caplog):
+    fusee("cluster", "certs", tmp_path, "a", "--cluster", "bikes")
+    cluster = Cluster("a", {"a": f"127.0.0.1:{free_ports(1)[0]}"}, certificates=tmp_path)
+
+    with Engine.open(tmp_path / "data", workflows=[], cluster=cluster):
+        assert "needs one for a.fusee.fusee.internal" in caplog.text
 
 
 def test_show_says_where_each_value_comes_from(fusee, file):

@@ -47,6 +47,7 @@ from fusee.runtime.backends.standalone import (
     abandon,
     keep_locked_if_buffered,
 )
+from fusee.runtime.cluster import certificate_mismatch
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.runtime.takeover_check import TakeoverCheckService
@@ -103,6 +104,8 @@ async def open_replicated_backend(
     opening.cluster = cluster
     environment = replace(environment, timing=environment.timing or cluster.timing)
     tls = opening.tls = cluster.tls()
+    if tls is not None and (mismatch := certificate_mismatch(cluster, tls)):
+        LOGGER.warning("%s", mismatch)
     directory = Directory.acquire(path)
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
