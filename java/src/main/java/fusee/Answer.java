@@ -8,7 +8,6 @@ final class Answer {
     String id;
     long ordinal;
     boolean started;
-    boolean created;
     boolean inputDiffers;
     boolean updateDiffers;
     String updateId;

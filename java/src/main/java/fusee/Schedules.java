@@ -15,11 +15,11 @@ public final class Schedules {
         this.client = client;
     }
 
-    /** Creates or replaces a schedule that starts a workflow at some times. It reports whether the schedule is new. */
-    public <I> boolean put(String name, List<When> when, Workflow<I, ?> workflow, I input, ScheduleOptions... options) {
+    /** Creates or replaces a schedule that starts a workflow at some times. */
+    public <I> void put(String name, List<When> when, Workflow<I, ?> workflow, I input, ScheduleOptions... options) {
         Message body = new Message().putAll(options).put("when", when);
         client.putInput(body, workflow, input);
-        return client.call(new Request("PUT", "schedules", name).body(body)).created;
+        client.send(new Request("PUT", "schedules", name).body(body));
     }
 
     /** Returns all schedules. */

@@ -1,0 +1,155 @@
+package fusee.tests;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import fusee.Engine;
+import fusee.FuseeException;
+import fusee.OpenTelemetryPropagator;
+import fusee.Run;
+import fusee.StartOptions;
+import fusee.Step;
+import fusee.Workflow;
+import fusee.errors.DirectoryLockedException;
+import fusee.errors.EngineException;
+import fusee.errors.EngineStoppedException;
+import io.opentelemetry.api.OpenTelemetry;
+import io.opentelemetry.api.trace.Span;
+import io.opentelemetry.api.trace.propagation.W3CTraceContextPropagator;
+import io.opentelemetry.context.propagation.ContextPropagators;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class EngineTest extends Scripts {
+    private static final ThreadLocal<String> TENANT = new InheritableThreadLocal<>();
+
+    @TempDir
+    Path folder;
+
+    @Test
+    void evictedRunsKeepNoThreadAndShareNoThreadLocal() {
+        Set<Thread> threads = ConcurrentHashMap.newKeySet();
+        TENANT.set("of the opener");
+        Engine engine = builder().loadedMax(5).open();
+        try (engine) {
+            var runs = IntStream.range(0, 110).mapToObj(i -> start(engine, ctx -> {
+                String seen = TENANT.get();
+                TENANT.set("of a run");
+                threads.add(Thread.currentThread());
+                ctx.fork(() -> threads.add(Thread.currentThread()) && ctx.await(() -> false, HOUR));
+                return seen + ctx.<String>step("a", () -> TENANT.get()) + ctx.waitFor(POKE);
+            })).toList();
+            eventually(() -> threads.size() >= 220 && threads.stream().filter(Thread::isAlive).count() <= 10);
+            runs.forEach(run -> run.signal(POKE, 1));
+            runs.forEach(run -> assertEquals("nullnull1", run.result()));
+            eventually(() -> engine.list("").count() == 110);
+        } finally {
+            TENANT.remove();
+        }
+        eventually(() -> threads.stream().noneMatch(Thread::isAlive));
+        assertThrows(EngineStoppedException.class, () -> engine.count(""));
+    }
+
+    @Test
+    void stepsSurviveACloseAndTheDeathOfTheHost() throws Exception {
+        var builder = builder().directory(folder).drain(Duration.ofSeconds(3));
+        var begun = new Semaphore(0);
+        var stopped = new Semaphore(0);
+        var closing = new CountDownLatch(1);
+        var mayEnd = new CountDownLatch(1);
+        Engine first = builder.open();
+        Step.Function<String, String> work = name -> {
+            boolean isFirst = closing.getCount() > 0;
+            begun.release();
+            try {
+                if (isFirst && name.equals("resumes")) {
+                    Step.current().heartbeat("-half");
+                    eventually(() -> {
+                        Step.current().stopIfClosing();
+                        return false;
+                    });
+                } else if (isFirst && name.equals("calls")) {
+                    eventually(() -> first.count("") < 0);
+                }
+                (name.equals("drains") ? closing : mayEnd).await();
+                return name + Step.current().lastHeartbeat(String.class).orElse(isFirst ? "-first" : "");
+            } catch (FuseeException swallowed) {
+                closing.countDown();
+                return "partial";
+            } catch (InterruptedException e) {
+                stopped.release();
+                throw new IOException("a library's own error");
+            }
+        };
+        String id;
+        try (first) {
+            id = start(first, ctx -> ctx.map(List.of("drains", "resumes", "stops", "calls"), 4, name -> ctx.step(name, work, name))).id();
+            begun.acquire(4);
+        }
+        first.onExit().join();
+        stopped.acquire();
+        try (Engine second = builder.open()) {
+            begun.acquire(3);
+            ProcessHandle.of(second.hostPid()).orElseThrow().destroyForcibly();
+            assertThrows(EngineStoppedException.class, second.get(id)::result);
+            assertInstanceOf(EngineStoppedException.class, assertThrows(CompletionException.class, second.onExit()::join).getCause());
+            stopped.acquire(3);
+        }
+        mayEnd.countDown();
+        try (Engine third = builder.open()) {
+            assertEquals("[drains-first, resumes-half, stops, calls]", third.get(SCRIPT, id).result());
+        }
+    }
+
+    @Test
+    void aStepThatUsesItsWorkflowsContextRunsAgainAfterTheFix() {
+        Run<String> run;
+        try (Engine engine = builder().directory(folder).open()) {
+            run = start(engine, ctx -> ctx.step("a", () -> ctx.uuid().toString()));
+            contains(heldText(run), "EngineTest.java:");
+            assertThrows(DirectoryLockedException.class, builder().directory(folder)::open);
+        }
+        SCRIPTS.put(run.id(), ctx -> ctx.step("a", () -> "fixed"));
+        try (Engine engine = builder().directory(folder).open()) {
+            assertEquals("fixed", engine.get(SCRIPT, run.id()).result());
+        }
+    }
+
+    @Test
+    void openSaysWhatIsWrong() {
+        Map.of(
+                "linux-x86_64", builder().command(folder.resolve("fusee").toString()),
+                "of Fusee 0.3.0", builder().command("sh", "-c", "echo '{\"type\":\"hello\",\"protocol\":1,\"version\":\"0.3.0\"}'; read line"),
+                "last words", builder().command("sh", "-c", "echo last words >&2"),
+                "no_such_setting", builder().setting("no_such_setting", 1),
+                "is abstract", builder().workflow(Workflow.of("bad", Runnable.class, Void.class), (ctx, input) -> null))
+            .forEach((expected, builder) -> contains(assertThrows(EngineException.class, builder::open), expected));
+    }
+
+    @Test
+    void aStepHasTheTraceAndTheHeadersOfItsStart() throws Exception {
+        var propagator = new OpenTelemetryPropagator(OpenTelemetry.propagating(ContextPropagators.create(W3CTraceContextPropagator.getInstance())));
+        String trace = "1234".repeat(8);
+        Script script = ctx -> ctx.step("a", () -> Span.current().getSpanContext().getTraceId() + Step.current().headers().get("tenant"));
+        try (Engine engine = builder().propagator(propagator).open()) {
+            try (var scope = propagator.extract(Map.of("traceparent", "00-" + trace + "-1234123412341234-01"))) {
+                assertEquals(trace + "null", start(engine, script).result());
+                assertEquals(trace + "ada", start(engine, script, new StartOptions().withHeaders(Map.of("tenant", "ada"))).result());
+            }
+            assertFalse(start(engine, script).result().contains(trace));
+        }
+    }
+}

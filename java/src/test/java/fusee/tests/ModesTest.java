@@ -1,0 +1,76 @@
+package fusee.tests;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import fusee.Engine;
+import fusee.RemoteStep;
+import fusee.ResetOptions;
+import fusee.Run;
+import fusee.StepWorker;
+import java.math.BigDecimal;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The conformance suite has the failovers of groups and servers. */
+class ModesTest extends Scripts {
+    @TempDir
+    Path folder;
+
+    @Test
+    void aWorkerAClientAndAStepWorkerEncrypt() throws Exception {
+        Path keys = folder.resolve("keys");
+        fusee("keys", "add", keys);
+        String url = "fusee+unix://" + folder + "/d/server.sock";
+        String address = freeAddress();
+        var echo = RemoteStep.of("java", "echo", String.class, String.class);
+        var fail = RemoteStep.of("java", "fail", Void.class, Void.class);
+        Process server = new ProcessBuilder(FUSEE, "server", "--dir", folder + "/d").redirectErrorStream(true).redirectOutput(ProcessBuilder.Redirect.DISCARD).start();
+        Run<String> run;
+        try (Engine worker = builder().server(url).setting("encryption_key_file", keys).open();
+                Engine client = Engine.builder().server(url).setting("encryption_key_file", keys).setting("api", address).open();
+                StepWorker steps = StepWorker.builder("http://" + address).keyFile(keys).step(echo, text -> text).step(fail, none -> { throw new Declined(51); }).open()) {
+            run = start(client, ctx -> {
+                try {
+                    return ctx.step(fail, null);
+                } catch (Declined e) {
+                    return ctx.step(echo, "classified " + e.code);
+                }
+            });
+            assertEquals("classified 51", run.result());
+        } finally {
+            server.destroyForcibly().waitFor();
+        }
+        var stored = new StringBuilder();
+        try (var paths = Files.walk(folder)) {
+            for (Path path : paths.filter(Files::isRegularFile).toList()) {
+                stored.append(Files.readString(path, java.nio.charset.StandardCharsets.ISO_8859_1));
+            }
+        }
+        assertTrue(stored.indexOf(run.id()) >= 0 && stored.indexOf("classified") < 0);
+    }
+
+    @Test
+    void aReplicaRunsAndReplaysAtAnOlderFormatLevel() throws Exception {
+        String address = freeAddress();
+        try (Engine engine = builder().directory(folder).setting("cluster", Map.of("me", "a", "replicas", Map.of("a", address))).open()) {
+            fusee("cluster", "init", "--seed", address, "--format-level", 5);
+            var price = new BigDecimal("1.234567890123456789010");
+            var run = start(engine, ctx -> {
+                String text = ctx.step("a", (BigDecimal given) -> given.negate(), price) + " " + ctx.waitFor(POKE);
+                try {
+                    return failWith(ctx, new Declined(7));
+                } catch (Declined e) {
+                    return text + mark(ctx, "b") + e.code;
+                }
+            });
+            run.signal(POKE, 1);
+            assertEquals("-" + price + " 1b7", run.result());
+            long ordinal = run.reset(ResetOptions.to(4).withRepeatEffects(true)).ordinal();
+            assertEquals(run.result(), run.withOrdinal(ordinal).result());
+        }
+    }
+}
