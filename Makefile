@@ -365,6 +365,22 @@ go-checks: $(DEV)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
 
+.PHONY: test-java test-java-slow
+MAVEN := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" mvn --batch-mode --file java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
+
+# Error Prone runs in the compiler, so it would skip the classes that another build has left.
+test-java: $(DEV) ## lint and test the Java SDK against the real host, with the conformance suite; needs JDK 17 and Maven
+	@rm -rf java/target/classes java/target/test-classes
+	@$(MAVEN) -Plint spotless:check test
+
+test-java-slow: $(DEV) build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
+	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=standalone
+	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
+
+build/jdk-%/bin/java:
+	@echo "environment: Java $*"
+	@micromamba create --quiet --yes --prefix "$(CURDIR)/build/jdk-$*" --channel conda-forge openjdk=$*
+
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
 
@@ -411,6 +427,7 @@ clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
+	rm -rf java/target
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml

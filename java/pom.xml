@@ -108,6 +108,7 @@
         <version>3.10.4</version>
         <configuration>
           <java>
+            <includes><include>src/*/java/**/*.java</include><include>bench/**/*.java</include></includes>
             <palantirJavaFormat><version>2.97.0</version></palantirJavaFormat>
           </java>
         </configuration>
@@ -120,6 +121,11 @@
           <execution>
             <goals><goal>add-source</goal></goals>
             <configuration><sources><source>src/generated</source></sources></configuration>
+          </execution>
+          <execution>
+            <id>bench</id>
+            <goals><goal>add-test-source</goal></goals>
+            <configuration><sources><source>bench/src</source></sources></configuration>
           </execution>
         </executions>
       </plugin>

@@ -11,7 +11,6 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-@Tag("conformance")
 class ConformanceTest extends Scripts {
     @TempDir
     Path overlay;
@@ -24,6 +23,7 @@ class ConformanceTest extends Scripts {
         return output(expectedCode, new ProcessBuilder(command).directory(new File("..")));
     }
 
+    @Tag("standalone")
     @Test
     void theScenariosGivePythonsJournals() throws Exception {
         check(0, "--mode", "standalone");
