@@ -77,7 +77,8 @@ class ClientTest extends Scripts {
 
     private static final List<HttpServer> SERVERS = new ArrayList<>();
     private static final Set<String> SEEN = ConcurrentHashMap.newKeySet();
-    private static final HttpClient HTTP = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+    private static final HttpClient HTTP =
+            HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
     private static Engine engine;
     private static String direct;
     private static String lossy;
@@ -85,33 +86,52 @@ class ClientTest extends Scripts {
     @BeforeAll
     static void open() throws IOException {
         String address = freeAddress();
-        engine = builder().setting("api", address)
+        engine = builder()
+                .setting("api", address)
                 .workflow(COUNTER, ClientTest::count, new WorkflowOptions().withUnlimitedRetention())
-                .workflow(NIGHTLY, (ctx, none) -> ctx.info().schedule().orElseThrow().scheduledAt().toString())
-                .queue(RunQueue.of("jobs").withConcurrency(1)).limit(Limit.of("bank", 2)).open();
+                .workflow(
+                        NIGHTLY,
+                        (ctx, none) -> ctx.info()
+                                .schedule()
+                                .orElseThrow()
+                                .scheduledAt()
+                                .toString())
+                .queue(RunQueue.of("jobs").withConcurrency(1))
+                .limit(Limit.of("bank", 2))
+                .open();
         direct = "http://" + address;
-        lossy = serve(exchange -> { // It drops the first answer to each change, and cuts each stream.
-            var request = HttpRequest.newBuilder(URI.create(direct + exchange.getRequestURI()))
-                    .method(exchange.getRequestMethod(), HttpRequest.BodyPublishers.ofByteArray(exchange.getRequestBody().readAllBytes()));
-            for (String name : List.of("content-type", "idempotency-key", "last-event-id")) {
-                Optional.ofNullable(exchange.getRequestHeaders().getFirst(name)).ifPresent(value -> request.header(name, value));
-            }
-            var answer = HTTP.sendAsync(request.build(), HttpResponse.BodyHandlers.ofInputStream()).join();
-            String key = exchange.getRequestMethod() + exchange.getRequestURI().getPath() + exchange.getRequestHeaders().get("idempotency-key");
-            String type = answer.headers().firstValue("content-type").orElse("");
-            try (exchange; var body = answer.body()) {
-                if (key.startsWith("GET") || !SEEN.add(key)) {
-                    exchange.getResponseHeaders().add("content-type", type);
-                    exchange.sendResponseHeaders(answer.statusCode(), 0);
-                    for (int left = type.contains("stream") ? 200 : -1, next; left-- != 0 && (next = body.read()) >= 0; ) {
-                        exchange.getResponseBody().write(next);
-                        if (next == '\n') {
-                            exchange.getResponseBody().flush();
+        lossy = serve(
+                exchange -> { // It drops the first answer to each change, and cuts each stream.
+                    var request = HttpRequest.newBuilder(URI.create(direct + exchange.getRequestURI()))
+                            .method(
+                                    exchange.getRequestMethod(),
+                                    HttpRequest.BodyPublishers.ofByteArray(
+                                            exchange.getRequestBody().readAllBytes()));
+                    for (String name : List.of("content-type", "idempotency-key", "last-event-id")) {
+                        Optional.ofNullable(exchange.getRequestHeaders().getFirst(name))
+                                .ifPresent(value -> request.header(name, value));
+                    }
+                    var answer = HTTP.sendAsync(request.build(), HttpResponse.BodyHandlers.ofInputStream())
+                            .join();
+                    String key = exchange.getRequestMethod()
+                            + exchange.getRequestURI().getPath()
+                            + exchange.getRequestHeaders().get("idempotency-key");
+                    String type = answer.headers().firstValue("content-type").orElse("");
+                    try (exchange;
+                            var body = answer.body()) {
+                        if (key.startsWith("GET") || !SEEN.add(key)) {
+                            exchange.getResponseHeaders().add("content-type", type);
+                            exchange.sendResponseHeaders(answer.statusCode(), 0);
+                            for (int left = type.contains("stream") ? 200 : -1, next;
+                                    left-- != 0 && (next = body.read()) >= 0; ) {
+                                exchange.getResponseBody().write(next);
+                                if (next == '\n') {
+                                    exchange.getResponseBody().flush();
+                                }
+                            }
                         }
                     }
-                }
-            }
-        });
+                });
     }
 
     @AfterAll
@@ -136,12 +156,15 @@ class ClientTest extends Scripts {
     private static long count(Context ctx, long initial) {
         var total = new AtomicLong(initial);
         ctx.onQuery(TOTAL, total::get);
-        ctx.onUpdate(ADD, n -> {
-            if (n == 0) {
-                throw new Declined(51);
-            }
-            return total.addAndGet(n);
-        }, n -> n >= 0);
+        ctx.onUpdate(
+                ADD,
+                n -> {
+                    if (n == 0) {
+                        throw new Declined(51);
+                    }
+                    return total.addAndGet(n);
+                },
+                n -> n >= 0);
         return ctx.waitFor(POKE) + total.get();
     }
 
@@ -159,11 +182,19 @@ class ClientTest extends Scripts {
         assertEquals(big + 3, run.startUpdate(ADD, 2L, "u").result());
         assertThrows(InputDiffersException.class, () -> run.startUpdate(ADD, 9L, "u"));
         assertEquals(run.query(TOTAL), run.getUpdate(ADD, "u").result());
-        assertEquals(51, ((Declined) assertThrows(UpdateFailedException.class, () -> run.update(ADD, 0L)).getCause()).code);
+        assertEquals(
+                51,
+                ((Declined) assertThrows(UpdateFailedException.class, () -> run.update(ADD, 0L))
+                                .getCause())
+                        .code);
         assertThrows(UpdateRejectedException.class, () -> run.update(ADD, -4L));
         assertThrows(UpdateRejectedException.class, () -> run.update(Update.of("add", String.class, Long.class), "x"));
-        assertThrows(PayloadMismatchException.class, () -> client.start(Workflow.of("counter", String.class, Long.class), "bad", "x"));
-        assertThrows(PayloadMismatchException.class, () -> client.start(Workflow.of("counter", Void.class, Long.class), "bad", null));
+        assertThrows(
+                PayloadMismatchException.class,
+                () -> client.start(Workflow.of("counter", String.class, Long.class), "bad", "x"));
+        assertThrows(
+                PayloadMismatchException.class,
+                () -> client.start(Workflow.of("counter", Void.class, Long.class), "bad", null));
         run.signal(Signal.of("other", Integer.class), 1, new SignalOptions().withId("s"));
         assertThrows(InputDiffersException.class, () -> run.signal(POKE, 1, new SignalOptions().withId("s")));
         assertThrows(TimedOutException.class, () -> run.result(Duration.ofMillis(20)));
@@ -178,13 +209,17 @@ class ClientTest extends Scripts {
     void control(String way) {
         Client client = client(way);
         var search = Map.of("Way", way, "Due", Instant.parse("2030-01-01T00:00:00Z"), "Price", new BigDecimal("10.5"));
-        Run<Long> run = client.start(COUNTER, way, 1L, new StartOptions().withSearch(search).withMemo(Map.of("for", "Ada")));
+        Run<Long> run = client.start(
+                COUNTER, way, 1L, new StartOptions().withSearch(search).withMemo(Map.of("for", "Ada")));
         run.query(TOTAL);
         run.pause("why");
-        assertEquals("true {for=Ada}", run.describe().paused() + " " + run.describe().memo());
+        assertEquals(
+                "true {for=Ada}", run.describe().paused() + " " + run.describe().memo());
         String query = "Way = '" + way + "' AND Due > '2029-01-01T00:00:00Z' AND Price > 9";
         eventually(() -> client.count(query) == 1);
-        assertEquals(List.of(run.tree().branches().get(0).id()), client.list(query).map(RunSummary::id).toList());
+        assertEquals(
+                List.of(run.tree().branches().get(0).id()),
+                client.list(query).map(RunSummary::id).toList());
         run.resume("");
         run.terminate("enough");
         contains(assertThrows(WorkflowTerminatedException.class, run::result), "enough");
@@ -201,13 +236,16 @@ class ClientTest extends Scripts {
         var seen = new CountDownLatch(3);
         var run = start(client(way), ctx -> {
             ctx.write(ITEMS, 0);
-            return ctx.step("count", () -> {
-                int attempt = Step.current().attempt();
-                Step.current().write(ITEMS, attempt);
-                Step.current().write(ITEMS, 10 * attempt);
-                seen.await();
-                return 1 / (attempt - 1);
-            }, Retry.attempts(2).withInitial(Duration.ofMillis(1)));
+            return ctx.step(
+                    "count",
+                    () -> {
+                        int attempt = Step.current().attempt();
+                        Step.current().write(ITEMS, attempt);
+                        Step.current().write(ITEMS, 10 * attempt);
+                        seen.await();
+                        return 1 / (attempt - 1);
+                    },
+                    Retry.attempts(2).withInitial(Duration.ofMillis(1)));
         });
         var kept = new ArrayList<RunStream.Entry<Integer>>();
         run.read(ITEMS, 0).forEach(entry -> {
@@ -215,16 +253,20 @@ class ClientTest extends Scripts {
             kept.addAll(entry.isRestart() ? List.of() : List.of(entry));
             seen.countDown();
         });
-        assertEquals(List.of(0, 2, 20), kept.stream().map(RunStream.Entry::value).toList());
+        assertEquals(
+                List.of(0, 2, 20), kept.stream().map(RunStream.Entry::value).toList());
         assertEquals(20, run.latest(ITEMS));
-        assertThrows(RunNotFoundException.class, () -> client(way).get("nobody").read(ITEMS, 0).toList());
+        assertThrows(
+                RunNotFoundException.class,
+                () -> client(way).get("nobody").read(ITEMS, 0).toList());
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"host", "http"})
     void queuesAndLimits(String way) {
         Client client = client(way);
-        Supplier<String> sizes = () -> client.queues().list().get(0).concurrency() + " " + client.limits().list().get(0).size();
+        Supplier<String> sizes = () -> client.queues().list().get(0).concurrency() + " "
+                + client.limits().list().get(0).size();
         client.queues().set(RunQueue.of("jobs").withConcurrency(5), "");
         client.limits().set(Limit.of("bank", 6), "");
         assertEquals("5 6", sizes.get());
@@ -246,26 +288,35 @@ class ClientTest extends Scripts {
         assertEquals(0, schedules.describe(way).upcoming().get(0).getEpochSecond() % 86400);
         schedules.backfill(way, past, past.plus(Duration.ofDays(1)));
         eventually(() -> !schedules.describe(way).recentIds().isEmpty());
-        assertEquals("2020-01-02T09:00+09:00", engine.get(NIGHTLY, schedules.describe(way).recentIds().get(0)).result());
+        assertEquals(
+                "2020-01-02T09:00+09:00",
+                engine.get(NIGHTLY, schedules.describe(way).recentIds().get(0)).result());
         schedules.delete(way, "");
     }
 
     @Test
     void anotherServerIsNotTakenForFusee() throws IOException {
         Client client = Client.http(serve(exchange -> {
-            try (exchange) {
-                exchange.sendResponseHeaders(200, 2);
-                exchange.getResponseBody().write("{}".getBytes(UTF_8));
-            }
-        })).build();
+                    try (exchange) {
+                        exchange.sendResponseHeaders(200, 2);
+                        exchange.getResponseBody().write("{}".getBytes(UTF_8));
+                    }
+                }))
+                .build();
         contains(assertThrows(EngineException.class, () -> client.start(COUNTER, "a", 1L)), "not from Fusee");
-        contains(assertThrows(EngineException.class, () -> client.get("a").read(ITEMS, 0).toList()), "not from Fusee");
+        contains(
+                assertThrows(
+                        EngineException.class,
+                        () -> client.get("a").read(ITEMS, 0).toList()),
+                "not from Fusee");
     }
 
     @Test
     void anOutageSaysWhetherTheCallMayHaveArrived() throws IOException {
         String dead = "http://" + freeAddress();
-        Function<Client.Builder, String> failure = builder -> assertThrows(FuseeException.class, () -> builder.build().start(COUNTER, "outage", 1L)).type();
+        Function<Client.Builder, String> failure = builder -> assertThrows(
+                        FuseeException.class, () -> builder.build().start(COUNTER, "outage", 1L))
+                .type();
         assertEquals("EngineError", failure.apply(Client.http(dead).retryFor(Duration.ZERO)));
         assertEquals("OutcomeUnknown", failure.apply(Client.http(lossy).retryFor(Duration.ZERO)));
         assertEquals("AlreadyRunning", failure.apply(Client.http(dead, direct)));

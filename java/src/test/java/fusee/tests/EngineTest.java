@@ -45,14 +45,17 @@ class EngineTest extends Scripts {
         TENANT.set("of the opener");
         Engine engine = builder().loadedMax(5).open();
         try (engine) {
-            var runs = IntStream.range(0, 110).mapToObj(i -> start(engine, ctx -> {
-                String seen = TENANT.get();
-                TENANT.set("of a run");
-                threads.add(Thread.currentThread());
-                ctx.fork(() -> threads.add(Thread.currentThread()) && ctx.await(() -> false, HOUR));
-                return seen + ctx.<String>step("a", () -> TENANT.get()) + ctx.waitFor(POKE);
-            })).toList();
-            eventually(() -> threads.size() >= 220 && threads.stream().filter(Thread::isAlive).count() <= 10);
+            var runs = IntStream.range(0, 110)
+                    .mapToObj(i -> start(engine, ctx -> {
+                        String seen = TENANT.get();
+                        TENANT.set("of a run");
+                        threads.add(Thread.currentThread());
+                        ctx.fork(() -> threads.add(Thread.currentThread()) && ctx.await(() -> false, HOUR));
+                        return seen + ctx.<String>step("a", () -> TENANT.get()) + ctx.waitFor(POKE);
+                    }))
+                    .toList();
+            eventually(() -> threads.size() >= 220
+                    && threads.stream().filter(Thread::isAlive).count() <= 10);
             runs.forEach(run -> run.signal(POKE, 1));
             runs.forEach(run -> assertEquals("nullnull1", run.result()));
             eventually(() -> engine.list("").count() == 110);
@@ -96,7 +99,13 @@ class EngineTest extends Scripts {
         };
         String id;
         try (first) {
-            id = start(first, ctx -> ctx.map(List.of("drains", "resumes", "stops", "calls"), 4, name -> ctx.step(name, work, name))).id();
+            id = start(
+                            first,
+                            ctx -> ctx.map(
+                                    List.of("drains", "resumes", "stops", "calls"),
+                                    4,
+                                    name -> ctx.step(name, work, name)))
+                    .id();
             begun.acquire(4);
         }
         first.onExit().join();
@@ -105,12 +114,17 @@ class EngineTest extends Scripts {
             begun.acquire(3);
             ProcessHandle.of(second.hostPid()).orElseThrow().destroyForcibly();
             assertThrows(EngineStoppedException.class, second.get(id)::result);
-            assertInstanceOf(EngineStoppedException.class, assertThrows(CompletionException.class, second.onExit()::join).getCause());
+            assertInstanceOf(
+                    EngineStoppedException.class,
+                    assertThrows(CompletionException.class, second.onExit()::join)
+                            .getCause());
             stopped.acquire(3);
         }
         mayEnd.countDown();
         try (Engine third = builder.open()) {
-            assertEquals("[drains-first, resumes-half, stops, calls]", third.get(SCRIPT, id).result());
+            assertEquals(
+                    "[drains-first, resumes-half, stops, calls]",
+                    third.get(SCRIPT, id).result());
         }
     }
 
@@ -131,23 +145,38 @@ class EngineTest extends Scripts {
     @Test
     void openSaysWhatIsWrong() {
         Map.of(
-                "linux-x86_64", builder().command(folder.resolve("fusee").toString()),
-                "of Fusee 0.3.0", builder().command("sh", "-c", "echo '{\"type\":\"hello\",\"protocol\":1,\"version\":\"0.3.0\"}'; read line"),
-                "last words", builder().command("sh", "-c", "echo last words >&2"),
-                "no_such_setting", builder().setting("no_such_setting", 1),
-                "is abstract", builder().workflow(Workflow.of("bad", Runnable.class, Void.class), (ctx, input) -> null))
-            .forEach((expected, builder) -> contains(assertThrows(EngineException.class, builder::open), expected));
+                        "linux-x86_64",
+                                builder().command(folder.resolve("fusee").toString()),
+                        "of Fusee 0.3.0",
+                                builder()
+                                        .command(
+                                                "sh",
+                                                "-c",
+                                                "echo '{\"type\":\"hello\",\"protocol\":1,\"version\":\"0.3.0\"}'; read line"),
+                        "last words", builder().command("sh", "-c", "echo last words >&2"),
+                        "no_such_setting", builder().setting("no_such_setting", 1),
+                        "is abstract",
+                                builder()
+                                        .workflow(Workflow.of("bad", Runnable.class, Void.class), (ctx, input) -> null))
+                .forEach((expected, builder) -> contains(assertThrows(EngineException.class, builder::open), expected));
     }
 
     @Test
     void aStepHasTheTraceAndTheHeadersOfItsStart() throws Exception {
-        var propagator = new OpenTelemetryPropagator(OpenTelemetry.propagating(ContextPropagators.create(W3CTraceContextPropagator.getInstance())));
+        var propagator = new OpenTelemetryPropagator(
+                OpenTelemetry.propagating(ContextPropagators.create(W3CTraceContextPropagator.getInstance())));
         String trace = "1234".repeat(8);
-        Script script = ctx -> ctx.step("a", () -> Span.current().getSpanContext().getTraceId() + Step.current().headers().get("tenant"));
+        Script script = ctx -> ctx.step(
+                "a",
+                () -> Span.current().getSpanContext().getTraceId()
+                        + Step.current().headers().get("tenant"));
         try (Engine engine = builder().propagator(propagator).open()) {
             try (var scope = propagator.extract(Map.of("traceparent", "00-" + trace + "-1234123412341234-01"))) {
                 assertEquals(trace + "null", start(engine, script).result());
-                assertEquals(trace + "ada", start(engine, script, new StartOptions().withHeaders(Map.of("tenant", "ada"))).result());
+                assertEquals(
+                        trace + "ada",
+                        start(engine, script, new StartOptions().withHeaders(Map.of("tenant", "ada")))
+                                .result());
             }
             assertFalse(start(engine, script).result().contains(trace));
         }

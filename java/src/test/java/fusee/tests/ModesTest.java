@@ -28,11 +28,27 @@ class ModesTest extends Scripts {
         String address = freeAddress();
         var echo = RemoteStep.of("java", "echo", String.class, String.class);
         var fail = RemoteStep.of("java", "fail", Void.class, Void.class);
-        Process server = new ProcessBuilder(FUSEE, "server", "--dir", folder + "/d").redirectErrorStream(true).redirectOutput(ProcessBuilder.Redirect.DISCARD).start();
+        Process server = new ProcessBuilder(FUSEE, "server", "--dir", folder + "/d")
+                .redirectErrorStream(true)
+                .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+                .start();
         Run<String> run;
-        try (Engine worker = builder().server(url).setting("encryption_key_file", keys).open();
-                Engine client = Engine.builder().server(url).setting("encryption_key_file", keys).setting("api", address).open();
-                StepWorker steps = StepWorker.builder("http://" + address).keyFile(keys).step(echo, text -> text).step(fail, none -> { throw new Declined(51); }).open()) {
+        try (Engine worker = builder()
+                        .server(url)
+                        .setting("encryption_key_file", keys)
+                        .open();
+                Engine client = Engine.builder()
+                        .server(url)
+                        .setting("encryption_key_file", keys)
+                        .setting("api", address)
+                        .open();
+                StepWorker steps = StepWorker.builder("http://" + address)
+                        .keyFile(keys)
+                        .step(echo, text -> text)
+                        .step(fail, none -> {
+                            throw new Declined(51);
+                        })
+                        .open()) {
             run = start(client, ctx -> {
                 try {
                     return ctx.step(fail, null);
@@ -56,7 +72,10 @@ class ModesTest extends Scripts {
     @Test
     void aReplicaRunsAndReplaysAtAnOlderFormatLevel() throws Exception {
         String address = freeAddress();
-        try (Engine engine = builder().directory(folder).setting("cluster", Map.of("me", "a", "replicas", Map.of("a", address))).open()) {
+        try (Engine engine = builder()
+                .directory(folder)
+                .setting("cluster", Map.of("me", "a", "replicas", Map.of("a", address)))
+                .open()) {
             fusee("cluster", "init", "--seed", address, "--format-level", 5);
             var price = new BigDecimal("1.234567890123456789010");
             var run = start(engine, ctx -> {

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import fusee.Engine;
+import fusee.Workflow;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -24,7 +25,10 @@ class ProgramTest extends Scripts {
         private Program() {}
 
         public static void main(String[] args) {
-            Engine.builder().directory(Path.of("data")).workflow(Workflow.of("a", int.class, int.class), (ctx, n) -> n).open();
+            Engine.builder()
+                    .directory(Path.of("data"))
+                    .workflow(Workflow.of("a", int.class, int.class), (ctx, n) -> n)
+                    .open();
             System.out.println("open");
         }
     }

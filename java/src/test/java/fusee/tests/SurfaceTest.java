@@ -23,15 +23,21 @@ class SurfaceTest {
     @Test
     void thePublicSurfaceIsTheRecordedOne() throws Exception {
         var found = new TreeSet<String>();
-        Path classes = Path.of(Engine.class.getProtectionDomain().getCodeSource().getLocation().toURI());
+        Path classes = Path.of(
+                Engine.class.getProtectionDomain().getCodeSource().getLocation().toURI());
         try (var paths = Files.walk(classes)) {
-            for (String path : paths.map(one -> classes.relativize(one).toString()).filter(one -> one.matches("[\\w/]+\\.class")).toList()) {
+            for (String path : paths.map(one -> classes.relativize(one).toString())
+                    .filter(one -> one.matches("[\\w/]+\\.class"))
+                    .toList()) {
                 linesOf(Class.forName(path.replace(".class", "").replace('/', '.')))
                         .forEach(line -> found.add(line.replaceAll("public |java\\.(lang|util|time)\\.|fusee\\.", "")));
             }
         }
         List<String> recorded = Files.readAllLines(RECORD);
-        assertEquals(List.of(), recorded.stream().filter(line -> !found.contains(line)).toList(), "these have changed or are gone");
+        assertEquals(
+                List.of(),
+                recorded.stream().filter(line -> !found.contains(line)).toList(),
+                "these have changed or are gone");
         if (System.getProperty("record") != null) {
             Files.write(RECORD, found);
         }
@@ -45,15 +51,21 @@ class SurfaceTest {
         }
         // A report may gain fields, so its constructor is no promise.
         boolean isReport = type.getPackageName().endsWith("report");
-        Stream<String> members = Stream.<Member[]>of(type.getDeclaredMethods(), type.getDeclaredFields(), isReport ? new Member[0] : type.getDeclaredConstructors())
+        Stream<String> members = Stream.<Member[]>of(
+                        type.getDeclaredMethods(),
+                        type.getDeclaredFields(),
+                        isReport ? new Member[0] : type.getDeclaredConstructors())
                 .flatMap(Stream::of)
                 .filter(one -> (one.getModifiers() & (Modifier.PUBLIC | Modifier.PROTECTED)) != 0 && !one.isSynthetic())
                 .filter(one -> !one.getName().matches("equals|hashCode|toString|values|valueOf"))
                 .map(one -> one instanceof Executable code ? code.toGenericString() : ((Field) one).toGenericString());
-        Stream<String> bases = Stream.concat(Stream.of(Objects.requireNonNullElse(type.getGenericSuperclass(), Object.class)), Stream.of(type.getGenericInterfaces()))
+        Stream<String> bases = Stream.concat(
+                        Stream.of(Objects.requireNonNullElse(type.getGenericSuperclass(), Object.class)),
+                        Stream.of(type.getGenericInterfaces()))
                 .map(base -> "is " + base.getTypeName());
         return Stream.concat(
-                Stream.concat(bases, members).map(line -> type.getName() + ": " + line.replace(type.getName() + ".", "")),
+                Stream.concat(bases, members)
+                        .map(line -> type.getName() + ": " + line.replace(type.getName() + ".", "")),
                 Stream.of(type.getDeclaredClasses()).flatMap(SurfaceTest::linesOf));
     }
 }

@@ -24,10 +24,13 @@ class TestEngineTest extends Scripts {
         engine.stub("typo", Void.class, none -> 1);
         start(engine, ctx -> ctx.step("stamp", Instant::getNano, Instant.now())).result();
         start(engine, ctx -> {
-            UUID key = UUID.randomUUID();
-            return ctx.step("captured", () -> key.version());
-        }).result();
-        causeOf(start(engine, ctx -> ctx.step(RemoteStep.of("p", "far", int.class, int.class), 1)), IllegalStateException.class);
+                    UUID key = UUID.randomUUID();
+                    return ctx.step("captured", () -> key.version());
+                })
+                .result();
+        causeOf(
+                start(engine, ctx -> ctx.step(RemoteStep.of("p", "far", int.class, int.class), 1)),
+                IllegalStateException.class);
         contains(assertThrows(AssertionError.class, engine::close), "'stamp'", "'captured'", "\"far\" needs a stub");
         contains(LOG, "no step has used the stub \"typo\"");
     }
@@ -41,10 +44,16 @@ class TestEngineTest extends Scripts {
                 return 2 * n;
             });
             Instant began = engine.now();
-            assertEquals("[2, 4, 6]", start(engine, ctx -> ctx.map(List.of(1, 2, 3), 2, n -> ctx.step("pay", same -> same, n))).result());
-            assertEquals(List.of(1, 2, 3), engine.effects("pay", Integer.class).stream().sorted().toList());
+            assertEquals(
+                    "[2, 4, 6]",
+                    start(engine, ctx -> ctx.map(List.of(1, 2, 3), 2, n -> ctx.step("pay", same -> same, n)))
+                            .result());
+            assertEquals(
+                    List.of(1, 2, 3),
+                    engine.effects("pay", Integer.class).stream().sorted().toList());
             assertTrue(Duration.between(began, engine.now()).toHours() >= 2);
-            repeats.addAndGet(Math.min(engine.crashes(), engine.calls("pay", Integer.class).size() - 3));
+            repeats.addAndGet(Math.min(
+                    engine.crashes(), engine.calls("pay", Integer.class).size() - 3));
         });
         assertTrue(repeats.get() > 0);
     }
@@ -59,7 +68,11 @@ class TestEngineTest extends Scripts {
         fusee("export", export, "--dir", folder.resolve("data"));
         TestEngine.replay(builder(), export);
         SCRIPTS.put(id, ctx -> mark(ctx, "after"));
-        contains(assertThrows(AssertionError.class, () -> TestEngine.replay(builder(), export)), "before", "after", "Scripts.java:");
+        contains(
+                assertThrows(AssertionError.class, () -> TestEngine.replay(builder(), export)),
+                "before",
+                "after",
+                "Scripts.java:");
     }
 
     @Test
