@@ -24,6 +24,15 @@ def contains(spans: list[Span], at_s: int) -> bool:
     )
 
 
+def doubtful(spans: list[Span], times_s: list[int]) -> list[int]:
+    """Return the times that may be in the set only because `add` has merged its oldest spans."""
+    if len(spans) < SPANS_MAX:
+        return []
+    (first, last, _), oldest, exact = spans[0], spans[:1], spans[1:]
+    inside = [at_s for at_s in times_s if first < at_s < last and contains(oldest, at_s)]
+    return [at_s for at_s in inside if not contains(exact, at_s)]
+
+
 def add(spans: list[Span], at_s: int) -> None:
     """Add a time to the set, whose spans are sorted by their first times.
 

@@ -573,6 +573,15 @@ class _Scheduler:
 
     def _backfill(self, backfill: Backfill) -> BackfillResult:
         times_s = recorded(self._activation, list[int], lambda: self._times_of(backfill))
+        if doubtful := started.doubtful(self.state.started, times_s):
+            self._ctx.log.warning(
+                "has skipped %d times of a backfill, from %s to %s, which may never have had a run:"
+                " its history of such old times is inexact. Check them, and backfill the missing"
+                " ones with a new, paused schedule",
+                len(doubtful),
+                time_text(doubtful[0]),
+                time_text(doubtful[-1]),
+            )
         return self._offer_times(times_s, backfill.overlap, is_backfill=True)
 
     def _reopen(self, reopened: ReopenedRun) -> None:

@@ -146,3 +146,30 @@ async def test_a_new_schedule_ignores_the_reset_run_of_a_deleted_one():
         await run_at(world, "13:00").reset(to=1, reapply="none")
 
         assert await running(world) == []
+
+
+@in_loop
+async def test_a_backfill_warns_if_it_skips_times_whose_history_is_inexact(monkeypatch, caplog):
+    monkeypatch.setattr("fusee.sdk.schedules.started.SPANS_MAX", 2)
+    async with opened(job, clock=clock_at("12:30")) as world:
+
+        async def backfill(time):
+            count = await schedules.backfill("s", at(time), at(time), overlap="allow_all")
+            await world.settle()
+            return count
+
+        schedules = world.engine.schedules
+        await schedules.put("s", HOURLY, job)
+        for time in ("01:00", "02:00", "04:00", "05:00", "09:00"):
+            await backfill(time)
+            await end(world, time)
+            assert await backfill(time) == 0
+        assert not caplog.text
+
+        assert await backfill("03:00") == 0
+        assert "skipped 1 times of a backfill, from 2026-06-01T03:00:00Z" in caplog.text
+
+        await schedules.options(paused=True).put("new", HOURLY, job)
+        await schedules.backfill("new", at("03:00"), at("03:00"))
+        await world.settle()
+        assert len((await schedules.describe("new")).running_ids) == 1
