@@ -6,12 +6,13 @@ The engine keeps nothing for a reader between two requests, and only a callback 
 from __future__ import annotations
 
 import asyncio
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import Overloaded
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import WAITING_CALLS_MAX
+from fusee.base.logging import logger
 from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.latest import find_latest
 from fusee.engine.streams.read import MissingRun, find_page, open_page
@@ -24,6 +25,10 @@ if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.engine.reports.page_types import ItemPage
     from fusee.engine.run_table import RunTable
+
+LOGGER = logger("fusee")
+WARNINGS_MAX = 1024
+"""How many warnings are remembered, so that further readers do not repeat them."""
 
 
 def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
@@ -42,11 +47,25 @@ def _search(table: RunTable, request: ReadItemsRequest, level: int) -> Iterator[
             level=level,
             all_restarts=request.all_restarts,
             before_resets=request.before_resets,
+            on_unmarked=None if request.last else warn_of_void_items,
         )
     elif stream is None:
         raise ValueError("the request for the newest item names no stream")
     else:
         yield from find_latest(table, workflow_id, ordinal, stream)
+
+
+@lru_cache(maxsize=WARNINGS_MAX)
+def warn_of_void_items(workflow_id: str, ordinal: int, stream: str) -> None:
+    """Log once that a reader has passed into a reset or a retry without its marker."""
+    LOGGER.warning(
+        "a reader of stream %r gets no restart marker for the items that the reset or retry %s/%d"
+        ' has taken back. If it must drop them, read with restarts="all" (all_restarts=true over'
+        " HTTP, --all-restarts on the command line)",
+        stream,
+        workflow_id,
+        ordinal,
+    )
 
 
 def opened(page: ItemPage, table: RunTable, request: ReadItemsRequest) -> ItemPage:

@@ -12,6 +12,7 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
+from fusee.engine.core import WARNING
 from fusee.engine.run_state import newest_records
 from fusee.engine.streams.append import append_with_record, totals_of
 from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, batch_length, check_room, writes_of
@@ -62,6 +63,8 @@ class TurnItems:
         if self._recorded is not None:
             # Changed code has written other items. Some are new only if it has also got further.
             done = self._before_condition if is_end or self._has_new_call() else len(items)
+            if done < len(items) or 0 < self._before_condition < len(items):
+                self._warn_of_guess(len(items) - done)
         while done < len(items):
             length, _ = batch_length(items[index] for index in range(done, len(items)))
             batch, done = items[done : done + length], done + length
@@ -71,6 +74,16 @@ class TurnItems:
                 before = (run.streams or totals_of(core, run)).count
                 record = replace(record, entries_before=before, streams=tuple(dict(batch)))
             append_with_record(core, run, writes_of(batch, 0, 0, 0), record)
+
+    def _warn_of_guess(self, count: int) -> None:
+        core, names = self._core, ", ".join(map(repr, sorted(self._names)))
+        text = (
+            f"the code of run {self._run.key} has changed the items before its wait, and Fusee"
+            f" cannot tell which are new. It writes {count} of the {self._count} items; check"
+            f" {names} for repeated or missing ones. To avoid this, give the changed workflow a"
+            " new version"
+        )
+        core.gate.when(core.log.appended, core.say, [(WARNING, text)])
 
     def _has_new_call(self) -> bool:
         """Return whether the journal has an operation that follows the recorded items."""

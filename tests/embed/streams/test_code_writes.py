@@ -133,7 +133,7 @@ async def test_a_turn_in_which_a_handler_gets_waiting_signals_is_written_whole_a
     ],
 )
 @in_loop
-async def test_writes_can_change_in_the_code_of_an_open_run(old, new, expected):
+async def test_writes_can_change_in_the_code_of_an_open_run(old, new, expected, caplog):
     def version(early: list[str], last: list[str]) -> Any:
         @fusee.workflow(name="flow")
         async def flow(ctx: Context) -> None:
@@ -155,6 +155,44 @@ async def test_writes_can_change_in_the_code_of_an_open_run(old, new, expected):
         await run.signal("end", None)
 
         assert await entries(run) == [*expected, "end"]
+        assert "cannot tell" not in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("waits", "expected", "warning"),
+    [
+        (False, ["old", "changed", "new"], "writes 2 of the 2 items"),
+        (True, ["old"], "writes 0 of the 2 items"),
+    ],
+)
+@in_loop
+async def test_a_deploy_that_changes_items_and_ends_their_wait_is_logged(
+    waits, expected, warning, caplog
+):
+    @fusee.workflow(name="flow")
+    async def before(ctx: Context) -> None:
+        await out.write("old")
+        await ctx.condition(lambda: False)
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> None:
+        await out.write("changed")
+        if waits:
+            await ctx.condition(lambda: True)
+        await out.write("new")
+        if waits:
+            await ctx.condition(lambda: False)
+
+    async with opened(before) as first:
+        await first.engine.start(before, "a")
+        await first.settle()
+    async with opened(flow, log=first.log) as second:
+        await second.settle()
+        if waits:
+            await second.engine.get(flow, "a").terminate()
+
+        assert await entries(second.engine.get(flow, "a")) == expected
+        assert warning in caplog.text
 
 
 @pytest.mark.parametrize("calls_step", [True, False])

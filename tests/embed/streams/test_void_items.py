@@ -18,6 +18,7 @@ from fusee import (
     workflow,
 )
 from fusee.base.format_levels import FormatLevel
+from fusee.client.streams import warn_of_void_items
 from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.streams.read import MARKERS_MAX, find_page
 from fusee.record.items import RUN_OFFSETS
@@ -123,6 +124,24 @@ async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tm
         for offset in (RUN_OFFSETS // 2, 2 * RUN_OFFSETS - 1):
             with pytest.raises(ValueError, match="no item of 'a' has the offset"):
                 await collect(run.read(tokens, after=offset))
+
+
+@in_every_mode
+@in_loop
+async def test_the_log_warns_once_of_readers_that_get_no_marker(mode, tmp_path, caplog):
+    warn_of_void_items.cache_clear()
+    async with engine_in(mode, tmp_path) as (engine, _):
+        run = await spoken(engine, "say a", "say b", "url u", "end")
+        await run.result()
+        await (await run.reset(to=3, repeat_effects=True)).result()
+        for reader in (run.read(tokens), run.read(url, restarts="all"), run.read("unused")):
+            await collect(reader)
+        assert "no restart marker" not in caplog.text
+
+        for _ in range(2):
+            assert values(await collect(run.read(url))) == ["u", "u"]
+
+        assert caplog.text.count("no restart marker") == 1
 
 
 @pytest.mark.parametrize("half", [[], ["Hel"]], ids=["before its first item", "after it"])
