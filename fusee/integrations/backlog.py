@@ -14,6 +14,7 @@ remembered page again for one of these reasons (DB-21):
 
 from __future__ import annotations
 
+from array import array
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
 
@@ -23,6 +24,8 @@ from fusee.integrations.outbox import AHEAD_US_MAX, BATCH_ROWS_MAX, lane_in, ret
 from fusee.integrations.redelivery import without_mark
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from fusee.integrations.outbox import Batch, Entry, Outbox, Row
     from fusee.integrations.relay_calls import DatabaseCalls
 
@@ -61,6 +64,8 @@ class _Page:
     """Its postponed rows are tried again if they were due at this time."""
     read_at: int = 0
     """The number of the read, counted over all pages."""
+    ids: Sequence[int] = ()
+    """The IDs of its rows."""
 
 
 class Backlog:
@@ -137,6 +142,8 @@ class Backlog:
     async def _read(self, page: _Page, now_us: int, latest_us: int) -> list[Entry]:
         """Read a page, and return its rows that are due."""
         entries = await self._call(self._outbox.read, page.after, page.last, PAGE_ROWS)
+        if page is not self._tail:
+            self._check_new_rows(page, entries)
         self._reads += 1
         page.read_at, page.is_incomplete, is_tail = self._reads, False, page is self._tail
         is_full = len(entries) == PAGE_ROWS
@@ -160,6 +167,21 @@ class Backlog:
                 self._remove(page)
         await self._note_ended_writers()
         return [] if any(one.is_incomplete for one in self._pages) else due
+
+    def _check_new_rows(self, page: _Page, entries: list[Entry]) -> None:
+        """Warn if a remembered page has gained a row that no known transaction has written."""
+        known, page.ids = set(page.ids), array("q", (one.id for one in entries))
+        if page.is_incomplete or page.writers:
+            return
+        for one in entries:
+            if one.id not in known and not one.error:  # An operator may release a refused row.
+                LOGGER.warning(
+                    "the relay has found row %d of fusee_outbox (%s for %r) late, so later rows may"
+                    " have overtaken it; check that run if their order matters",
+                    one.id,
+                    one.action,
+                    one.workflow_id,
+                )
 
     def _sort(self, page: _Page, entries: list[Entry], now_us: int, latest_us: int) -> list[Entry]:
         """Return the rows that are due, and note in the page what all of its rows hold back."""
@@ -206,7 +228,7 @@ class Backlog:
             page.writers = await self._call(self._outbox.running_transactions)
             page.is_incomplete = True  # One may have ended since the read.
         self._tail = _Page(last, _END, is_ready=True)
-        page.last = last
+        page.last, page.ids = last, array("q", (one.id for one in entries))
         self._pages.append(page)
         self._update_index(page, {})
 

@@ -248,3 +248,22 @@ async def test_a_full_queue_and_an_unknown_workflow_let_other_rows_pass_and_then
             await until(lambda: len(arrived) == len(names), every_s=0.02)
 
     assert arrived == names
+
+
+@with_one_driver
+@pytest.mark.parametrize("error", ["", "RunNotFound"], ids=["unseen", "released by an operator"])
+@in_loop
+async def test_a_new_row_that_only_the_periodic_reading_finds_is_logged(app, error, caplog):
+    def error_of(row):
+        return "KeyMissing" if row.workflow_id == "w" else ""
+
+    backlog = (table := Table(app)).relay()
+    table.add([("late", "signal s"), *PAGE_ROWS * [("w", "signal s")], ("late", "signal s")])
+    app.query(f"UPDATE fusee_outbox SET is_refused = true, error = '{error}' WHERE id = 1")
+    assert PAGE_ROWS + 2 in [row.id for row in await table.drain(backlog, error_of)]
+
+    app.query("UPDATE fusee_outbox SET is_refused = false")
+    table.now_us += SECOND_US
+
+    assert 1 in [row.id for row in await table.drain(backlog, error_of)]
+    assert caplog.text.count("may have overtaken") == (not error)

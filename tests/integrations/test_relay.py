@@ -270,6 +270,40 @@ def test_a_start_that_may_have_outlived_its_run_is_left_to_an_operator(app, outa
 
 @on_sqlite
 @with_one_driver
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_start_that_may_have_reached_a_deleted_run_is_logged(app, is_deleted, caplog):
+    async def scenario(sim):
+        await Outage(app).interrupt(sim, app.db)
+        await sim.advance("2m")
+        if is_deleted:
+            await sim.engine.delete("a")
+        await sim.deliver(app.db)
+        await sim.advance("1s")
+
+    write(app, "start", mail, "a", "once")
+    Simulator([mail], seed=1).run(scenario)
+
+    assert len(sent) == 1 + is_deleted
+    assert ("may have started run a/1" in caplog.text) == is_deleted
+
+
+@on_sqlite
+@with_one_driver
+def test_a_request_id_for_a_signal_without_an_id_is_logged_once(app, caplog):
+    once = app.db.options(request_id="r")
+    with app.engine.begin() as connection:
+        app.db.signal(connection, "a", "paid", 1)
+        once.signal(connection, "a", "paid", 1, signal_id="s")
+        assert not caplog.text
+
+        for _ in range(2):
+            once.signal(connection, "a", "paid", 1)
+
+    assert caplog.text.count("pass signal_id") == 1
+
+
+@on_sqlite
+@with_one_driver
 def test_a_signal_that_may_have_outlived_its_run_does_not_reach_the_next_one(app):
     async def scenario(sim):
         await sim.engine.start(inbox, "a")
