@@ -111,6 +111,14 @@ def reopen_child(core: Core, message: ReopenChild) -> None:
         core.gate.when(core.log.appended, core.say, [(WARNING, text)])
         return
     policy = _close_policy(core, parent, call)
+    if policy is None:
+        policy = ClosePolicy.ABANDON
+        text = (
+            f"the close policy of run {message.child_id}/{message.ordinal}, which was retried or"
+            f" reset, is unknown because run {call.workflow_id}/{call.ordinal} is deleted or"
+            " damaged. The child goes on when its parent ends; cancel it then if it must stop"
+        )
+        core.gate.when(core.log.appended, core.say, [(WARNING, text)])
     link = ChildLink(call.ordinal, call.position, message.child_id, message.first_ordinal, policy)
     record_in(core, parent, ChildReopened(parent.ordinal, core.log.recent_us, link))
 
@@ -133,12 +141,12 @@ def _tell_schedule(core: Core, schedule: RunState, message: ReopenChild) -> None
         core.gate.when(core.log.appended, core.say, [(WARNING, text)])
 
 
-def _close_policy(core: Core, parent: RunState, call: OpRef) -> int:
-    """Return the close policy of a call, or `ABANDON` if no kept journal has it."""
+def _close_policy(core: Core, parent: RunState, call: OpRef) -> int | None:
+    """Return the close policy of a call, or None if no kept journal has it."""
     policy = _recorded_policy(parent, call)
     if policy is None and (caller := core.table.find(call.workflow_id, call.ordinal)) is not None:
         policy = _recorded_policy(caller, call)
-    return ClosePolicy.ABANDON if policy is None else policy
+    return policy
 
 
 def _recorded_policy(run: RunState | FinishedRun, call: OpRef) -> int | None:

@@ -205,3 +205,20 @@ async def test_the_notice_to_the_parent_is_completed_after_a_crash_at_any_point(
             assert (await parent.describe()).open_children == 1
             await parent.terminate()
             assert await fate_of_child(again) == ("terminated", False)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+@in_loop
+async def test_a_close_policy_that_was_deleted_with_its_run_is_logged(is_deleted, caplog):
+    async with opened(tolerant, waiter) as world:
+        parent, child = await with_ended_child(world)
+        await parent.signal(go, 0)
+        await world.settle()
+        if is_deleted:
+            await world.engine.delete("p", 1)
+
+        await reopen(child)
+        await world.engine.get(tolerant, "p").terminate()
+
+        assert await fate_of_child(world) == ("running" if is_deleted else "terminated", False)
+        assert ("the close policy of run c/2" in caplog.text) == is_deleted
