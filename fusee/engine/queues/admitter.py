@@ -264,6 +264,11 @@ class Admitter:
             if self._damage is not None or record.stage == QueueStage.OUTSIDE:
                 return
             # The queue was removed while this run was delayed, paused or closed.
+            text = (
+                f"run {run[0]}/{run[1]} needs the removed queue '{name}', which is created again"
+                " with a concurrency of 1 and no rate; define it in the code to set other bounds"
+            )
+            self._core.gate.when(self._core.log.appended, self._core.say, [(WARNING, text)])
             self._settings[name] = QueueSettings(QueueRule(name, 1, per_us=1_000_000, burst=1))
             self._apply(name)
             self._save()

@@ -560,6 +560,22 @@ async def test_a_backlog_drains_after_a_deploy_has_removed_its_queue(tmp_path):
 
 
 @in_loop
+async def test_a_removed_queue_that_a_run_needs_again_is_logged(tmp_path, caplog):
+    old = Queue("old", concurrency=5)
+    async with Engine.open(tmp_path, workflows=[job], queues=[old]) as engine:
+        run = await engine.options(queue=old).start(job, "a")
+        await run.signal(go, "a")
+        await run.result()
+
+    async with Engine.open(tmp_path, workflows=[job]) as engine:
+        await engine.queues.reset("old")
+        await (await engine.get(job, "a").reset(to=1, repeat_effects=True)).result()
+
+        assert {one.name: one.concurrency for one in await engine.queues.list()}["old"] == 1
+        assert "run a/2 needs the removed queue 'old'" in caplog.text
+
+
+@in_loop
 async def test_a_start_with_an_unknown_queue_or_without_one_is_refused():
     async with opened(job) as world:
         with pytest.raises(UnknownQueue, match=r"no queue 'nope' \(known: keyed, one"):
