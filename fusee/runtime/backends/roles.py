@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import BackupRole, GroupCommitLog
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
+    from fusee.executor.attempt import Attempt
     from fusee.executor.lag_admission import MeasureLag
     from fusee.node.admin.handover import HandoverCallback
     from fusee.node.quiescence import QuiesceCallback
@@ -152,8 +153,29 @@ class RoleController:
         if has_led:
             self.local.fail_waiters(self._not_primary())
             self.forwarder.deposed(ended, running, stalled)
+            if self._withhold_permits_ns and (limited := self._limited_attempts()):
+                delay_s = self._withhold_permits_ns / 1e9
+                self._loop.call_later(delay_s, self._warn_of_overruns, limited)
         self.router.role_changed()
         self._wake()
+
+    def _limited_attempts(self) -> list[Attempt]:
+        """Return the attempts whose functions run here under a concurrency limit."""
+        local = (one for one in self._runner.running if one.has_permits and not one.task.pool)
+        return [one for one in local if any(not rule.per_us for rule, _ in one.task.call.limits)]
+
+    def _warn_of_overruns(self, attempts: list[Attempt]) -> None:
+        """Warn of the functions that have outlasted the next primary's wait (LM-4)."""
+        if self.roles.leads or self._runner.closing:
+            return
+        for attempt in attempts:
+            if attempt.has_permits:
+                LOGGER.warning(
+                    "step '%s' of run %s still runs on this former primary, so the new one may"
+                    " exceed its limit; make the function stop when it is cancelled",
+                    attempt.task.name,
+                    attempt.task.run_key,
+                )
 
     def _stall(self) -> StalledReign | None:
         """Describe the reign that is ending, if a stall has ended it."""

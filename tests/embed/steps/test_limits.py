@@ -430,7 +430,7 @@ async def test_only_committed_changes_reach_the_next_primary():
 @pytest.mark.slow
 @in_loop
 async def test_a_new_primary_withholds_permits_until_the_old_one_has_stopped_its_functions(
-    tmp_path,
+    tmp_path, caplog
 ):
     async with replicas(tmp_path, one_step) as group:
         old = await group.primary()
@@ -447,6 +447,34 @@ async def test_a_new_primary_withholds_permits_until_the_old_one_has_stopped_its
         assert held.cancelled == ["a"]
         assert loop.time() - began_s >= 3.3  # The group's quorum and silence timeouts together.
         assert await use_of(group.engines[old], "pair") == (1, 1, 1)
+        assert "former primary" not in caplog.text
+
+
+@pytest.mark.slow
+@in_loop
+async def test_an_old_primary_warns_of_a_function_that_outlives_its_permit(tmp_path, caplog):
+    calls, may_end = [], threading.Event()
+
+    def stubborn() -> None:
+        calls.append(True)
+        may_end.wait(240)
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> None:
+        await ctx.options(limit=SINGLE).step(stubborn)
+
+    async with replicas(tmp_path, flow) as group:
+        old = await group.primary()
+        await group.until_connected()
+        for name in "ab":
+            await group.engines[old].start(flow, name)
+        await until(lambda: calls, every_s=0.01)
+
+        await group.hand_over(old, grace_ms=0)
+
+        await until(lambda: len(calls) == 2, every_s=0.01)
+        await until(lambda: "a/1 still runs on this former primary" in caplog.text, every_s=0.01)
+        may_end.set()
 
 
 @in_loop
