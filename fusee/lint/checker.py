@@ -10,6 +10,7 @@ from fusee.lint.finding import Finding, Rule
 from fusee.lint.rules import (
     awaits,
     calls,
+    discarded_waits,
     loop_variables,
     patches,
     replay_branches,
@@ -28,6 +29,7 @@ _CHECKS = (
     calls.check,
     set_order.check,
     awaits.check,
+    discarded_waits.check,
     loop_variables.check,
     patches.check,
     replay_branches.check,

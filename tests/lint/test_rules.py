@@ -100,6 +100,57 @@ BODIES = {
         await ctx.step(harmless, undo)
         return done, total, seen, names, table, events, trip.seats
     """,
+    "validators that change the workflow's state": """
+        seen = set()
+        total = calls = 0
+        @ctx.on_update("add")
+        def add(n): names.append(n)
+        @add.validator  # ! step-state
+        def counts(n):
+            nonlocal total
+            total += n
+        @add.validator  # ! step-state
+        def only_once(n):
+            if n in seen: raise fusee.Reject("again")
+            seen.add(n)
+        @add.validator
+        def harmless(n):
+            nonlocal calls
+            calls += 1
+            total = [len(names)]
+            total.append(n)
+        def note(n): names.append(n)
+        add.validator(note)  # ! step-state
+        ctx.on_update("b")(note).validator(lambda n: names.pop())  # ! step-state
+        Customer().validator(note)
+        return total, seen
+    """,
+    "waits that are discarded before continuing": """
+        lost = ctx.wait_for("a")
+        gathered = ctx.wait_for("a")
+        asked = ctx.wait_for("a")
+        read = ctx.wait_for("a")
+        awaited = ctx.wait_for("a")
+        timer = ctx.sleep(1)
+        await asyncio.wait([gathered, asked, timer])
+        await ctx.step(charge, 1)
+        if asked.done(): names.append(asked.result())
+        asked.cancel()
+        await asyncio.gather(asked, return_exceptions=True)
+        gathered.cancel(); timer.cancel(); read.cancel(); lost.cancel()
+        await asyncio.gather(timer, gathered, return_exceptions=True)  # ! missing-await
+        await lost  # ! missing-await
+        await asyncio.gather(read, timer, return_exceptions=True)
+        if not read.cancelled(): names.append(read.result())
+        await awaited
+        return ctx.continue_as_new(order, names, labels)
+    """,
+    "a wait that is discarded before the end": """
+        wait = ctx.wait_for("a")
+        await ctx.step(charge, 1)
+        wait.cancel()
+        await asyncio.gather(wait, return_exceptions=True)
+    """,
     "sources of sets": """
         class Batch(Order):
             orders: list[Order]

@@ -1,7 +1,8 @@
 """Find a step that changes the workflow's state, as a closure or as a method of a local object.
 
 A replay does not call the step, so the change is lost. State that no workflow code reads is left
-alone, such as a client that a step opens on first use.
+alone, such as a client that a step opens on first use. A replay does not call the validator of an
+update either, so the same rule applies to it.
 """
 
 from __future__ import annotations
@@ -29,13 +30,41 @@ _DISPLAYS = ast.List | ast.Dict | ast.Set | ast.ListComp | ast.DictComp | ast.Se
 
 
 def check(function: WorkflowFunction) -> Iterator[Violation]:
-    """Yield each step of the function that changes state which is read outside that step."""
+    """Yield each step or validator of the function that changes state which other code reads."""
     for node in function.nodes:
         if isinstance(node, Scope):
             for call in function.step_calls_with(node):
                 yield from _report(call, _changed_by_closure(function, node))
+            for use in _uses_as_validator(function, node):
+                if name := next(_changed_by_closure(function, node), None):
+                    text = (
+                        f"this validator changes {name}, but a replay does not call the validator;"
+                        " make the change in the handler"
+                    )
+                    yield Violation(use, Rule.STEP_STATE, text)
         elif isinstance(node, ast.Attribute) and (step := function.step_call_of(node)):
             yield from _report(step, _changed_by_method(function, node))
+
+
+def _uses_as_validator(function: WorkflowFunction, nested: Scope) -> Iterator[ast.expr]:
+    """Yield each `handler.validator` that decorates or is called with a nested function."""
+    name = nested.name if isinstance(nested, Function) else ""
+    uses = [c.func for c in function.calls if any(a is nested or _reads(a, name) for a in c.args)]
+    for use in uses + (nested.decorator_list if isinstance(nested, Function) else []):
+        match use:
+            case ast.Attribute(value=owner, attr="validator") if _is_handler(function, owner):
+                yield use
+            case _:
+                pass
+
+
+def _is_handler(function: WorkflowFunction, node: ast.expr) -> bool:
+    """Return whether an expression is what the decorator of `ctx.on_update` has returned."""
+    found = [one for _, one in origins(function, function.module, node)]
+    decorators = [one.func for one in found if isinstance(one, ast.Call)]
+    for _, defined in function.project.definitions(function.module, node):
+        decorators += defined.decorator_list if isinstance(defined, Function) else []
+    return any(function.context_method(one) == "on_update" for one in decorators)
 
 
 def _report(call: ast.Call, changed: Iterator[str]) -> Iterator[Violation]:
