@@ -31,6 +31,7 @@ from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
 from fusee.sdk.ops.read_values import payload_to_read, record_value
+from fusee.sdk.ops.untyped_inputs import check_input
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
@@ -68,7 +69,7 @@ class SignalHandler:
         self.name = signal.name
         self.codec = signal.codec
         self.is_async = inspect.iscoroutinefunction(function)
-        self._function = function
+        self.function = function
         self._level = level
         self._takes_value = _accepts(function, None)
         if not (self._takes_value or _accepts(function)):
@@ -79,7 +80,7 @@ class SignalHandler:
 
     def __call__(self, value: Any) -> object:
         """Call the user's function."""
-        return self._function(value) if self._takes_value else self._function()
+        return self.function(value) if self._takes_value else self.function()
 
     def read_signal(self, payload: bytes) -> Any:
         """Decode the value of a signal. Raises `DecodeError`."""
@@ -250,6 +251,8 @@ class SignalHandlers:
         """Call a handler in a context of its own. An async one becomes a task."""
         IN_HANDLER.set("signal")
         loop, name = self._activation.loop, f"signal {handler.name}"
+        if handler.codec.annotation is Any and not self._activation.is_replaying():
+            check_input(self._activation.run_log, "signal", handler.name, handler.function, value)
         try:
             result = handler(value)
         except Exception as error:

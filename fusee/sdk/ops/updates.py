@@ -32,6 +32,7 @@ from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.repeated_updates import Repetitions
+from fusee.sdk.ops.untyped_inputs import check_input
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
@@ -211,6 +212,8 @@ class Updates:
         if position is None:
             return False
         record_value(machine, position, codec, payload, value)
+        if codec.annotation is Any and not self._activation.is_replaying():
+            check_input(self._activation.run_log, "update", name, handler._function, value)  # pyright: ignore[reportPrivateUsage]
         variables = self._variables.copy()
         variables.run(IN_HANDLER.set, "update")
         if not update_id:
