@@ -139,3 +139,44 @@ test("a program whose host dies unnoticed exits with code 1", () => {
   });
   assert.deepEqual(codes, [1, 0]);
 });
+
+test("the log warns of a job that a returned shield keeps from a cancellation", async () => {
+  for (const isInherited of [false, true]) {
+    const run = await start("stops", async (ctx) => {
+      const wait = ctx.waitFor(go).catch(() => {});
+      let job: Promise<unknown> | undefined;
+      await ctx.shield(async () => {
+        job = wait.then(() => ctx.map([1], () => ctx.step("job", () => "ran")));
+        if (!isInherited) await job;
+      });
+      const result = await job;
+      ctx.log.info("ended");
+      return result;
+    });
+    await pending(run, "go");
+    await run.cancel();
+    assert.deepEqual(await run.result(), ["ran"]);
+    await logged(run, /ended/);
+    assert.equal(/ctx.shield that has already ended/.test(logOf(run).join()), isInherited);
+  }
+});
+
+test("the log warns of a signal that continueAsNew loses in a wait that nothing awaits", async () => {
+  const end = signal("end");
+  for (const awaits of ["early", "late", "never"]) {
+    const run = await start("plain", async (ctx, input) => {
+      if (input) return ctx.log.info("continued");
+      const wait = ctx.waitFor(go);
+      void ctx.waitFor(signal("unsent"));
+      if (awaits === "early") await Promise.all([wait]);
+      await ctx.waitFor(end);
+      if (awaits === "late") await wait;
+      return ctx.continueAsNew(true);
+    });
+    await run.signal(go, "value");
+    await run.signal(end);
+    await run.result();
+    await logged(run, /continued/);
+    assert.equal(/nothing awaits has taken signal go/.test(logOf(run).join()), awaits === "never");
+  }
+});

@@ -37,6 +37,7 @@ import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
 import type { Message } from "./handlers.js";
 import { type Level, warnOnce } from "./log.js";
 import { type Child, type ExternalRun, externalRun, startChild } from "./other-runs.js";
+import { UnawaitedSignals } from "./unawaited.js";
 
 export type { Child, ExternalRun };
 
@@ -288,11 +289,15 @@ export class Context<Input = never> {
     const wait = execution.operation(command, options.signal);
     this.#noteWait(name, wait.id);
     const hasTimeout = options.timeout !== undefined;
-    return mapped(wait.promise, (given) => {
+    const result = mapped(wait.promise, (given) => {
       if (given === TIMED_OUT) return undefined;
+      noteTaken();
       const value = execution.schemas.received(signal.schema, given, where);
       return value === undefined && hasTimeout && execution.patched(SIGNAL_PATCH) ? null : value;
     });
+    execution.unawaitedSignals ??= new UnawaitedSignals();
+    const noteTaken = execution.unawaitedSignals.watch(result, name);
+    return result;
   }
 
   /** Warns of a wait behind one of an earlier turn, which has usually lost a `Promise.race`. */

@@ -24,7 +24,7 @@ import { Schemas } from "./schemas.js";
 import { idleWait, Scopes, type Wait } from "./scopes.js";
 import { atCallSite, callSite } from "./site.js";
 import { type StepCode, StepCodes } from "./steps.js";
-import { UnawaitedFailures } from "./unawaited.js";
+import { UnawaitedFailures, type UnawaitedSignals } from "./unawaited.js";
 
 export type { StepCode };
 
@@ -74,6 +74,8 @@ export class Execution {
   turn!: Turn;
   /** Present once the code has called `continueAsNew`. */
   continuation: Continuation | undefined;
+  /** Present once the code has called `waitFor`. */
+  unawaitedSignals: UnawaitedSignals | undefined;
   /** How many operations the code has called or received, which is the same on each replay. */
   journalSize = 0;
   /** Whether the host has been told of the workflow's end. */
@@ -189,9 +191,10 @@ export class Execution {
     warnOnce(this, "stuck", text);
   }
 
-  /** Warns of the failures and the waiting branches that the workflow's end drops. */
+  /** Warns of the failures, the signals and the waiting branches that the workflow's end drops. */
   #checkDropped(end: Command): void {
     if (end.type === "return" || end.type === "continue") this.#failures?.report(this);
+    if (end.type === "continue") this.unawaitedSignals?.report(this);
     if (end.type !== "return" && (end.type !== "fail" || end.hold)) return;
     if (![...this.#main.waits].some(({ type }) => type === "sleep" || type === "wait")) return;
     const text = () =>

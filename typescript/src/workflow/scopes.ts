@@ -162,6 +162,7 @@ export class Scopes {
   /** Warns if the caller begins an operation after its cancellation, unless the workflow has chosen. */
   noteOperation(): void {
     const execution = this.#execution;
+    if (this.main.cancellation) this.#checkShield();
     if (execution.workflow.options.stopOnCancel !== undefined) return;
     const error = this.current.cancellation;
     if (!error) return;
@@ -171,6 +172,19 @@ export class Scopes {
       " such work, give the workflow the option stopOnCancel: true and put its cleanup into" +
       " ctx.shield; to allow it, give it stopOnCancel: false";
     warnOnce(execution, "cancelled", text);
+  }
+
+  /** Warns if the caller escapes the run's cancellation through a shield that has ended. */
+  #checkShield(): void {
+    if (this.#execution.workflow.options.stopOnCancel === false) return;
+    let scope = this.current;
+    while (scope.parent) scope = scope.parent;
+    if (!scope.isShielded || this.#shields.has(scope)) return;
+    const text = () =>
+      `begins an operation${atCallSite()} despite its cancellation, in the context of a ctx.shield` +
+      " that has already ended; await that work inside the shield, or if a queue or a limiter runs" +
+      " it, wrap each job in AsyncResource.bind";
+    warnOnce(this.#execution, "ended shield", text);
   }
 
   /** Returns a wait of the caller's scope. `forget` is called when it ends. */

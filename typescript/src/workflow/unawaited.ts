@@ -63,3 +63,35 @@ export class UnawaitedFailures {
     warnOnce(execution, "unawaited", text);
   }
 }
+
+/** The signals that a wait has taken, and that the code has not awaited yet. */
+export class UnawaitedSignals {
+  /** By the signal's name. */
+  readonly #counts = new Map<string, number>();
+
+  /** Watches the promise of a wait. Call the returned function when the wait takes its signal. */
+  watch(promise: Promise<unknown>, name: string): () => void {
+    let [isAwaited, isTaken] = [false, false];
+    onAwait(promise, () => {
+      if (isTaken && !isAwaited) this.#count(name, -1);
+      isAwaited = true;
+    });
+    return () => {
+      if (!isAwaited) this.#count(name, 1);
+      isTaken = true;
+    };
+  }
+
+  #count(name: string, change: number): void {
+    this.#counts.set(name, (this.#counts.get(name) ?? 0) + change);
+  }
+
+  report(execution: Execution): void {
+    const lost = [...this.#counts].find(([, count]) => count > 0);
+    if (!lost) return;
+    const text = () =>
+      `continues as new although a waitFor that nothing awaits has taken signal ${lost[0]}, so the` +
+      " next run does not get it; call waitFor only where you await it, or use ctx.onSignal";
+    warnOnce(execution, "unawaited signal", text);
+  }
+}
