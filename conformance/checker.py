@@ -107,6 +107,12 @@ def check(command: Sequence[str], scenarios: Sequence[Scenario]) -> int:
 
     Raises `Difference`.
     """
+    # On a busy machine, one round of calls to all copies can outlast a run's grace period.
+    batches = ([one for one in scenarios if one.has_grace is flag] for flag in (False, True))
+    return sum(_check_batch(command, batch) for batch in batches if batch)
+
+
+def _check_batch(command: Sequence[str], scenarios: Sequence[Scenario]) -> int:
     points = [(CheckedCopy(one), kill) for one in scenarios for kill in one.kills or [0]]
     with TemporaryDirectory(prefix="fusee-conformance-") as name:
         whole = Standalone(command, Path(name, "whole"))

@@ -40,6 +40,12 @@ class Scenario(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
         return sum(map(len, self.journals.values()))
 
     @property
+    def has_grace(self) -> bool:
+        """Whether a run waits for steps after its code has ended, which it may do for only 30 s."""
+        records = (record for journal in self.journals.values() for record in journal)
+        return any(record.get("stage") == "code_ended" for record in records)
+
+    @property
     def has_step_workers(self) -> bool:
         """Whether a step worker of the SDK or of the runner takes some of its steps."""
         text = msgspec.json.encode([self.workflows, self.calls])
