@@ -7,8 +7,9 @@ use serde::ser::{self, Error as _, Serialize};
 use serde_json::{Error, Result};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-pub(super) fn fingerprint<T: Serialize + ?Sized>(value: &T) -> Result<u64> {
-    value.serialize(Printer)
+pub(super) fn fingerprint<T: Serialize>(value: &T) -> Result<u64> {
+    // serde does not name an untagged variant. A nested value is not `Sized`, and so has no discriminant here.
+    Ok(hash((std::mem::discriminant(value), value.serialize(Printer)?)))
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -80,7 +81,7 @@ impl ser::Serializer for Printer {
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result<u64> {
-        Ok(hash((name, fingerprint(value)?)))
+        Ok(hash((name, value.serialize(Printer)?)))
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -90,7 +91,7 @@ impl ser::Serializer for Printer {
         _: &str,
         value: &T,
     ) -> Result<u64> {
-        Ok(hash((name, index, fingerprint(value)?)))
+        Ok(hash((name, index, value.serialize(Printer)?)))
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Parts> {
@@ -129,7 +130,7 @@ macro_rules! parts {
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, $($field: &str,)? value: &T) -> Result<()> {
-                self.add($key, fingerprint(value))
+                self.add($key, value.serialize(Printer))
             }
 
             fn end(self) -> Result<u64> {
@@ -149,6 +150,6 @@ parts! {
     SerializeStruct::serialize_field(field) => field;
     SerializeStructVariant::serialize_field(field) => field;
     SerializeMap::serialize_value() => "", fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<()> {
-        fingerprint(key).map(|key| self.key = key)
+        key.serialize(Printer).map(|key| self.key = key)
     };
 }

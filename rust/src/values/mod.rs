@@ -2,6 +2,7 @@
 
 mod fingerprint;
 mod portable;
+mod sorted;
 
 pub use portable::{Bytes, IsoDuration, Timestamp};
 
@@ -11,6 +12,7 @@ use fingerprint::fingerprint;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use sorted::Sorted;
 use std::any::{TypeId, type_name};
 use std::collections::BTreeMap;
 
@@ -42,7 +44,7 @@ pub(crate) fn check_of<T: Payload>() -> Option<Check> {
 }
 
 pub(crate) fn encode<T: Payload>(value: &T) -> Result<Json, Failure> {
-    let written = fingerprint(value).and_then(|print| Ok((serde_json::to_string(value)?, print)));
+    let written = fingerprint(value).and_then(|print| Ok((serde_json::to_string(&Sorted(value))?, print)));
     verify_written(written, reread::<T>).map_err(|why| {
         Failure::new(kind::ENCODE, format!("cannot store this {}: {why}", type_name::<T>())).non_retryable()
     })
@@ -68,11 +70,9 @@ fn verify_written(written: serde_json::Result<(String, u64)>, reread: Reread) ->
         return Err(format!("it has more than {DEPTH_MAX} levels"));
     }
     if reread(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))? != original {
-        return Err(
-            "it would come back as another value, as `Some(None)`, `Some(())` and an ambiguous variant \
-                    of an untagged enum do; use an enum with tags"
-                .into(),
-        );
+        return Err("it would come back as another value, because JSON cannot tell `Some` of a null from \
+                    `None`, nor similar variants of an untagged enum from each other"
+            .into());
     }
     // A `RawValue` may have half a surrogate pair or a line break, and either would end the host.
     if text.contains("\\ud") || text.contains("\\uD") {
@@ -101,7 +101,7 @@ pub(crate) fn decode<T: Payload>(json: &Json) -> Result<T, Failure> {
     let refusal =
         |why| Failure::new(kind::DECODE, format!("cannot read the value as {}: {why}", type_name::<T>()));
     let value: T = serde_json::from_str(text).map_err(|error| refusal(error.to_string()))?;
-    if let Ok(rewritten) = serde_json::to_string(&value)
+    if let Ok(rewritten) = serde_json::to_string(&Sorted(&value))
         && rewritten != text
     {
         verify_read(text, &rewritten, reread::<T>).map_err(refusal)?;

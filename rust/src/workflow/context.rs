@@ -1,8 +1,9 @@
 //! What workflow code can ask of its run.
 
 use super::execution::{Execution, current};
+use super::handle::Handle;
 use super::operation::{Child, Completion, Condition, ContinueAsNew, Operation, StepCall};
-use super::scheduler::{Handle, MAIN};
+use super::scheduler::MAIN;
 use crate::fields::Fields;
 use crate::incoming::{Event, Recorded};
 use crate::options::SearchValue;
@@ -245,6 +246,16 @@ impl<S: 'static> Ctx<S> {
         state.tasks.get(&state.current.unwrap_or(MAIN)).is_some_and(|task| task.cancellation.is_some())
     }
 
+    /// Waits for the next cancellation of the calling task. Select it beside a channel or a lock if the
+    /// code must clean up, because the SDK drops a cancelled task that waits for no operation.
+    #[track_caller]
+    pub fn cancelled(&self) -> impl Future<Output = Error> + Unpin + use<S> {
+        let handle = Handle::new(self.execution(), "condition", Location::caller(), |_, _| {});
+        std::future::poll_fn(move |cx| {
+            handle.poll(cx).map(|outcome| Error(outcome.err().expect("only a cancellation ends it")))
+        })
+    }
+
     /// Returns the cancellation with which the task's next operation would fail, as after a shield.
     /// That operation then works.
     #[track_caller]
@@ -252,10 +263,10 @@ impl<S: 'static> Ctx<S> {
         let execution = self.execution();
         let mut state = execution.state();
         let Some(id) = state.actor(Location::caller()) else { return Ok(()) };
-        let task = state.task(id);
-        task.cancellation
-            .clone()
-            .filter(|_| take(&mut task.is_interrupted))
+        state
+            .interrupted
+            .remove(&id)
+            .and_then(|_| state.task(id).cancellation.clone())
             .map_or(Ok(()), |error| Err(Error(error)))
     }
 

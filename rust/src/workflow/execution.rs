@@ -40,6 +40,8 @@ pub(crate) struct Execution {
     pub last_site: Cell<Site>,
     /// The tasks to poll. Wakers add to it while the state is borrowed.
     pub(super) ready: RefCell<VecDeque<Id>>,
+    /// The tasks that the present poll has woken through a channel or a lock, whose order may be random.
+    pub(super) woken: RefCell<BTreeSet<Id>>,
     state: RefCell<State>,
 }
 
@@ -72,6 +74,10 @@ pub(super) struct State {
     pub current: Option<Id>,
     /// The one promise that may be ready in this poll.
     pub granted: Option<Id>,
+    /// The order of each outcome that the code has not taken.
+    pub untaken: BTreeSet<u64>,
+    /// The tasks with a cancellation that no call has returned, each with the counter at that cancellation.
+    pub interrupted: BTreeMap<Id, u64>,
     /// By the order of their outcomes, the promises that the current task wants to have granted.
     pub due: BTreeMap<u64, Id>,
     pub conditions: BTreeSet<Id>,
@@ -97,7 +103,15 @@ impl Execution {
         begin.recorded.random.reverse();
         begin.recorded.uuid.reverse();
         let state = RefCell::new(State { recorded: take(&mut begin.recorded), ..State::default() });
-        Rc::new(Self { number, session, info, last_site: Cell::new(site), ready: RefCell::default(), state })
+        Rc::new(Self {
+            number,
+            session,
+            info,
+            last_site: Cell::new(site),
+            ready: RefCell::default(),
+            woken: RefCell::default(),
+            state,
+        })
     }
 
     pub fn start(&self, code: Code) {
@@ -106,6 +120,11 @@ impl Execution {
 
     pub(super) fn state(&self) -> RefMut<'_, State> {
         self.state.borrow_mut()
+    }
+
+    /// Reports whether users' code is running, and not the SDK's.
+    pub(super) fn is_in_users_code(&self) -> bool {
+        self.state.try_borrow().is_ok()
     }
 
     /// Applies an event, and lets the code run until all of it waits. The error is the text of a hold.
@@ -273,15 +292,16 @@ impl State {
     /// Gives the command that reports how the workflow has ended.
     pub fn end_workflow(&mut self, outcome: Outcome) {
         let main = &self.tasks[&MAIN];
-        let is_cancelled = main.cancellation.is_some();
+        let (is_cancelled, is_interrupted) =
+            (main.cancellation.is_some(), self.interrupted.contains_key(&MAIN));
         let end = match (outcome, &self.next) {
-            (_, Some(_)) if main.is_interrupted => outgoing::cancelled_command(),
+            (_, Some(_)) if is_interrupted => outgoing::cancelled_command(),
             (_, Some(next)) => next.clone(),
             (Ok(value), _) => outgoing::return_command().value(value),
             (Err(error), _) if is_cancelled && error.is_cancelled() => outgoing::cancelled_command(),
             (Err(error), _) => outgoing::fail_command(&error),
         };
-        if is_cancelled && !main.is_interrupted && matches!(end.tag, "return" | "continue") {
+        if is_cancelled && !is_interrupted && matches!(end.tag, "return" | "continue") {
             self.warnings.push("the workflow has got a cancellation, and has not returned that error".into());
         }
         for id in main.members.iter().filter(|id| self.tasks.contains_key(id)) {

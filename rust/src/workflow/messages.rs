@@ -2,8 +2,9 @@
 
 use super::Ctx;
 use super::execution::{Code, Execution, Outcome, Site, State, code_of};
+use super::handle::Handle;
 use super::operation::{Operation, Wait};
-use super::scheduler::{Handle, Id, MAIN, Role};
+use super::scheduler::{Id, MAIN, Role};
 use crate::diagnostics::catch;
 use crate::fields::{Fields, Json};
 use crate::incoming::Event;

@@ -1,8 +1,10 @@
 //! Runs workflow code. All of it is on one thread, outside the application's runtime.
 
+mod cancellation;
 mod context;
 mod execution;
 mod groups;
+mod handle;
 mod messages;
 pub mod operation;
 mod scheduler;

@@ -5,7 +5,8 @@
 
 use super::Ctx;
 use super::execution::{Execution, Site};
-use super::scheduler::{Handle, MAIN, Role};
+use super::handle::Handle;
+use super::scheduler::{MAIN, Role};
 use crate::fields::{Field, Fields, Json};
 use crate::options::Retry;
 use crate::{Error, Failure, Payload, Result, Signal, kind, outgoing, values};
@@ -39,7 +40,8 @@ macro_rules! controls {
     (detach) => {
         controls!();
 
-        /// Lets it go on without this future. A cancellation of the caller still reaches it.
+        /// Lets it go on without this future. A cancellation of the caller still reaches it, unless it is
+        /// a child, for which only the close policy applies.
         pub fn detach(mut self) {
             self.handle.is_detached = true;
         }
@@ -172,10 +174,10 @@ impl<T> Child<T> {
         Operation::new(Ctx::<()>::of(&self.handle.execution).begin(command, None))
     }
 
-    pub(crate) fn option(mut self, name: &'static str, value: impl Into<Field>) -> Self {
+    pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
         let options = Fields::one(name, value);
         if let Some(policy) = options.text_of("close_policy") {
-            self.handle.is_detached = policy == "abandon";
+            self.handle.act(|state, id, _| state.promise(id).is_abandoned = policy == "abandon");
         }
         self.handle.amend("options", options.into());
         self

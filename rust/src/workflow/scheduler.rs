@@ -1,18 +1,19 @@
 //! Decides the order in which a run's code goes on. Stored runs depend on it, so it must not change.
 //!
 //! Tasks run in the order in which they were woken. Within a task, `select!` may poll its branches in a
-//! random order, so a promise with an outcome is not ready at once: it only becomes *due*. After the poll,
-//! the scheduler *grants* the due promise with the oldest outcome, and polls the task again. When no task
-//! is ready, it grants one condition after the other, oldest first, until a predicate holds.
+//! random order, so only one promise is ready at a time. That is the one with the run's oldest outcome.
+//! Any other promise with an outcome becomes *due*. After the poll, the scheduler *grants* the oldest due
+//! promise, and polls the task again. When no task is ready, it grants one condition after the other,
+//! oldest first, until a predicate holds.
 //!
 //! Promises form a tree: each belongs to the task that has created it or polled it last. A cancellation
 //! goes down that tree, and stops at shields.
 
 use super::execution::{Code, Execution, Outcome, Site, State, current};
 use crate::diagnostics::catch;
-use crate::fields::{Field, Fields, Json};
+use crate::fields::{Fields, Json};
 use crate::session::{Notice, Session};
-use crate::{Failure, kind, outgoing};
+use crate::{Failure, outgoing};
 use std::collections::BTreeSet;
 use std::iter::successors;
 use std::mem::{replace, take};
@@ -29,18 +30,21 @@ pub(super) const MAIN: Id = 1;
 pub(super) struct Promise {
     pub site: Site,
     /// The type of its command, or "task" or "condition".
-    kind: &'static str,
-    owner: Option<Id>,
+    pub kind: &'static str,
+    pub owner: Option<Id>,
     /// The host's ID of the operation, or 0.
     pub operation: u64,
     /// The turn of its command, and the index there.
-    command: Option<(u64, usize)>,
+    pub command: Option<(u64, usize)>,
     /// The outcome, with its place among the run's outcomes.
     pub outcome: Option<(u64, Outcome)>,
-    waker: Option<Waker>,
-    is_cancelled: bool,
+    pub waker: Option<Waker>,
+    /// The counter at its first cancellation.
+    pub cancelled_at: Option<u64>,
+    /// It is a child with the close policy `Abandon`.
+    pub is_abandoned: bool,
     /// No handle will take the outcome.
-    is_detached: bool,
+    pub is_detached: bool,
     /// The name of the signal that it waits for.
     pub signal: Option<String>,
     pub signal_number: Option<u64>,
@@ -63,15 +67,15 @@ pub(super) enum Role {
 
 pub(super) struct Task {
     pub role: Role,
-    code: Option<Code>,
-    has_begun: bool,
+    pub code: Option<Code>,
+    pub has_begun: bool,
     outcome: Option<Outcome>,
     waker: Arc<TaskWaker>,
     /// Its promises that have no outcome yet.
     pub members: BTreeSet<Id>,
     pub cancellation: Option<Failure>,
-    /// No call has returned that cancellation yet, so the next one must.
-    pub is_interrupted: bool,
+    /// How many promises it awaited at that cancellation, less those that it has dropped.
+    pub branches: usize,
 }
 
 struct TaskWaker {
@@ -87,7 +91,9 @@ impl Wake for TaskWaker {
             one.number == self.run && Arc::as_ptr(&one.session) == self.session.as_ptr()
         };
         if let Some(execution) = current().filter(is_own) {
-            if !self.is_queued.swap(true, Relaxed) {
+            if execution.is_in_users_code() {
+                execution.woken.borrow_mut().insert(self.task);
+            } else if !self.is_queued.swap(true, Relaxed) {
                 execution.ready.borrow_mut().push_back(self.task);
             }
         } else if let Some(session) = self.session.upgrade() {
@@ -106,16 +112,8 @@ impl Execution {
         let waker = Arc::new(TaskWaker { session, run: self.number, task: id, is_queued: true.into() });
         let (code, members) = (Some(code), BTreeSet::new());
         let has_begun = matches!(role, Role::Shield | Role::Group);
-        let task = Task {
-            role,
-            code,
-            has_begun,
-            outcome: None,
-            waker,
-            members,
-            cancellation: None,
-            is_interrupted: false,
-        };
+        let task =
+            Task { role, code, has_begun, outcome: None, waker, members, cancellation: None, branches: 0 };
         state.tasks.insert(id, task);
         state.pass_interruption(id);
         drop(state);
@@ -135,7 +133,10 @@ impl Execution {
         loop {
             self.run_ready();
             if self.must_stop()
-                || !(self.handle_given_back() || self.try_conditions() || self.state().end_a_task())
+                || !(self.handle_given_back()
+                    || self.try_conditions()
+                    || self.state().end_a_task()
+                    || self.drop_a_stuck_task())
             {
                 return;
             }
@@ -144,6 +145,9 @@ impl Execution {
 
     fn run_ready(&self) {
         while !self.must_stop() {
+            for id in self.woken.take() {
+                self.state().tasks.get(&id).inspect(|task| task.waker.wake_by_ref());
+            }
             let Some(id) = self.ready.borrow_mut().pop_front() else { return };
             self.run_task(id);
         }
@@ -158,6 +162,14 @@ impl Execution {
             self.run_ready();
             (last, self.state().granted) = (id, None);
         }
+        true
+    }
+
+    /// Ends a cancelled task that no operation can tell of that, and reports whether there was one.
+    fn drop_a_stuck_task(&self) -> bool {
+        let Some(id) = self.state().find_stuck_task() else { return false };
+        self.state().task(id).has_begun = false; // It then ends like a task that has never begun.
+        self.run_task(id);
         true
     }
 
@@ -215,7 +227,7 @@ impl State {
         self.tasks.get_mut(&id).expect("a task stays while it runs or has members")
     }
 
-    fn add_promise(&mut self, kind: &'static str, owner: Option<Id>, site: Site) -> Id {
+    pub fn add_promise(&mut self, kind: &'static str, owner: Option<Id>, site: Site) -> Id {
         self.counter += 1;
         let promise = Promise {
             site,
@@ -225,7 +237,8 @@ impl State {
             command: None,
             outcome: None,
             waker: None,
-            is_cancelled: false,
+            cancelled_at: None,
+            is_abandoned: false,
             is_detached: false,
             signal: None,
             signal_number: None,
@@ -235,7 +248,7 @@ impl State {
         self.counter
     }
 
-    fn set_owner(&mut self, id: Id, owner: Option<Id>) {
+    pub fn set_owner(&mut self, id: Id, owner: Option<Id>) {
         if let Some(earlier) = replace(&mut self.promise(id).owner, owner) {
             self.task(earlier).members.remove(&id);
         }
@@ -249,9 +262,28 @@ impl State {
         successors(Some(id), |id| self.promises[id].owner)
     }
 
+    /// Gives a pending promise to the task that polls it, or a shared one to the task above all its readers.
+    pub fn adopt(&mut self, id: Id, actor: Id, is_shared: bool) {
+        let promise = &self.promises[&id];
+        if promise.outcome.is_none()
+            && promise.owner != Some(actor)
+            && self.lineage(actor).all(|above| above != id)
+        {
+            let owner =
+                self.lineage(actor).find(|&task| !is_shared || self.lineage(id).any(|above| above == task));
+            self.set_owner(id, Some(owner.unwrap_or(MAIN)));
+        }
+    }
+
+    /// Reports whether an outcome can be ready without a grant, because no other could be ready too.
+    pub fn is_oldest(&self, order: u64) -> bool {
+        self.untaken.first() == Some(&order) && self.granted.is_none_or(|id| !self.promises.contains_key(&id))
+    }
+
     fn grant(&mut self, id: Id) {
-        self.granted = Some(id);
+        self.granted = None;
         if let Some(waker) = self.promises.get(&id).and_then(|promise| promise.waker.as_ref()) {
+            self.granted = Some(id);
             waker.wake_by_ref();
         }
     }
@@ -260,6 +292,7 @@ impl State {
         self.set_owner(id, None);
         self.conditions.remove(&id);
         self.counter += 1;
+        self.untaken.insert(self.counter);
         let (order, promise) = (self.counter, self.promise(id));
         promise.outcome = Some((order, outcome));
         if promise.is_detached {
@@ -269,10 +302,16 @@ impl State {
         }
     }
 
+    pub fn remove(&mut self, id: Id) -> Option<Promise> {
+        let promise = self.promises.remove(&id)?;
+        self.untaken.remove(&promise.outcome.as_ref()?.0);
+        Some(promise)
+    }
+
     /// Removes a promise whose outcome the code will not take.
-    fn discard(&mut self, id: Id) {
+    pub fn discard(&mut self, id: Id) {
         if let Some(Promise { outcome: Some((_, Err(error))), kind, site, signal: None, .. }) =
-            self.promises.remove(&id)
+            self.remove(id)
             && !error.is_cancelled()
         {
             self.warnings
@@ -292,7 +331,7 @@ impl State {
     }
 
     /// Yields the members of a task, and theirs. It does not look into shields.
-    fn below(&self, id: Id) -> impl Iterator<Item = Id> {
+    pub fn below(&self, id: Id) -> impl Iterator<Item = Id> {
         let members = |id| self.tasks.get(&id).map(|task| task.members.iter().copied()).unwrap_or_default();
         let mut left = vec![members(id)];
         std::iter::from_fn(move || {
@@ -307,45 +346,8 @@ impl State {
         })
     }
 
-    fn is_shield(&self, id: Id) -> bool {
+    pub fn is_shield(&self, id: Id) -> bool {
         self.tasks.get(&id).is_some_and(|task| task.role == Role::Shield)
-    }
-
-    /// Cancels a pending promise and all below it, in the order of their calls.
-    pub fn cancel_tree(&mut self, id: Id, reason: &str) {
-        let text = if id == MAIN { "the run was cancelled" } else { "the call was cancelled" };
-        self.cancel_with(
-            id,
-            &Failure::new(kind::CANCELLED, if reason.is_empty() { text } else { reason }),
-            reason,
-        );
-    }
-
-    fn cancel_with(&mut self, id: Id, cancellation: &Failure, reason: &str) {
-        for id in self.below(id).chain([id]).filter(|&id| !self.is_shield(id)).collect::<BTreeSet<_>>() {
-            self.promise(id).is_cancelled = true;
-            if let Some(task) = self.tasks.get_mut(&id) {
-                (task.cancellation, task.is_interrupted) = (Some(cancellation.clone()), true);
-            } else {
-                self.withdraw(id, reason);
-                self.settle(id, Err(cancellation.clone()));
-            }
-        }
-    }
-
-    fn can_cancel(&self, id: Id) -> bool {
-        self.promises.get(&id).is_some_and(|one| one.outcome.is_none() && !one.is_cancelled)
-            && !self.is_shield(id)
-    }
-
-    /// Cancels a promise if its task has a cancellation that no call has returned yet.
-    fn pass_interruption(&mut self, id: Id) {
-        let owner = self.promises[&id].owner.map(|owner| &self.tasks[&owner]);
-        if let Some(Task { is_interrupted: true, cancellation: Some(cancellation), .. }) = owner
-            && self.can_cancel(id)
-        {
-            self.cancel_with(id, &cancellation.clone(), "");
-        }
     }
 
     /// Reports whether no task below this one is a shield, or cleans up after its cancellation.
@@ -379,6 +381,7 @@ impl State {
             self.set_owner(member, Some(heir));
         }
         self.tasks.remove(&id);
+        self.interrupted.remove(&id);
         self.messages.running.remove(&id);
         self.settle(id, outcome);
     }
@@ -386,164 +389,7 @@ impl State {
     pub fn has_returned(&self) -> bool {
         self.current != Some(MAIN) && self.tasks[&MAIN].code.is_none()
     }
-}
 
-/// The untyped part of each future that the context returns. Dropping it cancels its promise.
-pub(super) struct Handle {
-    pub execution: Rc<Execution>,
-    pub site: Site,
-    /// Without a promise, as in a run that is held, the future never ends.
-    id: Option<Id>,
-    /// Dropping the handle leaves the promise alone.
-    pub is_detached: bool,
-}
-
-impl Handle {
-    /// Adds a promise, and lets a function begin it unless a cancellation fails it at once.
-    pub fn new(
-        execution: Rc<Execution>,
-        kind: &'static str,
-        site: Site,
-        begin: impl FnOnce(&mut State, Id),
-    ) -> Self {
-        let mut state = execution.state();
-        let id = state.actor(site).map(|owner| state.add_promise(kind, Some(owner), site));
-        if let Some(id) = id {
-            state.pass_interruption(id);
-            if state.can_cancel(id) {
-                begin(&mut state, id);
-            }
-        }
-        drop(state);
-        Self { execution, site, id, is_detached: false }
-    }
-
-    pub fn of_task(execution: Rc<Execution>, role: Role, code: Code, site: Site) -> Self {
-        let owner = execution.state().actor(site);
-        let id = owner.map(|owner| execution.spawn(role, Some(owner), code, site));
-        Self { execution, site, id, is_detached: role == Role::Shield }
-    }
-
-    /// Calls a function with the promise, if it still exists and the code may change it.
-    fn act<T>(&self, action: impl FnOnce(&mut State, Id, Id) -> T) -> Option<T> {
-        let mut state = self.execution.state();
-        let id = self.id.filter(|id| state.promises.contains_key(id))?;
-        let actor = state.actor(self.site)?;
-        Some(action(&mut state, id, actor))
-    }
-
-    /// Adds an option to the command, which the host gets only at the end of the turn.
-    pub fn amend(&self, name: &'static str, value: Field) {
-        self.act(|state, id, _| match state.promises[&id].command {
-            Some((turn, index)) if turn == state.turns => state.commands[index].set(name.into(), value),
-            Some(_) => state.refuse(
-                "a change to the options of an operation that began before an earlier await,",
-                self.site,
-            ),
-            None => {}
-        });
-    }
-
-    /// Returns the host's ID of the operation, or the error that has kept it from beginning.
-    pub fn operation(&self) -> Result<u64, Failure> {
-        match self.id.and_then(|id| {
-            self.execution.state().promises.get(&id).map(|one| (one.operation, one.outcome.clone()))
-        }) {
-            Some((0, Some((_, Err(error))))) => Err(error),
-            other => Ok(other.map_or(0, |(operation, _)| operation)),
-        }
-    }
-
-    pub fn is_finished(&self) -> bool {
-        self.id.is_some_and(|id| {
-            self.execution.state().promises.get(&id).is_none_or(|one| one.outcome.is_some())
-        })
-    }
-
-    pub fn cancel(&self) {
-        self.act(
-            |state, id, _| if state.can_cancel(id) { state.cancel_tree(id, "") } else { state.give_back(id) },
-        );
-    }
-
-    pub fn poll(&self, cx: &Context) -> Poll<Outcome> {
-        if !current().is_some_and(|one| Rc::ptr_eq(&one, &self.execution)) {
-            panic!("the future of {} belongs to another run", self.site);
-        }
-        let outcome = self.act(|state, id, actor| {
-            let promise = state.promise(id);
-            promise.waker = Some(cx.waker().clone());
-            if promise.outcome.is_none()
-                && promise.owner != Some(actor)
-                && state.lineage(actor).all(|above| above != id)
-            {
-                state.set_owner(id, Some(actor));
-            }
-            state.pass_interruption(id);
-            let (order, _) = *state.promise(id).outcome.as_ref()?;
-            if state.granted != Some(id) {
-                state.due.insert(order, id);
-                return None;
-            }
-            let promise = state.promises.remove(&id)?;
-            let (_, outcome) = promise.outcome?;
-            if promise.is_cancelled && outcome.as_ref().is_err_and(Failure::is_cancelled) {
-                state.task(actor).is_interrupted = false;
-            }
-            Some(outcome)
-        });
-        if outcome.is_none() {
-            self.execution
-                .refuse("an await of a future that has already returned its outcome, and began", self.site);
-        }
-        outcome.flatten().map_or(Poll::Pending, Poll::Ready)
-    }
-
-    /// Reports whether a condition may test its predicate now. Otherwise it may ask for that.
-    pub fn take_grant(&self, asks: bool) -> bool {
-        let is_granted = self.act(|state, id, _| {
-            let is_granted = state.granted.take_if(|granted| *granted == id).is_some();
-            if asks && !is_granted {
-                state.due.insert(id, id);
-            }
-            is_granted
-        });
-        is_granted == Some(true)
-    }
-
-    /// Cancels the promise unless it is detached, and gives up its outcome.
-    pub fn release(&self) {
-        self.act(|state, id, _| {
-            let Promise { kind, site, is_cancelled, .. } = state.promises[&id];
-            let goes_on = self.is_detached || kind == "child" && state.next.is_some();
-            let has_effects = !matches!(kind, "sleep" | "wait" | "condition" | "child_started");
-            if has_effects && !goes_on && !is_cancelled && state.promise(id).waker.is_none() {
-                state.warnings.push(format!(
-                    "the {kind} of {site} was never awaited. It began at its call, and dropping it cancels what \
-                     is left of it; await it, or call `detach` or `cancel`"
-                ));
-            }
-            let promise = state.promise(id);
-            promise.waker = None;
-            if promise.outcome.is_some() {
-                state.give_back(id);
-                return state.discard(id);
-            }
-            promise.is_detached = true;
-            if !goes_on && state.can_cancel(id) {
-                state.cancel_tree(id, "");
-            }
-        });
-    }
-}
-
-impl Drop for Handle {
-    fn drop(&mut self) {
-        self.release();
-    }
-}
-
-impl State {
     /// Gives the command of an operation, and returns the host's ID for it.
     pub fn begin(&mut self, id: Id, command: Fields) -> u64 {
         self.last_operation += 1;
@@ -551,6 +397,7 @@ impl State {
         let promise = self.promise(id);
         (promise.operation, promise.command) = (operation, Some(place));
         let site = promise.site;
+        self.warn_of_branches(id);
         self.operations.insert(operation, id);
         self.give(command.id(operation), site);
         operation
