@@ -6,6 +6,7 @@
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
+	test-rust test-rust-slow rust-lint rust-conformance rust-tests rust-feature-tests rust-modes rust-checks \
 	test-go-slow go-vet go-lint go-race go-checks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
@@ -381,6 +382,44 @@ build/jdk-%/bin/java:
 	@echo "environment: Java $*"
 	@micromamba create --quiet --yes --prefix "$(CURDIR)/build/jdk-$*" --channel conda-forge openjdk=$*
 
+RUST_HOST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee"
+# Cargo warns of a job server that make does not pass on.
+IN_RUST := cd rust && MAKEFLAGS= $(RUST_HOST)
+RUST_CHECK := $(RUST_HOST) $(BIN)/python -m conformance check
+RUST_INTERPRETER := rust/target/debug/examples/conformance
+# The feature rustls differs from native-tls only within reqwest, and compiles minutes of C.
+RUST_FEATURES := --features native-tls,opentelemetry
+
+test-rust: $(DEV) ## lint and test the Rust SDK against the real host, with the conformance scenarios; needs Rust 1.95
+	@$(IN_RUST) cargo fmt --check
+	@$(IN_RUST) cargo test -q --locked --no-run
+	@$(MAKE) --no-print-directory -j 3 rust-tests rust-conformance rust-lint
+
+rust-tests:
+	@$(IN_RUST) cargo test -q --locked -- --test-threads 4
+
+rust-conformance:
+	@$(RUST_CHECK) --mode standalone -- $(RUST_INTERPRETER)
+
+rust-lint:
+	@$(IN_RUST) cargo clippy -q --locked --all-targets -- -D warnings
+	@$(BIN)/python -m pytest -q tests/rust/quick_checks.py
+
+test-rust-slow: $(DEV) ## test the Rust SDK's features, and its conformance in the other modes and on generated programs; also needs OpenSSL
+	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --no-run
+	@$(MAKE) --no-print-directory -j 3 rust-feature-tests rust-modes rust-checks
+
+rust-feature-tests:
+	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: traces:: frozen
+
+rust-modes:
+	@$(RUST_CHECK) --mode server --mode group -- $(RUST_INTERPRETER)
+	@$(RUST_CHECK) --seeds 0:20 -- $(RUST_INTERPRETER)
+
+rust-checks:
+	@$(IN_RUST) cargo clippy -q --locked --all-targets $(RUST_FEATURES) -- -D warnings
+	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py
+
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
 
@@ -427,7 +466,7 @@ clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
-	rm -rf java/target
+	rm -rf java/target rust/target
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml

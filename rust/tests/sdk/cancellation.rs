@@ -1,0 +1,254 @@
+//! Cancellation, cleanup and shields.
+
+use crate::support::*;
+
+cases!(
+    an_error_in_a_map_waits_for_cleanup_and_begins_no_item,
+    a_cancelled_map_begins_no_item_even_if_its_function_ignores_errors,
+    a_cancellation_reaches_tasks_that_wait_for_a_limiter,
+    a_cancelled_task_that_has_not_begun_never_does,
+    a_task_keeps_a_result_that_precedes_its_cancellation,
+    a_drop_does_not_cancel_a_task_again_and_the_run_waits_for_it,
+    a_race_waits_for_the_cleanup_of_its_losers,
+    all_waits_for_subtasks_and_reports_a_failed_cleanup,
+    a_cancellation_and_the_failure_of_a_shield_do_not_hide_each_other,
+    a_dropped_shield_ends_and_a_cancellation_meanwhile_ends_the_chain,
+    a_run_waits_for_the_cleanup_of_a_handlers_task,
+    a_cancellation_stays_one_within_other_error_types,
+    an_ignored_cancellation_is_logged,
+    a_cancellation_ends_code_that_waits_for_no_operation,
+    a_task_that_waits_for_the_lock_of_another_can_still_clean_up,
+    only_the_close_policy_applies_to_an_abandoned_child,
+    an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run,
+    a_step_whose_branch_has_missed_the_cancellation_is_logged
+);
+
+/// Waits for a day, and then leaves the marks `a` and `b` whatever has happened.
+async fn tidy(ctx: Ctx) -> Result<()> {
+    hours(ctx, 24).await.and(mark(ctx, "a").await).and(mark(ctx, "b").await)
+}
+
+/// Cancels a script at its first wait, and returns the kind of the innermost error with the marks.
+async fn cancelled(engine: &TestEngine, script: Script) -> String {
+    let run = start(engine, script).await.unwrap();
+    run.cancel("").await.unwrap();
+    let error = run.result().await.unwrap_err();
+    format!("{}: {}", error.chain().last().unwrap().kind(), marks(&run).await)
+}
+
+async fn an_error_in_a_map_waits_for_cleanup_and_begins_no_item(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let work = ctx.map(0..3, 2, async move |item| if item == 1 { sold_out() } else { tidy(ctx).await });
+        work.await.and(mark(ctx, "after").await)?
+    });
+    let run = start(engine, script).await?;
+    assert_is(run.result().await, &["SoldOut"]);
+    assert_eq!(marks(&run).await, "a b after");
+    Ok(())
+}
+
+async fn a_cancelled_map_begins_no_item_even_if_its_function_ignores_errors(
+    engine: &TestEngine,
+) -> Result<()> {
+    let script = script!(|ctx| {
+        let work = ctx.map(0..2, 1, async move |_| Ok(tidy(ctx).await.is_ok()));
+        work.await.and(mark(ctx, "undo").await)?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: a b undo");
+    Ok(())
+}
+
+async fn a_cancellation_reaches_tasks_that_wait_for_a_limiter(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let limiter = tokio::sync::Semaphore::new(1);
+        let mail = async move |name| {
+            let _permit = limiter.acquire().await?;
+            mark(ctx, name).await?;
+            hours(ctx, 1).await
+        };
+        ctx.map(["first", "second"], 2, mail).await?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: first");
+    Ok(())
+}
+
+async fn a_cancelled_task_that_has_not_begun_never_does(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let task = ctx.spawn(async { sold_out::<()>() });
+        task.cancel();
+        task.await.unwrap_err().is_cancelled()
+    });
+    assert_eq!(result_of(engine, script).await?, true);
+    Ok(())
+}
+
+async fn a_task_keeps_a_result_that_precedes_its_cancellation(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        let task = ctx.spawn(async move {
+            let charge = ctx.step("charge", echo, &5);
+            receiver.await?;
+            Ok((charge.await?, mark(ctx, "next").await.is_ok(), mark(ctx, "undo").await.is_ok()))
+        });
+        hours(ctx, 1).await?;
+        task.cancel();
+        sender.send(()).unwrap();
+        task.await?
+    });
+    assert_eq!(result_of(engine, script).await?, json!([5, false, true]));
+    Ok(())
+}
+
+async fn a_drop_does_not_cancel_a_task_again_and_the_run_waits_for_it(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let _task = ctx.spawn(tidy(ctx));
+        mark(ctx, "first").await?; // The task then waits first, and is cleaning up at the drop.
+        hours(ctx, 1).await?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: first a b");
+    Ok(())
+}
+
+async fn a_race_waits_for_the_cleanup_of_its_losers(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let race = ctx.race([ctx.spawn(tidy(ctx)), ctx.spawn(hours(ctx, 1))]);
+        race.await.and(mark(ctx, "after").await)?
+    });
+    assert_eq!(cancelled(engine, script.clone()).await, "WorkflowCancelled: a b after");
+    let run = start(engine, script).await?;
+    run.result().await?;
+    assert_eq!(marks(&run).await, "a b after");
+    Ok(())
+}
+
+async fn all_waits_for_subtasks_and_reports_a_failed_cleanup(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let task = ctx.spawn(async move {
+            ctx.spawn(tidy(ctx)).detach();
+            hours(ctx, 1).await.or(sold_out())
+        });
+        let outcome = ctx.all([ctx.spawn(hours(ctx, 1)), task]).await;
+        ctx.shield(move || mark(ctx, "after")).await.and(outcome)?
+    });
+    assert_eq!(cancelled(engine, script).await, "SoldOut: a b after");
+    Ok(())
+}
+
+async fn a_cancellation_and_the_failure_of_a_shield_do_not_hide_each_other(
+    engine: &TestEngine,
+) -> Result<()> {
+    let script = script!(|ctx| {
+        let declined = ctx.shield(async move || hours(ctx, 1).await.and(sold_out::<()>())).await;
+        assert!(declined.unwrap_err().is("SoldOut") && ctx.is_cancelled());
+        mark(ctx, "second card").await?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: ");
+    Ok(())
+}
+
+async fn a_dropped_shield_ends_and_a_cancellation_meanwhile_ends_the_chain(
+    engine: &TestEngine,
+) -> Result<()> {
+    let script = script!(|ctx, round| {
+        if round == 0 {
+            drop(ctx.shield(move || tidy(ctx)));
+            ctx.continue_as_new(SCRIPT, &1).await?;
+        }
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: a b");
+    Ok(())
+}
+
+async fn a_run_waits_for_the_cleanup_of_a_handlers_task(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let (sender, mut tasks) = tokio::sync::mpsc::unbounded_channel();
+        ctx.on_signal(POKE, async move |_| Ok(sender.send(ctx.spawn(tidy(ctx)))?));
+        hours(ctx, 1).await?;
+        tasks.try_recv()?.cancel();
+    });
+    let run = start(engine, script).with_signal(POKE, &1).await?;
+    run.result().await?;
+    assert_eq!(marks(&run).await, "a b");
+    Ok(())
+}
+
+async fn a_cancellation_stays_one_within_other_error_types(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        hours(ctx, 1).await.map_err(|error| anyhow::Error::new(Failure::from(error)).context("waiting"))?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: ");
+    Ok(())
+}
+
+async fn an_ignored_cancellation_is_logged(engine: &TestEngine) -> Result<()> {
+    let run = start(engine, script!(|ctx| _ = hours(ctx, 1).await)).await?;
+    run.cancel("").await?;
+    run.result().await?;
+    assert_eq!(logged(&run, "has got a cancellation"), 1);
+    Ok(())
+}
+
+async fn a_cancellation_ends_code_that_waits_for_no_operation(engine: &TestEngine) -> Result<()> {
+    assert_eq!(cancelled(engine, script!(|_| pending::<()>().await)).await, "WorkflowCancelled: ");
+    let script = script!(|ctx| ctx.race([ctx.spawn(pending()), ctx.spawn(hours(ctx, 1))]).await.is_ok());
+    assert_eq!(result_of(engine, script).await?, true);
+    let script = script!(|ctx| {
+        let outcome = select! { biased; error = ctx.cancelled() => Err(error), () = pending() => Ok(()) };
+        outcome.and(mark(ctx, "undo").await)?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: undo");
+    Ok(())
+}
+
+async fn a_task_that_waits_for_the_lock_of_another_can_still_clean_up(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let mutex = tokio::sync::Mutex::new(());
+        ctx.map(0..2, 2, async move |_| (mutex.lock().await, tidy(ctx).await).1).await?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: a b a b");
+    Ok(())
+}
+
+async fn only_the_close_policy_applies_to_an_abandoned_child(engine: &TestEngine) -> Result<()> {
+    deploy("orphan", script!(|ctx| hours(ctx, 5).await?));
+    let script = script!(|ctx| {
+        let [_held, dropped] =
+            ["orphan", "orphan+2"].map(|id| ctx.child(SCRIPT, id, &0).close_policy(ClosePolicy::Abandon));
+        drop(dropped);
+        hours(ctx, 1).await?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: ");
+    for id in ["orphan", "orphan+2"] {
+        assert_eq!(engine.get(SCRIPT, id).result().await?, Value::Null);
+    }
+    Ok(())
+}
+
+async fn an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run(
+    engine: &TestEngine,
+) -> Result<()> {
+    let script = script!(|ctx| {
+        let task = ctx.spawn(hours(ctx, 1));
+        task.cancel();
+        ctx.shield(move || hours(ctx, 1)).await?;
+        _ = task.await;
+        mark(ctx, "ship").await?
+    });
+    assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: ");
+    Ok(())
+}
+
+async fn a_step_whose_branch_has_missed_the_cancellation_is_logged(engine: &TestEngine) -> Result<()> {
+    let joined =
+        script!(|ctx| join!(ctx.shield(move || hours(ctx, 1)).then(|_| mark(ctx, "ship")), hours(ctx, 2)).1?);
+    let raced = script!(
+        |ctx| select! { a = hours(ctx, 1) => a, b = hours(ctx, 2) => b }.and(mark(ctx, "undo").await)?
+    );
+    for (script, warnings) in [(joined as Script, 1), (raced, 0)] {
+        let run = start(engine, script).await?;
+        run.cancel("").await?;
+        assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
+        assert_eq!(logged(&run, "may have missed"), warnings);
+    }
+    Ok(())
+}

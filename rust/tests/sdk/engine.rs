@@ -1,0 +1,155 @@
+//! The life of an engine and its host.
+
+use crate::support::*;
+use futures_util::future::try_join_all;
+use std::os::unix::process::ExitStatusExt;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn evicted_runs_and_a_closed_engine_leave_nothing_behind() -> Result<()> {
+    const CHAIN: Workflow<i64, i64> = Workflow::new("chain");
+    const LARGE: Workflow<String, String> = Workflow::new("large");
+    let witness = Arc::new(());
+    let weak = Arc::downgrade(&witness);
+    let chain = CHAIN.define(async move |ctx: Ctx<Arc<()>>, mut number| {
+        for _ in 0..3 {
+            number = ctx.step("add", async |_, number| Ok(number + 1), &number).await?;
+        }
+        let (in_task, in_handler) = (weak.upgrade(), weak.upgrade());
+        let task = ctx.spawn(ctx.condition(move || in_task.is_none()));
+        ctx.on_query(Query::new("cycle"), move |()| Ok(task.is_finished() && in_handler.is_some()));
+        Ok(number + ctx.wait_for(POKE).await?)
+    });
+    let large = LARGE.define(async |ctx, text| ctx.step("echo", async |_, text| Ok(text), &text).await);
+    let config = Config::with_state(witness.clone()).dir(":memory:").loaded_max(5);
+    let engine = Engine::open(config.workflow(chain).workflow(large)).await?;
+    let runs =
+        try_join_all((0..50).map(|number| engine.start(CHAIN, &new_id(), &number).into_future())).await?;
+    eventually(async || runs[49].journal().await.unwrap().len() == 4 && Arc::strong_count(&witness) <= 12)
+        .await;
+    for (run, number) in runs.into_iter().zip(0..) {
+        run.signal(POKE, &1).await?;
+        assert_eq!(run.result().await?, number + 4);
+    }
+
+    let text = "x".repeat(200_000); // These fill both pipes.
+    let echoes =
+        try_join_all((0..4).map(async |_| engine.start(LARGE, &new_id(), &text).await?.result().await));
+    assert!(echoes.await? == [&*text; 4]);
+    engine.close().await?;
+    assert_is(engine.count("").await, &[kind::ENGINE_STOPPED]);
+    drop(engine);
+    eventually(async || Arc::strong_count(&witness) == 1).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn steps_survive_a_close_and_the_death_of_the_host() -> Result<()> {
+    static RUNNING: AtomicU32 = AtomicU32::new(0);
+    static LIFE: AtomicU32 = AtomicU32::new(1);
+    static CLOSING: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(0);
+    static FIRST: std::sync::OnceLock<Client> = std::sync::OnceLock::new();
+    async fn work(step: Step, name: String) -> Result<String> {
+        RUNNING.fetch_add(1, SeqCst);
+        let (life, _guard) = (LIFE.load(SeqCst), OnDrop(|| _ = RUNNING.fetch_sub(1, SeqCst)));
+        match (&*name, life) {
+            ("drains", 1) => _ = CLOSING.acquire().await,
+            ("breaks", 1) => _ = CLOSING.acquire().await?,
+            ("intercepts", 1) => _ = step.intercept_stop().await,
+            ("calls", 1) => while FIRST.get().unwrap().count("").await.is_ok() {},
+            ("resumes", 1) => {
+                while step.leave_if_closing().is_ok() {
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+                CLOSING.close();
+                step.heartbeat(&10)?;
+            }
+            (_, 3) => {}
+            _ => pending().await,
+        }
+        Ok(format!("{name}{}", life + step.last_heartbeat()?.unwrap_or(0)))
+    }
+    let dir = TempDir::new();
+    let open = || Engine::open(config().dir(&dir.0).setting("drain", "2s"));
+    let engine = open().await?;
+    FIRST.set(engine.client()).unwrap();
+    let names = ["drains", "breaks", "intercepts", "calls", "resumes", "stops"];
+    let script =
+        script!(|ctx| try_join_all(names.map(|name| ctx.step(name, work, &name.into()))).await?.join(" "));
+    let run = start(&engine, script).await?;
+    eventually(async || RUNNING.load(SeqCst) == 6).await;
+    engine.close().await?;
+    assert_eq!(RUNNING.load(SeqCst), 0);
+
+    LIFE.store(2, SeqCst);
+    let engine = open().await?;
+    eventually(async || RUNNING.load(SeqCst) == 5).await;
+    succeed(shell(&format!("kill -KILL {}", engine.host_pid())));
+    assert_is(engine.get(SCRIPT, run.id()).result().await, &[kind::ENGINE_STOPPED]);
+    assert_is(engine.ended().await, &[kind::ENGINE_STOPPED]);
+    assert_eq!(RUNNING.load(SeqCst), 0);
+
+    LIFE.store(3, SeqCst);
+    let engine = open().await?;
+    let run = engine.get(SCRIPT, run.id());
+    assert_eq!(run.result().await?, "drains1 breaks3 intercepts3 calls3 resumes13 stops3");
+    drop(engine);
+    assert_has(run.result().await.unwrap_err(), &["was dropped"]);
+    Ok(())
+}
+
+#[test]
+fn an_engine_stops_when_its_runtime_has_shut_down() -> Result<()> {
+    let engine = tokio::runtime::Runtime::new()?.block_on(Engine::open(config()))?;
+    let outcome =
+        tokio::runtime::Runtime::new()?.block_on(result_of(&engine, script!(|ctx| mark(ctx, "a").await?)));
+    assert_has(outcome.unwrap_err(), &["runtime"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_program_finds_the_bundle_and_a_signal_ends_both() -> Result<()> {
+    if let Ok(dir) = std::env::var("CHILD_DIR") {
+        assert_has(Engine::open(config().dir(dir)).await.unwrap_err(), &["FUSEE_ENCRYPTION_KEY_FILE"]);
+        let _engine = Engine::open(config()).await?;
+        succeed(shell("kill -TERM $PPID"));
+        return pending().await;
+    }
+    let (dir, host, program) = (TempDir::new(), fusee(&[]), std::env::current_exe()?);
+    std::fs::write(dir.path("launcher"), format!("#!/bin/sh\n{host:?} host\n: > {:?}\n", dir.path("ended")))?;
+    // Another process makes the copies, because this one's forks would keep them open for writing.
+    succeed(shell(&format!(
+        "cd {:?}; mkdir -p fusee/bin; install launcher fusee/bin/fusee; cp {program:?} program",
+        dir.0
+    )));
+    let mut child = Command::new(dir.path("program"));
+    child
+        .env_remove("FUSEE_COMMAND")
+        .env("CHILD_DIR", dir.path("data"))
+        .env("FUSEE_ENCRYPTION_KEY_FILE", "keys");
+    assert_eq!(child.arg("finds_the_bundle").output()?.status.signal(), Some(15));
+    eventually(async || std::fs::exists(dir.path("ended")).unwrap()).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn open_says_what_is_wrong() {
+    let older = r#"echo '{"type":"hello","protocol":1,"version":"0.3.0"}'; read line"#;
+    for (text, config) in [
+        ("make bundle", config().command(Command::new(TempDir::new().path("fusee")))),
+        ("of Fusee 0.3.0", config().command(shell(older))),
+        ("exit status: 3", config().command(shell("exit 3"))),
+        ("cannot read", config().command(shell("echo usage; read line"))),
+        ("no_such_setting", config().setting("no_such_setting", 1)),
+    ] {
+        assert_has(Engine::open(config).await.unwrap_err(), &[text]);
+    }
+}
+
+#[tokio::test]
+#[ignore = "it takes 30 seconds, so only `make test-rust-slow` runs it"]
+async fn close_kills_a_frozen_host() -> Result<()> {
+    let engine = Engine::open(config()).await?;
+    succeed(shell(&format!("kill -STOP {}", engine.host_pid())));
+    assert_has(engine.close().await.unwrap_err(), &["has killed it"]);
+    Ok(())
+}

@@ -1,0 +1,21 @@
+//! The SDK's tests against the real host. They are one binary, because each further one costs a link.
+
+#[macro_use]
+mod support;
+
+mod cancellation;
+mod client;
+mod engine;
+mod errors;
+#[cfg(feature = "http")]
+mod http;
+#[rustfmt::skip]
+#[allow(dead_code)] // The manual has functions that it never calls.
+mod manual;
+mod messages;
+mod mistakes;
+mod modes;
+mod tasks;
+mod test_engine;
+mod traces;
+mod values;

@@ -1,0 +1,176 @@
+// The code of docs/rust.md, which `python -m tests.rust.records` copies here.
+
+use fusee::{Config, Ctx, Engine, Result, Step, Workflow};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+#[derive(Serialize, Deserialize)]
+struct Order {
+    item: String,
+    cents: i64,
+}
+
+const CHECKOUT: Workflow<Order, String> = Workflow::new("checkout");
+
+async fn checkout(ctx: Ctx, order: Order) -> Result<String> {
+    let payment = ctx.step("charge", charge, &order.cents).attempts(5).await?;
+    ctx.sleep("cool-off", Duration::from_secs(3)).await?;
+    Ok(format!("{} is paid by {payment}", order.item))
+}
+
+async fn charge(step: Step, cents: i64) -> Result<String> {
+    println!("charging {cents}");
+    Ok(format!("payment {}", step.key())) // Pass this key to the payment service.
+}
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let engine = Engine::open(Config::new().dir("data").workflow(CHECKOUT.define(checkout))).await?;
+    let order = Order { item: "tea".into(), cents: 990 };
+    let run = engine.start(CHECKOUT, "order-7", &order).request_id("first").await?;
+    println!("{}", run.result().await?);
+    Ok(engine.close().await?)
+}
+
+use fusee::options::{Limit, Retry};
+
+struct Shop {
+    table: String,
+}
+
+async fn import(ctx: Ctx<Shop>, rows: Vec<String>) -> Result<()> {
+    ctx.step("import", import_rows, &rows)
+        .retry(Retry::new(None).within(Duration::from_hours(24)))
+        .timeout(Duration::from_hours(1))
+        .heartbeat(Duration::from_mins(1))
+        .limit(Limit::new("imports", 4))
+        .await
+}
+
+async fn import_rows(step: Step<Shop>, rows: Vec<String>) -> Result<()> {
+    for (index, row) in rows.iter().enumerate().skip(step.last_heartbeat()?.unwrap_or(0)) {
+        step.leave_if_closing()?;
+        println!("{row} goes into {}", step.state().table);
+        step.heartbeat(&(index + 1))?;
+    }
+    Ok(())
+}
+
+use fusee::{Error, Failure, kind};
+
+fn declined(code: u32) -> Error {
+    Error::new("Declined", "the bank says no").with_data(&code)
+}
+
+fn explain(error: &Failure) -> Result<String> {
+    Ok(match error.data::<u32>("Declined")? {
+        Some(code) => format!("the bank says {code}"),
+        None if error.is(kind::STEP_TIMEOUT) => "the outcome is unknown".into(),
+        None => error.to_string(),
+    })
+}
+
+use fusee::Signal;
+
+const ABORT: Signal<()> = Signal::new("abort");
+
+async fn charge_all(ctx: Ctx, amounts: Vec<i64>) -> Result<Vec<String>> {
+    let work = ctx.map(amounts, 10, async move |cents| ctx.step("charge", charge, &cents).await);
+    tokio::select! {
+        payments = work => payments,
+        abort = ctx.wait_for(ABORT) => abort.map(|()| Vec::new()),
+    }
+}
+
+async fn reserve(ctx: Ctx, cents: i64) -> Result<String> {
+    let payment = ctx.shield(move || ctx.step("charge", charge, &cents)).await?;
+    if let Err(error) = ctx.sleep("hold", Duration::from_hours(24)).await {
+        ctx.shield(move || ctx.step("refund", charge, &-cents).attempts(10)).await?;
+        return Err(error);
+    }
+    Ok(payment)
+}
+
+use fusee::{Client, Query, Stream, Update};
+use std::{cell::Cell, rc::Rc};
+
+const CART: Workflow<i64, i64> = Workflow::new("cart");
+const ADD: Update<i64, i64> = Update::new("add");
+const TOTAL: Query<(), i64> = Query::new("total");
+const PAY: Signal<String> = Signal::new("pay");
+const NEWS: Stream<String> = Stream::new("news");
+
+async fn cart(ctx: Ctx, total: i64) -> Result<i64> {
+    let total = Rc::new(Cell::new(total));
+    let (shown, changed) = (total.clone(), total.clone());
+    ctx.on_query(TOTAL, move |()| Ok(shown.get()));
+    let validate = |cents: &i64| if *cents > 0 { Ok(()) } else { Err("the amount must be positive".into()) };
+    ctx.on_validated_update(ADD, validate, async move |cents| {
+        changed.set(changed.get() + cents);
+        Ok(changed.get())
+    });
+    let Some(card) = ctx.wait_for(PAY).timeout(Duration::from_hours(24)).await? else {
+        return ctx.continue_as_new(CART, &total.get()).await;
+    };
+    ctx.write(NEWS, &format!("paid with {card}"));
+    Ok(total.get())
+}
+
+async fn shop(client: &Client) -> Result<i64, Failure> {
+    let (run, _total) = client.start(CART, "cart-7", &0).with_update(ADD, &250).await?;
+    run.signal(PAY, &"visa".into()).id("pay-1").await?;
+    let mut news = run.read(NEWS, 0);
+    while let Some(entry) = news.next().await? {
+        println!("{:?}", entry.item); // None is a restart. Drop each earlier entry that it `voids`.
+    }
+    run.result().await
+}
+
+use fusee::{RemoteStep, StepWorker};
+
+const CHARGE: RemoteStep<i64, String> = RemoteStep::new("payments", "charge"); // ctx.remote(CHARGE, &990)
+
+async fn work() -> Result<(), Failure> {
+    let worker = StepWorker::new().url("http://127.0.0.1:7118").step(CHARGE, charge).slots(8);
+    worker.run(tokio::signal::ctrl_c()).await
+}
+
+use tokio::signal::unix::{SignalKind, signal};
+
+async fn serve(config: Config) -> Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let engine = Engine::open(config).await?; // Give engine.client() to your web handlers.
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = engine.ended() => {}
+    }
+    Ok(engine.close().await?)
+}
+
+use fusee::testing::{self, Faults};
+
+fn config() -> Config {
+    Config::new().workflow(CHECKOUT.define(checkout))
+}
+
+#[tokio::test]
+async fn a_declined_card_is_tried_five_times() {
+    testing::run(config(), async |engine| {
+        engine.stub("charge", async |_, _: i64| Err::<String, _>(declined(51)));
+        let run = engine.start(CHECKOUT, "order-7", &Order { item: "tea".into(), cents: 990 }).await?;
+        assert_eq!(explain(&run.result().await.unwrap_err())?, "the bank says 51");
+        assert_eq!(engine.calls::<i64>("charge").await, [990; 5]);
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn crashes_charge_once() {
+    testing::run_seeds(config(), Faults::default().crash(0.2), 0..10, async |engine| {
+        engine.start(CHECKOUT, "order-7", &Order { item: "tea".into(), cents: 990 }).await?.result().await?;
+        assert_eq!(engine.effects::<i64>("charge").await, [990]);
+        Ok(())
+    })
+    .await;
+}

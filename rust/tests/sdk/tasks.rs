@@ -1,0 +1,196 @@
+//! The order of tasks, the combinators of other crates, drops and evictions.
+
+use crate::support::*;
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+cases!(
+    a_map_keeps_its_limit_and_the_order_of_its_items,
+    select_takes_the_earliest_outcome_in_every_replay,
+    combinators_with_their_own_wakers_work,
+    a_condition_and_a_mutex_each_admit_one_branch,
+    what_the_code_forgets_is_logged,
+    an_eviction_performs_no_step_and_logs_nothing,
+    a_drop_cancels_a_child_unless_that_outlives_its_parent,
+    dropping_a_task_spares_the_children_that_a_drop_spares,
+    a_watch_wakes_tasks_in_their_order,
+    the_oldest_outcome_is_ready_before_a_later_branch,
+    a_shared_future_outlives_one_of_its_readers
+);
+
+async fn a_map_keeps_its_limit_and_the_order_of_its_items(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let running = Cell::new(0);
+        let work = ctx.map([5, 1, 3, 2], 2, async move |count| {
+            let others = running.replace(running.get() + 1);
+            hours(ctx, count).await?;
+            running.update(|all| all - 1);
+            Ok((count, others))
+        });
+        (work.await?, ctx.map([(); 0], 0, async |()| Ok(())).await?)
+    });
+    assert_eq!(result_of(engine, script).await?, json!([[[5, 0], [1, 1], [3, 1], [2, 1]], []]));
+    Ok(())
+}
+
+async fn select_takes_the_earliest_outcome_in_every_replay(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let [mut late, mut early, mut middle] = [3, 1, 2].map(|count| hours(ctx, count).fuse());
+        hours(ctx, 4).await?;
+        for _ in 0..3 {
+            let name =
+                select! { _ = &mut late => "late", _ = &mut early => "early", _ = &mut middle => "middle" };
+            mark(ctx, name).await?;
+        }
+        select! { _ = ctx.condition(|| true) => "older", _ = ctx.condition(|| true) => "newer" }
+    });
+    let run = start(engine, script).await?;
+    assert_eq!(run.result().await?, "older");
+    assert_eq!(marks(&run).await, "early middle late");
+    Ok(())
+}
+
+async fn combinators_with_their_own_wakers_work(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let turn = &Cell::new(0);
+        // From 31 futures on, `try_join_all` polls only those that were woken.
+        let all = try_join_all((0..32).rev().map(async |number| {
+            ctx.condition(|| turn.get() == number).await?;
+            ctx.step("next", echo, &(number + 1)).await.map(|next| turn.set(next))
+        }));
+        let timers = stream::iter([4, 1, 2]).map(async |count| hours(ctx, count).await.map(|()| count));
+        (all.await?.len(), timers.buffer_unordered(2).try_collect::<Vec<_>>().await?)
+    });
+    assert_eq!(result_of(engine, script).await?, json!([32, [1, 2, 4]]));
+    Ok(())
+}
+
+async fn a_condition_and_a_mutex_each_admit_one_branch(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let (is_busy, mutex) = (Cell::new(false), tokio::sync::Mutex::new(()));
+        let enter = async || {
+            let is_free = ctx.condition(|| !is_busy.get()).timeout(HOUR).await?;
+            is_busy.set(true);
+            Ok::<_, Error>(is_free)
+        };
+        let work = ctx.map(["a", "b"], 2, async move |name| {
+            let _guard = mutex.lock().await;
+            mark(ctx, name).await.and(mark(ctx, name).await)
+        });
+        work.await?;
+        tokio::try_join!(biased; enter(), enter())?
+    });
+    let run = start(engine, script).await?;
+    assert_eq!(run.result().await?, json!([true, false]));
+    assert_eq!(marks(&run).await, "a a b b");
+    Ok(())
+}
+
+async fn what_the_code_forgets_is_logged(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        drop(mark(ctx, "dropped"));
+        mark(ctx, "detached").detach();
+        fail_with(ctx, sold_out).detach();
+        ctx.spawn(hours(ctx, 9)).detach();
+        hours(ctx, 1).await?;
+    });
+    let run = start(engine, script).await?;
+    run.result().await?;
+    assert_eq!((&*marks(&run).await, engine.calls::<()>("dropped").await.len()), ("detached", 0));
+    assert_eq!(["never awaited", "sold out", "ends before its task"].map(|text| logged(&run, text)), [1; 3]);
+    Ok(())
+}
+
+async fn an_eviction_performs_no_step_and_logs_nothing(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let _undo = OnDrop(|| {
+            ctx.log(Level::Info, "leaving");
+            ctx.shield(move || mark(ctx, "undo")).detach();
+        });
+        ctx.log(Level::Info, "waiting");
+        hours(ctx, 1).await?;
+    });
+    let run = start(engine, script).await?;
+    engine.crash().await;
+    engine.skip(HOUR / 2).await;
+    assert_eq!(engine.calls::<()>("undo").await.len(), 0);
+    run.result().await?;
+    assert_eq!(
+        [engine.calls::<()>("undo").await.len(), logged(&run, "waiting"), logged(&run, "leaving")],
+        [1; 3]
+    );
+    Ok(())
+}
+
+async fn a_drop_cancels_a_child_unless_that_outlives_its_parent(engine: &TestEngine) -> Result<()> {
+    deploy("child", script!(|ctx| hours(ctx, 5).await.map(|()| "done")?));
+    let script = script!(|ctx, round| {
+        if round == 0 {
+            let kept = ctx.child(SCRIPT, "child+kept", &0);
+            ctx.child(SCRIPT, "child+abandoned", &0).close_policy(ClosePolicy::Abandon).started().await?;
+            select! { _ = ctx.child(SCRIPT, "child+loser", &0) => {}, _ = hours(ctx, 1) => {} }
+            kept.started().await?;
+            return ctx.continue_as_new(SCRIPT, &1).await;
+        }
+        ctx.existing_child(SCRIPT, "child+kept").await?
+    });
+    assert_eq!(result_of(engine, script).await?, "done");
+    assert_eq!(engine.get(SCRIPT, "child+abandoned").result().await?, "done");
+    assert_is(engine.get(SCRIPT, "child+loser").result().await, &[kind::WORKFLOW_CANCELLED]);
+    Ok(())
+}
+
+async fn dropping_a_task_spares_the_children_that_a_drop_spares(engine: &TestEngine) -> Result<()> {
+    deploy("monitored", script!(|ctx| hours(ctx, 5).await.map(|()| "done")?));
+    let script = script!(|ctx, round| {
+        if round == 1 {
+            return ctx.existing_child(SCRIPT, "monitored+kept").await;
+        }
+        let _kept = ctx.spawn(ctx.child(SCRIPT, "monitored+kept", &0));
+        let abandoned = ctx.spawn(ctx.child(SCRIPT, "monitored", &0).close_policy(ClosePolicy::Abandon));
+        hours(ctx, 1).await?;
+        drop(abandoned);
+        ctx.continue_as_new(SCRIPT, &1).await?
+    });
+    let run = start(engine, script).await?;
+    assert_eq!([run.result().await?, engine.get(SCRIPT, "monitored").result().await?], ["done"; 2]);
+    assert_eq!(logged(&run, ""), 0);
+    Ok(())
+}
+
+async fn a_watch_wakes_tasks_in_their_order(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let ((sender, receiver), count) = (tokio::sync::watch::channel(()), Cell::new(0));
+        let places = ctx.map(vec![receiver; 6], 6, async move |mut receiver| {
+            receiver.changed().await?;
+            Ok(count.replace(count.get() + 1))
+        });
+        hours(ctx, 1).await?;
+        sender.send(())?;
+        places.await?
+    });
+    assert_eq!(result_of(engine, script).await?, json!([0, 1, 2, 3, 4, 5]));
+    Ok(())
+}
+
+async fn the_oldest_outcome_is_ready_before_a_later_branch(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let deadline = hours(ctx, 1);
+        hours(ctx, 2).await?;
+        select! { biased; _ = deadline => "deadline", () = async {} => "work" }
+    });
+    assert_eq!(result_of(engine, script).await?, "deadline");
+    Ok(())
+}
+
+async fn a_shared_future_outlives_one_of_its_readers(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let shared = hours(ctx, 2).shared();
+        let (first, second) = (ctx.spawn(shared.clone()), ctx.spawn(shared));
+        hours(ctx, 1).await?;
+        drop(second);
+        first.await.is_ok()
+    });
+    assert_eq!(result_of(engine, script).await?, true);
+    Ok(())
+}

@@ -1,0 +1,1 @@
+"""Checks of the Rust SDK that need more than `cargo test`."""

@@ -1,0 +1,74 @@
+"""What `make test-rust-slow` checks besides `cargo test`."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.rust.records import CRATE, FEATURES, ROOT, SURFACE, surface
+
+BUGS = {
+    "all of chains": (  # The newest task runs first.
+        "scheduler.rs",
+        "self.ready.borrow_mut().push_back(id)",
+        "self.ready.borrow_mut().push_front(id)",
+    ),
+    "a shield finishes its steps": ("groups.rs", "Role::Shield", "Role::Group"),
+    "drawn values are the same on replay": (
+        "context.rs",
+        "list(&mut state.recorded).pop()",
+        "None",
+    ),
+}
+"""By the scenario that catches it, each bug's file, its right text and its wrong one."""
+
+
+@pytest.fixture(scope="module")
+def copy(tmp_path_factory):
+    """Return a copy of the crate in which a variable turns on one bug, so that one build serves."""
+    crate = tmp_path_factory.mktemp("planted") / "rust"
+    shutil.copytree(CRATE, crate, ignore=shutil.ignore_patterns("target", "bench"))
+    for scenario, (name, right, wrong) in BUGS.items():
+        condition = f'std::env::var("BUG").unwrap() == "{scenario}"'
+        planted = f"if {condition} {{ {wrong} }} else {{ {right} }}"
+        replace(crate / "src/workflow" / name, right, planted)
+    # With these names, the copy shares only the dependencies in the crate's build folder.
+    replace(crate / "Cargo.toml", 'name = "fusee"', 'name = "planted"')
+    replace(crate / "Cargo.toml", "[lib]", '[lib]\nname = "fusee"')
+    replace(crate / "Cargo.toml", 'name = "conformance"', 'name = "planted"')
+    options = ["-q", "--offline", "--example", "planted", "--target-dir", CRATE / "target"]
+    subprocess.run(["cargo", "build", *FEATURES, *options], cwd=crate, check=True)
+    return CRATE / "target/debug/examples/planted"
+
+
+def replace(path, old, new):
+    text = path.read_text()
+    assert text.count(old) == 1, (path, old)
+    path.write_text(text.replace(old, new))
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("scenario", BUGS)
+def test_the_suite_catches_a_planted_bug(copy, scenario):
+    options = ["--mode", "standalone", "--only", scenario, "--", copy]
+    command = [sys.executable, "-m", "conformance", "check", *options]
+    env = os.environ | {"BUG": scenario, "FUSEE_COMMAND": str(ROOT / ".venv/bin/fusee")}
+    done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+    assert done.returncode != 0
+    assert "differs" in done.stdout + done.stderr
+
+
+def test_the_public_surface_is_the_recorded_one():
+    assert surface(*FEATURES) == SURFACE.read_text().splitlines()
+
+
+def test_the_lints_for_users_find_a_clock_and_a_hash_container(tmp_path):
+    source = tmp_path / "workflows.rs"
+    source.write_text("fn main() { std::collections::HashSet::from([std::time::Instant::now()]); }")
+    command = ["clippy-driver", "--emit=metadata", "--out-dir", tmp_path, source]
+    env = os.environ | {"CLIPPY_CONF_DIR": str(CRATE / "lints")}
+    done = subprocess.run(command, env=env, capture_output=True, text=True, check=True)
+    assert "use ctx.now()" in done.stderr
+    assert "use BTreeSet" in done.stderr
