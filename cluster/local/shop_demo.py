@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from cluster.local.layout import Place
+    from examples.checkout.orders import Order
 
 
 class Shop(NamedTuple):
@@ -52,6 +53,8 @@ class Shop(NamedTuple):
     """What `make demo-LANGUAGE` builds."""
     runtime: tuple[str, ...] = ()
     """The command that runs the program, unless that is an executable."""
+    stop_code: int = 0
+    """Its exit code after SIGTERM."""
 
 
 SHOPS = {
@@ -59,9 +62,32 @@ SHOPS = {
         "TypeScript: a Fastify shop", ROOT / "examples/typescript_shop/dist/main.js", ("node",)
     ),
     "go": Shop("Go: a net/http shop", ROOT / "build/go_shop"),
+    "java": Shop(
+        "Java: a Spring Boot shop",
+        ROOT / "examples/java_shop/target/shop.jar",
+        ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar"),  # For quick restarts.
+        stop_code=128 + signal.SIGTERM,  # A JVM exits with this after its shutdown hooks.
+    ),
+    "rust": Shop("Rust: an axum shop", ROOT / "rust/target/debug/shop"),
 }
 TARGETS = ("the program", "the host", "the program and the host")
 ORDERS_BETWEEN_KILLS = 10
+BACKLOG_S = 5
+
+
+class BoundedCustomers(Customers):
+    """Customers who skip an order while `BACKLOG_S` seconds' worth of orders are unfinished.
+
+    On a busy machine, the retries of a longer backlog would leave no time for a shop to restart.
+    """
+
+    def __init__(self, places: Sequence[Place], rate: float) -> None:
+        super().__init__([one.web for one in places])
+        self._waiting_max = BACKLOG_S * rate
+
+    async def _customer(self, order: Order) -> None:
+        if self.ledger.waiting < self._waiting_max:
+            await super()._customer(order)
 
 
 def create_shop(
@@ -129,11 +155,11 @@ async def kill_primary(group: Group, customers: Customers, target: str) -> str:
     return f"killed {target} of {old} with {waiting} orders in flight; {new[0]} took over"
 
 
-async def stop_primary(group: Group) -> str:
+async def stop_primary(group: Group, stop_code: int) -> str:
     """Stop the primary's shop as a deploy would. Return what happened."""
     old = await group.complete()
     await group[old].process.close()
-    if (code := await group[old].process.ended()) != 0:
+    if (code := await group[old].process.ended()) != stop_code:
         raise DemoBroken(f"{old} ended with {code} at SIGTERM:\n{group[old].process.last_words()}")
     return f"SIGTERM for {old}, which drained and handed over to {await group.primary()}"
 
@@ -155,7 +181,7 @@ async def run_shops(directory: Path, names: Sequence[str], given: argparse.Names
         for shop in shops:
             host = await host_of(shop)
             story.tell(f"{shop.place.name} has pid {shop.process.pid}, and its host {host}")
-        group, customers = Group(shops, Links({}), log), Customers([one.web for one in places])
+        group, customers = Group(shops, Links({}), log), BoundedCustomers(places, given.rate)
         async with customers.ordering(given.rate):
             for target in TARGETS * given.rounds:
                 await await_orders(customers)
@@ -164,7 +190,7 @@ async def run_shops(directory: Path, names: Sequence[str], given: argparse.Names
                 else:
                     story.tell(await kill_alone(shops[0], customers, target))
             if is_group:
-                story.tell(await stop_primary(group))
+                story.tell(await stop_primary(group, given.shop.stop_code))
         story.tell(f"{len(customers.ledger.receipts):,} orders have finished")
     return judge(customers.ledger, log)
 

@@ -1,0 +1,1 @@
+"""One workflow with steps in five languages. `make demo-languages` builds and runs it."""
