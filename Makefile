@@ -2,12 +2,13 @@
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go soak test test-all lint types unit test-slow test-evict test-pythons \
+.PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go demo-java demo-rust demo-languages soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
 	test-rust test-rust-slow rust-lint rust-conformance rust-tests rust-feature-tests rust-modes rust-checks \
 	test-go-slow go-vet go-lint go-race go-checks \
+	test-sdk-examples test-sdk-demos java-examples rust-examples java-example-checks rust-example-checks \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
@@ -28,11 +29,14 @@ ANSIBLE := .venv-ansible/.tools-$(KEY)
 DOCS := .venv-docs/.tools-$(KEY)
 NODE_MODULES := typescript/node_modules/.package-lock.json
 SHOP := examples/typescript_shop
-SHOP_MODULES := $(SHOP)/node_modules/.package-lock.json
+NODE_WORKER := examples/five_languages/typescript
+# The examples use the options of the Java SDK's JVM, and the target folder of the Rust SDK.
+EXAMPLES_MVN := MAVEN_OPTS="$$MAVEN_OPTS $$(xargs < java/.mvn/jvm.config)" mvn -B -q -f examples -Dmaven.test.skip
+EXAMPLES_CARGO := -q --manifest-path examples/Cargo.toml --target-dir rust/target
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
 # This leaves out go/bench/rivals, whose dependencies are large.
-GO_MODULES := $(dir $(wildcard go/go.mod go/*/go.mod)) examples/go_shop/
+GO_MODULES := $(dir $(wildcard go/go.mod go/*/go.mod)) examples/go_shop/ examples/five_languages/go/
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -86,6 +90,27 @@ demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and i
 	@command -v go > /dev/null || { echo "the Go shop needs Go 1.24 or later"; exit 1; }
 	@go -C examples/go_shop build -o ../../build/go_shop
 	@$(BIN)/python -m cluster.local.shop_demo go $(ARGS)
+
+demo-java: $(CLUSTER) java-examples ## kill a Spring Boot shop and its host under load, alone and in a group; needs Maven and JDK 17 or later
+	@$(BIN)/python -m cluster.local.shop_demo java $(ARGS)
+
+demo-rust: $(CLUSTER) rust-examples ## kill an axum shop and its host under load, alone and in a group; needs Rust 1.95 or later
+	@$(BIN)/python -m cluster.local.shop_demo rust $(ARGS)
+
+demo-languages: $(CLUSTER) $(NODE_WORKER)/dist/worker.js java-examples rust-examples ## call steps in five languages from one workflow; needs Node, Go, Maven and Rust
+	@command -v go > /dev/null || { echo "the step in Go needs Go 1.24 or later"; exit 1; }
+	@go -C examples/five_languages/go build -o ../../../build/go_worker
+	@$(BIN)/python -m examples.five_languages
+
+java-examples:
+	@command -v mvn > /dev/null || { echo "the examples in Java need Maven and JDK 17 or later"; exit 1; }
+	@echo "building the examples in Java"
+	@$(EXAMPLES_MVN) package
+
+rust-examples:
+	@command -v cargo > /dev/null || { echo "the examples in Rust need Rust 1.95 or later"; exit 1; }
+	@echo "building the examples in Rust"
+	@cargo build $(EXAMPLES_CARGO)
 
 soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
 	@$(BIN)/python -m cluster.local.soak $(ARGS)
@@ -345,7 +370,7 @@ test-go-slow: ## run staticcheck, generated programs and planted bugs on the Go 
 	@$(MAKE) --no-print-directory -j 2 go-lint go-checks
 
 go-vet:
-	@! gofmt -l go examples/go_shop | sed 's/$$/ needs gofmt/' | grep .
+	@! gofmt -l go examples/go_shop examples/five_languages/go | sed 's/$$/ needs gofmt/' | grep .
 	@for module in $(filter-out go/fuseevet/,$(GO_MODULES)); do go -C $$module vet ./... || exit; done
 
 go-lint: $(STATICCHECK)
@@ -420,6 +445,25 @@ rust-checks:
 	@$(IN_RUST) cargo clippy -q --locked --all-targets $(RUST_FEATURES) -- -D warnings
 	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py
 
+test-sdk-examples: $(CLUSTER) ## lint and test the shops in Java and Rust, and the example in five languages
+	@$(MAKE) --no-print-directory -j 2 java-example-checks rust-example-checks
+	@$(MAKE) --no-print-directory --assume-old java-examples demo-languages
+	@cd $(NODE_WORKER) && ../../../typescript/node_modules/.bin/biome check .
+	@cd examples/five_languages/go && ! gofmt -d . | grep . && go vet
+
+# Error Prone sees only what Maven compiles, so this first removes the classes of an earlier build.
+java-example-checks: $(CLUSTER)
+	@rm -rf examples/java_shop/target examples/five_languages/java/target
+	@FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" $(EXAMPLES_MVN) -P check-examples verify
+
+rust-example-checks: $(CLUSTER)
+	@cd examples && MAKEFLAGS= cargo fmt --check -- --config-path ../rust/rustfmt.toml
+	@MAKEFLAGS= cargo clippy $(EXAMPLES_CARGO) --locked --all-targets --no-deps -- -D warnings
+	@FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" MAKEFLAGS= cargo test $(EXAMPLES_CARGO)
+
+test-sdk-demos: $(DEV) demo-java demo-rust ## run the demos in Java and Rust, and check that they fail for shops with deliberate bugs
+	@$(BIN)/python -m pytest -q tests/cluster/java_demo_checks.py tests/cluster/rust_demo_checks.py
+
 protocol: $(DEV) ## write the schemas in protocol/, and the generated files of the SDKs
 	@$(BIN)/python -m protocol
 
@@ -430,12 +474,15 @@ docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anch
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
 
-bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, the npm packages and the Go module, in dist; needs micromamba, cc, binutils, Cargo and Node
+bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, and the package of each SDK, in dist; needs micromamba, cc, binutils, Cargo and Node, and Maven for Java
 	@$(BIN)/python -m bundle
 	@$(BIN)/python -m bundle.go
+	@$(BIN)/python -m bundle.rust
+	@if command -v mvn > /dev/null; then $(BIN)/python -m bundle.java; \
+		else echo "left out dist/maven: the Java SDK needs Maven and JDK 17 or later"; fi
 
-test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and the npm packages and the Go module in new projects; also needs Go
-	@$(BIN)/python -m pytest -q tests/bundle/folder_checks.py tests/bundle/command_checks.py tests/bundle/npm_checks.py tests/bundle/go_checks.py
+test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and the package of each SDK in a new project; also needs Go and Maven
+	@$(BIN)/python -m pytest -q $(patsubst %,tests/bundle/%_checks.py,folder command npm go java rust)
 
 release: ## build every package into dist with checksums, and run each quickstart from them; publishes nothing
 	@changes=$$(git status --short) && test -z "$$changes" || { echo "$$changes"; echo "a release must equal a commit: commit or remove these changes"; exit 1; }
@@ -467,6 +514,7 @@ clean: ## remove everything that the other targets created
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
 	rm -rf java/target rust/target
+	rm -rf $(NODE_WORKER)/node_modules $(NODE_WORKER)/dist examples/target examples/java_shop/target examples/five_languages/java/target
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -510,18 +558,20 @@ $(NODE_MODULES): typescript/package-lock.json
 	@echo "environment: typescript/node_modules"
 	@cd typescript && npm ci --loglevel=error
 
-$(SHOP_MODULES): $(SHOP)/package-lock.json | $(NODE_MODULES)
-	@echo "environment: $(SHOP)/node_modules"
-	@cd $(SHOP) && npm ci --loglevel=error
+examples/%/node_modules/.package-lock.json: examples/%/package-lock.json | $(NODE_MODULES)
+	@echo "environment: examples/$*/node_modules"
+	@cd examples/$* && npm ci --loglevel=error
 
 typescript/tools/%/node_modules/.package-lock.json: typescript/tools/%/package-lock.json | $(NODE_MODULES)
 	@echo "environment: typescript/tools/$*/node_modules"
 	@cd typescript/tools/$* && npm ci --loglevel=error
 
-# The shop imports the compiled SDK. The compiler also checks the types of both.
-$(SHOP)/dist/main.js: $(NODE_MODULES) $(SHOP_MODULES) $(wildcard $(SHOP)/src/*.ts typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
+# The examples import the compiled SDK. The compiler also checks the types of all three.
+$(SHOP)/dist/main.js: $(SHOP)/node_modules/.package-lock.json $(wildcard $(SHOP)/src/*.ts)
+$(NODE_WORKER)/dist/worker.js: $(NODE_WORKER)/node_modules/.package-lock.json $(NODE_WORKER)/src/worker.ts
+$(SHOP)/dist/main.js $(NODE_WORKER)/dist/worker.js: $(NODE_MODULES) $(wildcard typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
 	@cd typescript && npm run --silent build
-	@cd $(SHOP) && npm run --silent build
+	@cd $(dir $(@D)) && npm run --silent build
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml
