@@ -17,8 +17,10 @@ from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import RefusalKind
 from fusee.api import requests
 from fusee.base.checksum import hash128
+from fusee.base.durations import instant_us
 from fusee.base.errors import BadQuery, KeyMissing, UpgradeRequired
 from fusee.base.limits import MIB, PAGE_RUNS_MAX, QUERY_BYTES_MAX, TIME_SLICE_NS
+from fusee.base.logging import logger
 from fusee.client.actor import attributed
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import BulkFailure, BulkResult
@@ -28,7 +30,9 @@ from fusee.search.expressions import (
     Among,
     AnyOf,
     Compare,
+    Instant,
     Not,
+    Order,
     QueryField,
     Search,
     as_of,
@@ -44,6 +48,9 @@ if TYPE_CHECKING:
     from fusee.engine.reports.describe import RunListRow
     from fusee.search.expressions import Condition
 
+LOGGER = logger("fusee")
+RELISTED_FACTOR_MAX = 10
+"""The second list of a call ends when it is this many times as long as the first (BK-6)."""
 CHECKED_RUNS_MAX = 500
 """How many runs one query checks again."""
 REQUESTS_MAX = 100
@@ -150,7 +157,11 @@ async def select(
     kinds, words = dict(keys or {}), query.lower()
     runs: list[RunRef] = []
     superseded = 0
-    async for row in _rows(caller, text_of(search), dict(kinds)):
+    if isinstance(template, _FOLLOWS_CHAINS):
+        rows = _open_rows(caller, search, dict(kinds))
+    else:
+        rows = _rows(caller, text_of(search), dict(kinds))
+    async for row in rows:
         kinds |= {n: int(one.kind) for n, one in row.attributes.items() if n.lower() in words}
         if row.has_later_run and isinstance(template, _NEEDS_NEWEST):
             superseded += 1  # A failed run stays failed after its retry.
@@ -205,14 +216,45 @@ def selection_of(runs: Iterable[RunRef]) -> Selection:
 
 
 async def _rows(
-    caller: requests.Caller, query: str, keys: dict[str, int]
+    caller: requests.Caller, query: str, keys: dict[str, int], cursor: str | None = None
 ) -> AsyncIterator[RunListRow]:
-    cursor: str | None = None
     while True:
         page = await caller.call(requests.ListRunsRequest(query, PAGE_RUNS_MAX, cursor, keys))
         for row in page.rows:
             yield row
         if (cursor := page.cursor) is None:
+            return
+
+
+async def _open_rows(
+    caller: requests.Caller, search: Search, keys: dict[str, int]
+) -> AsyncIterator[RunListRow]:
+    """Yield the open runs of a query, and then those that have moved to an earlier page (BK-6)."""
+    page = await caller.call(requests.ListRunsRequest(text_of(search), PAGE_RUNS_MAX, None, keys))
+    for row in page.rows:
+        yield row
+    if page.cursor is None:
+        return
+    listed = {row.id for row in page.rows}
+    async for row in _rows(caller, text_of(search), keys, page.cursor):
+        listed.add(row.id)
+        yield row
+    started = QueryField("started")
+    order = search.order or Order(started, descending=True)
+    if order.field.name == started.name:
+        if not order.descending:
+            return
+        is_later = Compare(started, ">=", Instant(instant_us(page.rows[0].started_at)))
+        search = narrowed(search, [is_later, Compare(QueryField("run"), ">", 1)])
+    read = 0
+    async for row in _rows(caller, text_of(Search(search.where, Order(started))), keys):
+        if row.id not in listed:
+            yield row
+        if (read := read + 1) > RELISTED_FACTOR_MAX * len(listed):
+            LOGGER.warning(
+                "runs start or continue as new faster than a bulk call can list them, so the call"
+                " may miss some of them. Repeat it, with the same ID if it is a signal"
+            )
             return
 
 

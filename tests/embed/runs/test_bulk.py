@@ -293,3 +293,46 @@ def test_synchronous_code_has_the_same_calls():
         assert engine.bulk(engine.runs("id != 'b'")).delete().done == 2
     finally:
         engine.close()
+
+
+class ContinuingLister:
+    """Passes requests on. After each of the first pages, the runs continue as new."""
+
+    def __init__(self, engine, runs, pages):
+        self.engine, self.runs, self.pages, self.lists = engine, runs, pages, 0
+
+    async def call(self, request):
+        page = await self.engine.runtime.client.call(request)
+        self.lists += 1
+        if self.lists <= self.pages:
+            for run in self.runs:
+                await run.signal(note, "again")
+            query = f"run = {self.lists + 1}"
+            await until(lambda: self.engine.count(query), lambda count: count == len(self.runs))
+        return page
+
+
+@pytest.mark.parametrize("order", ["", "ORDER BY started", "ORDER BY Team", "ORDER BY Team DESC"])
+@in_loop
+async def test_runs_that_continue_between_two_pages_are_not_missed(order, monkeypatch, caplog):
+    monkeypatch.setattr(bulk, "PAGE_RUNS_MAX", 2)
+    async with Engine.open(":memory:", workflows=[inbox]) as engine:
+        lister = ContinuingLister(engine, await started(engine, 5), pages=3)
+        template = bulk.control("terminate", "", "n")
+
+        selection = await bulk.select(lister, template, f"Team = 'a' {order}")
+
+        result = await bulk.BulkCall(engine.runtime.client, template, selection).run()
+        assert (result, await engine.count("status = 'running'")) == (BulkResult(5, done=5), 0)
+    assert "may miss" not in caplog.text
+
+
+@in_loop
+async def test_a_list_that_cannot_catch_up_ends_with_a_warning(monkeypatch, caplog):
+    monkeypatch.setattr(bulk, "PAGE_RUNS_MAX", 2)
+    async with Engine.open(":memory:", workflows=[inbox]) as engine:
+        lister = ContinuingLister(engine, await started(engine, 5), pages=1_000)
+
+        await bulk.select(lister, bulk.control("terminate", "", "n"), "Team = 'a'")
+
+    assert "may miss some of them. Repeat it" in caplog.text
