@@ -322,7 +322,7 @@ class Archiver:
             self._has_reported_loss = True
             self._report_loss(
                 f"the history of the backup at {archive.url} is gone. {detail}. The primary begins"
-                " a new backup, and no earlier point can be restored"
+                " a new backup, and no earlier point can be restored without the old head"
             )
 
     def _report_loss(self, text: str) -> None:
@@ -529,6 +529,8 @@ class Archiver:
         oldest_us = view.corrections.last_group_us(real_us - int(self._policy.retention_s * 1e6))
         if head.without_expired(oldest_us) != head:
             head = self._update(archive, lambda found: found.without_expired(oldest_us))
+        if head.bases[0].segment > 1 and head.bases[0].begun_us == head.created_us > oldest_us:
+            return  # The earlier objects belong to a lost head, which an operator may bring back.
         if head.bases != self._swept and not self._is_sweeping:
             self._swept, self._is_sweeping = head.bases, True
             try:
