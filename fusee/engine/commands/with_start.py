@@ -8,15 +8,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import REPEAT_CHAINS_MAX
+from fusee.base.limits import PAYLOAD_BYTES_MAX, REPEAT_CHAINS_MAX
 from fusee.engine.commands.signal import runs_since, signal, was_received
 from fusee.engine.commands.start import StartAdmission, start
 from fusee.engine.commands.update import (
     check_level,
     find_update,
+    index_of,
     is_suspended_schedule,
     record_request,
 )
+from fusee.engine.core import WARNING
 from fusee.engine.lookup import ticket_of
 from fusee.engine.run_state import RunState
 from fusee.record.kinds import SignalReceived, UpdateRequested
@@ -62,7 +64,19 @@ def start_with_message(
     elif not admitted.started_by_me and is_suspended_schedule(core, workflow_id):
         assert isinstance(admitted.run, RunState), "a start joins only an open run"
         admitted.ticket = record_request(core, admitted.run, first)
+        _warn_of_backlog(core, admitted.run)
     return admitted
+
+
+def _warn_of_backlog(core: Core, run: RunState) -> None:
+    """Warn if a continue-as-new might not copy all waiting requests atomically (UP-6)."""
+    size_bytes = sum(len(entry.input) for entry in index_of(core, run).waiting.values())
+    if size_bytes > PAYLOAD_BYTES_MAX // 2:  # The schedule's state needs room too.
+        text = (
+            f"{run.key} has {size_bytes:,} bytes of definitions that wait for the end of the pause,"
+            " and a crash could lose the newest. After `fusee backup resume`, put it again"
+        )
+        core.say([(WARNING, text)])
 
 
 def _repeated_start(

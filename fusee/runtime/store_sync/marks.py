@@ -109,7 +109,7 @@ class MarkScheduler:
         self._has_failed = False
         if due_us is None:
             return
-        if not expired.until_us:  # This replica does not lead.
+        if not expired.until_us:  # This replica does not lead, or is paused after a restore.
             self._check_in(max(RETRY_S, (due_us - node.now_us()) / 1e6))
             return
         now_us = node.recent_us

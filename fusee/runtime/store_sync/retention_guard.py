@@ -57,6 +57,8 @@ class RetentionGuard:
         node, core = self._node, self._core
         if core.corrections_reign != node.reign or not node.may_act_until_ns:
             return 0
+        if core.is_paused:
+            return 0  # The operator may have restored the backup to read expired runs (AR-8).
         if self._index.state.ts_us < node.inherited[0] - JUMP_US:
             return 0  # The store may still lack the overdue runs that would show a jump.
         now_us, now_ns = node.now_us(), self._monotonic_ns()
