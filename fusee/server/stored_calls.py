@@ -31,6 +31,7 @@ from fusee.base.logging import logger
 from fusee.base.worker_report import StuckCalls
 from fusee.client.deferred_starts import holds_lane
 from fusee.client.forwarding import value_of
+from fusee.engine.commands.signal import RUNS_SINCE_MAX
 from fusee.engine.commands.start import storage_full_error
 from fusee.engine.encryption import has_marker
 from fusee.engine.hidden_runs import hidden_groups
@@ -80,6 +81,8 @@ class _Line:
     """Whether the first is with a worker, or its deletion is under way."""
     is_behind_lane: bool = False
     """Whether the first waits for an earlier start of its lane."""
+    has_warned: bool = False
+    """Whether the log says that the first may take effect twice."""
     pause_ns: int = 0
     error: str = ""
     """The temporary error of the first."""
@@ -350,12 +353,37 @@ class StoredCalls:
             self._core.gate.when(ticket, self._on_ended, workflow_id)
             return
         is_repeat = call.is_repeat or line.may_have_begun
+        if is_repeat and call.version is not None and not line.has_warned:
+            line.has_warned = self._warn_if_forgotten(call)
         request = ExecuteStoredRequest(workflow_id, call.call, call.is_encrypted, is_repeat)
         code = None if call.version is None else (call.name, call.version)
         self._sent[shard] += 1
         self._sent_bytes[shard] += size_bytes
         line.is_sent, on_end = True, partial(self._on_answer, call, request, shard)
         self._router.route(PendingCall(on_end, 0, workflow_id, _encode(request), code, size_bytes))
+
+    def _warn_if_forgotten(self, start: CallStored) -> bool:
+        """Warn if a repeated start may have had a run that has expired; return whether it may."""
+        table, workflow_id = self._core.table, start.workflow_id
+        age_s = (self._core.log.recent_us - start.at_us) / 1e6
+        if not any(
+            name == start.name and 0 < retention_s <= age_s
+            for worker in self._leases.workers.values()
+            for (name, _), retention_s in worker.retentions_s.items()
+        ):
+            return False
+        last = table.peek_last_ordinal(workflow_id)
+        ordinals = range(last, max(last - RUNS_SINCE_MAX, 0), -1)
+        if all(table.committed_status(workflow_id, one) is not None for one in ordinals):
+            return False
+        LOGGER.warning(
+            "the stored start %r for %r may take effect a second time: it has waited for longer"
+            " than the workflow's retention, and a run of that ID is gone. Terminate the new run if"
+            " its work was done, and give the workflow a longer retention",
+            start.name,
+            workflow_id,
+        )
+        return True
 
     def _on_answer(
         self, call: CallStored, request: ExecuteStoredRequest, shard: int, end: Answer | Retry

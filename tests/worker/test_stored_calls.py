@@ -437,3 +437,29 @@ async def test_a_queue_is_checked_while_the_store_cannot_be_written(tmp_path, mo
                 await later.options(queue="exports").start(ship, "unknown")
 
             await in_time(run.result())
+
+
+@workflow(retention="1m")
+async def brief(ctx: Context) -> None:
+    pass
+
+
+@pytest.mark.parametrize("expires", [False, True])
+@with_manual_time
+async def test_a_repeated_start_warns_if_its_run_may_have_expired(tmp_path, caplog, expires):
+    async with deployed(tmp_path) as site:
+        client = await site.join()
+        await client.options(wait_for_worker=False).start(brief, "run")
+        stored_in(site)._end = lambda call, refusal: None  # The answer is lost.
+        await site.workers(1, brief)
+        await until(lambda: client.count("status = 'completed'"))
+        if expires:
+            await pass_time(70)
+            await in_time(until(client.count, lambda count: count == 0))
+
+        await site.stop_server()
+        await site.start_server()
+        await in_time(until(lambda: stored_in(site).count == 0))
+
+        assert await client.count("run = 2") == expires
+    assert caplog.text.count("may take effect a second time") == expires
