@@ -15,6 +15,8 @@ from types import AsyncGeneratorType, CoroutineType
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.loop.escapes import has_escaped
+from fusee.loop.ordered_set import OrderedSet
+from fusee.loop.shield import shielded_by
 from fusee.loop.tasks import OperationFuture, WorkflowFuture
 from fusee.loop.workflow_loop import WorkflowLoop
 
@@ -102,6 +104,7 @@ def may_be_woken_from_outside(
         return True
     # Whatever reaches a lock, an event or a queue also reaches the futures of its waiters.
     awaited = {id(_leaf(task)) for task in loop.tasks if _waits_for_object(task, is_application)}
+    awaited.update(key for task in loop.tasks for key in _wrapped_futures(task, is_application))
     return bool(awaited) and has_escaped(loop, awaited)
 
 
@@ -113,12 +116,46 @@ def _waits_for_object(task: WorkflowTask[Any], is_application: Callable[[FrameTy
     """Return whether a task waits for a lock, an event, a queue or a future of the user's code."""
     if type(_leaf(task)) is not WorkflowFuture or not (frames := list(awaited_frames(task))):
         return False
-    callers = [f for _, f in frames if not str(f.f_globals.get("__name__")).startswith(_LIBRARIES)]
-    if not callers or not is_application(callers[-1]):
+    if not _waits_in_application(task, is_application):
         return False
     _, frame = frames[-1]
     module, is_wait_for = str(frame.f_globals.get("__name__")), "wait_for" in frame.f_code.co_name
     return is_wait_for or module in _PRIMITIVE_MODULES or not module.startswith(_LIBRARIES)
+
+
+def _waits_in_application(
+    task: WorkflowTask[Any], is_application: Callable[[FrameType], bool]
+) -> bool:
+    frames = awaited_frames(task)
+    callers = [f for _, f in frames if not str(f.f_globals.get("__name__")).startswith(_LIBRARIES)]
+    return bool(callers) and is_application(callers[-1])
+
+
+def _wrapped_futures(
+    task: WorkflowTask[Any], is_application: Callable[[FrameType], bool]
+) -> list[int]:
+    """Return the IDs of the plain futures behind a task's `gather`, `wait` or `shield`."""
+    if isinstance(leaf := _leaf(task), OperationFuture | None):
+        return []
+    left = _inner_futures(leaf)
+    for coroutine, frame in awaited_frames(task):
+        if frame.f_code is asyncio.wait.__code__:
+            for variable in gc.get_referents(coroutine):
+                if type(variable) is OrderedSet:
+                    left += cast("OrderedSet[object]", variable)
+    found: list[int] = []
+    while left:
+        future: Any = left.pop()
+        if inner := _inner_futures(future):
+            left += inner
+        elif not future.done() and type(future) is WorkflowFuture:
+            found.append(id(cast("object", future)))
+    return found if found and _waits_in_application(task, is_application) else []
+
+
+def _inner_futures(future: object) -> list[object]:
+    """Return what the future of a `gather` or a `shield` waits for."""
+    return [*getattr(future, "_children", ()), *shielded_by(future)]
 
 
 def _is_shared(loop: WorkflowLoop, value: Any) -> bool:

@@ -49,3 +49,9 @@ def _note_if_cancelled(inner: asyncio.Future[Any], outer: asyncio.Future[Any]) -
         if not future.done() and future not in shielded:
             shielded[future] = None
             future.add_done_callback(shielded.pop)
+
+
+def shielded_by(outer: object) -> list[object]:
+    """Return the future behind a pending `shield`, or an empty list for any other object."""
+    callbacks: list[Any] = [entry[0] for entry in getattr(outer, "_callbacks", None) or ()]
+    return [one.args[0] for one in callbacks if getattr(one, "func", None) is _note_if_cancelled]

@@ -285,9 +285,17 @@ async def test_a_refusal_that_the_task_catches_is_logged(caplog):
     assert "a/1 asyncio refused a wait for an object of another run" in caplog.text
 
 
+def own_future():
+    return asyncio.get_running_loop().create_future()
+
+
 OWN = {name: WAITS[name] for name in ("Event", "anyio.Event", "Queue")} | {
     "Semaphore": (partial(asyncio.Semaphore, 0), lambda s: s.acquire(), asyncio.Semaphore.release),
-    "Future": (lambda: asyncio.get_running_loop().create_future(), lambda future: future, finish),
+    "Future": (own_future, lambda future: future, finish),
+    "wait": (own_future, lambda future: asyncio.wait([future]), finish),
+    "shield": (own_future, asyncio.shield, finish),
+    "gather": (own_future, asyncio.gather, finish),
+    "nested": (own_future, lambda future: asyncio.gather(asyncio.shield(future)), finish),
 }
 
 
