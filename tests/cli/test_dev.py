@@ -61,6 +61,15 @@ def test_the_default_directory_is_below_the_working_directory(start_fusee, tmp_p
     assert (tmp_path / ".fusee" / "lock").exists()
 
 
+def test_it_names_the_settings_that_it_ignores(start_fusee, tmp_path):
+    settings = 'dir = "data"\nsync_threads = 3\nweb.actions = true\nbackup.url = "copies"\n'
+    (tmp_path / "fusee.toml").write_text(settings)
+    process = start_fusee("dev", f"{SHOP}:checkout", "--no-ui", cwd=tmp_path)
+    opened(process)
+
+    assert "ignores these settings: [backup], sync_threads. " in stop(process)[2]
+
+
 def test_held_runs_are_counted_and_json_is_one_document(start_fusee, shop_dir):
     process = start_fusee("dev", f"{SHOP}:changed", "--dir", shop_dir, "-o", "json")
     document = ""

@@ -45,6 +45,7 @@ REPLAY_S_MAX = 2.0
 """How long the startup banner waits for replay, which reveals the runs that are held."""
 _POLL_S = 0.005
 _UI_HOST = "127.0.0.1"
+_APPLIED_SETTINGS = frozenset(("dir", "ui", "api", "[web]", "encryption_key_file"))
 Address = tuple[str, int]
 
 
@@ -140,6 +141,7 @@ def dev(
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     web = config_defaults().web
     web = dataclasses.replace(web, actions=ui_actions or web.actions)
+    _warn_of_ignored_settings()
     addresses = _web_addresses(ui_port, no_ui=no_ui, no_api=no_api)
     try:
         engine = Engine.open(
@@ -161,6 +163,16 @@ def dev(
 
     if asyncio.run(run_until_stopped(engine, report_open, stop_fd, relayed.running(engine))):
         ctx.exit(ExitCode.INTERRUPTED)
+
+
+def _warn_of_ignored_settings() -> None:
+    with suppress(ConfigError):  # `config_defaults` has reported it.
+        keys = loaded_config(for_client=True).origins
+        names = {f"[{key.partition('.')[0]}]" if "." in key else key for key in keys}
+        if ignored := ", ".join(sorted(names - _APPLIED_SETTINGS)):
+            print_warning(
+                f"`fusee dev` ignores these settings: {ignored}. To apply them, use `fusee run`"
+            )
 
 
 def _web_addresses(

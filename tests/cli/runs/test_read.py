@@ -63,6 +63,9 @@ def test_the_notes_about_a_reset_name_only_steps_that_have_written(fusee, tmp_pa
         data = fusee("runs", "read", "a", "url", "--dir", tmp_path, "-o", "json", *options)
         events = map(json.loads, data.stdout.splitlines())
         assert [one["code_void_after"] for one in events if one["event"] == "restart"] == bounds
+        assert data.stderr.count("pass --all-restarts") == (not options)
+    marked = fusee("runs", "read", "a", "tokens", "--dir", tmp_path, "-o", "json")
+    assert "--all-restarts" not in marked.stderr
 
 
 def test_json_and_tsv_have_a_line_for_each_event(fusee, engine, tmp_path):
