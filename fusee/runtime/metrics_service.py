@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.status.schedules import failing_schedules
 from fusee.base.errors import FuseeError
+from fusee.base.logging import logger
 from fusee.base.measurements import (
     ATTEMPT_RANGES,
     LIMIT_LABELS_MAX,
@@ -119,6 +120,8 @@ class MetricsService(Service):
         self.measurements = Measurements(workflows)
         self._meter = Meter(self.measurements, core.gate, environment.clock.monotonic_ns)
         self._sampled_op = core.log.committed_op
+        self._full_labels: set[str] = set()
+        """The labels for which the log says that they have too many values."""
         self._disk_due_s = 0.0
         self._is_reading_disk = False
         self._held = _PacedCount(loop, self._update_held, HELD_PAUSE_S_MIN)
@@ -160,11 +163,27 @@ class MetricsService(Service):
         # A worker knows only the runs in its memory. Its server counts them all.
         measurements.open_runs = core.table.open_count if core.shards is None else None
         measurements.pending_timers = len(core.timers)
-        limits = permits_of(core).describe()[:LIMIT_LABELS_MAX]
-        measurements.limits = {info.name: _usage_of(info) for info in limits}
+        limits = permits_of(core).describe()
+        measurements.limits = {info.name: _usage_of(info) for info in limits[:LIMIT_LABELS_MAX]}
+        if limits[LIMIT_LABELS_MAX:]:
+            self._warn_of_labels("limit")
         if core.queues is not None:
-            measurements.queues = dict(islice(core.queues.usage().items(), LIMIT_LABELS_MAX))
+            queues = core.queues.usage()
+            measurements.queues = dict(islice(queues.items(), LIMIT_LABELS_MAX))
+            if len(queues) > LIMIT_LABELS_MAX:
+                self._warn_of_labels("queue")
         self._sample_batch()
+
+    def _warn_of_labels(self, label: str) -> None:
+        if label not in self._full_labels:
+            self._full_labels.add(label)
+            logger("fusee").warning(
+                "only %d %ss are measured, and the others have no metrics or alerts. Use keys"
+                " instead of many names; `fusee %s list` shows them all",
+                LIMIT_LABELS_MAX,
+                label,
+                label,
+            )
 
     def close(self) -> None:
         self._timer.cancel()

@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 import sys
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from functools import cache
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import TRACE_CONTEXT_BYTES_MAX
+from fusee.base.logging import logger
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable
@@ -40,8 +42,18 @@ def trace_context_of(headers: RawHeaders) -> dict[str, str]:
 def bounded(context: dict[str, str]) -> dict[str, str]:
     """Return a trace context, or only its `traceparent` if it is too large to store."""
     if sum(len(name) + len(text) for name, text in context.items()) > TRACE_CONTEXT_BYTES_MAX:
+        _warn_of_size()
         return {name: context[name] for name in ("traceparent",) if name in context}
     return context
+
+
+@cache
+def _warn_of_size() -> None:
+    logger("fusee").warning(
+        "a trace context has more than %d bytes, so only its traceparent is passed on. Send less"
+        " baggage. This process logs no further cases",
+        TRACE_CONTEXT_BYTES_MAX,
+    )
 
 
 def continuing_trace(headers: RawHeaders) -> AbstractContextManager[None]:
