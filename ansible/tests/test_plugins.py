@@ -120,6 +120,23 @@ def test_the_release_id_follows_the_contents(tmp_path):
     assert release() != first
 
 
+def test_requirements_whose_target_can_move_are_named_without_their_urls(tmp_path):
+    (tmp_path / "fusee-1-py3-none-any.whl").touch()
+    pinned = [
+        *("", "# a comment", "--no-index", "    --hash=sha256:00", "Fusee[web]", "own>=1"),
+        *("a==1.2 \\", "b[x] == 2; python_version > '3'", "c @ git+ssh://git@host/c@0123abc"),
+        *("d @ git+https://host/d@v1.2#subdirectory=d", "e @ https://host/e-1-py3-none-any.whl"),
+    ]
+    moving = [
+        *("f", "g>=1  # not ==2", "h==1.*", "i; os_name == 'posix'"),
+        *("j @ git+https://me:secret@host/j@main", "git+ssh://git@10.0.0.1/k"),
+    ]
+
+    sources = find_sources(str(tmp_path), pinned + moving, "")
+
+    assert sources.unpinned(["own>=1"]) == [*"fghij", "a git URL"]
+
+
 def test_fusee_is_never_taken_from_an_index(tmp_path):
     with pytest.raises(Refused, match="not published on PyPI"):
         find_sources(str(tmp_path), ["fusee[server]==0.1.0"], "")

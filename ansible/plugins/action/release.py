@@ -41,6 +41,16 @@ class ActionModule(Action):
             arguments["wheel_dir"], arguments["requirements"], arguments["requirements_file"]
         )
         release = sources.release
+        of_extras = [
+            *variables.get("fusee_backup_requirements", ()),
+            *variables.get("fusee_web_requirements", ()),
+        ]
+        if release in installed and (unpinned := sources.unpinned(of_extras)):
+            self._display.warning(
+                f"The release {release} is installed already, so no newer version of these"
+                f" requirements is deployed: {', '.join(unpinned)}. Pin each to a version or a"
+                " commit, and change the pin to upgrade it."
+            )
         if release in installed or self._task.check_mode:
             return {"release": release, "changed": release not in installed}
         module_arguments = {

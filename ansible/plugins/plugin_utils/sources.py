@@ -12,6 +12,9 @@ from pathlib import Path
 from .errors import Refused
 
 _FUSEE_BY_URL = re.compile(r"\s*fusee\s*(\[[^\]]*\])?\s*@", re.IGNORECASE)
+_NAME = re.compile(r"\w[\w.-]*(?=$|[\s\[@<>=!~(])")
+_EXACT_VERSION = re.compile(r"==[^*]+$")
+_COMMIT_OR_VERSION_TAG = re.compile(r"@([0-9a-f]{7,}|v?\d+(\.\d\w*)*)$")
 
 
 @dataclass(frozen=True)
@@ -28,6 +31,22 @@ class Sources:
         for wheel in self.wheels:
             digest.update(wheel.name.encode() + hashlib.sha256(wheel.read_bytes()).digest())
         return digest.hexdigest()[:12]
+
+    def unpinned(self, ignored: Sequence[str]) -> list[str]:
+        """Name the requirements whose target can move. URLs are left out, for their passwords."""
+        of_wheels = {wheel.name.partition("-")[0].lower() for wheel in self.wheels}
+        names = []
+        for line in self.requirements:
+            text = re.split(r"[#;]", line)[0].strip()
+            name = _NAME.match(text)
+            if "git+" in text:
+                if not _COMMIT_OR_VERSION_TAG.search(text):
+                    names.append(name[0] if name else "a git URL")
+            elif name and line not in ignored and "@" not in text:
+                has_wheel = re.sub(r"[.-]", "_", name[0].lower()) in of_wheels
+                if not has_wheel and not _EXACT_VERSION.search(text):
+                    names.append(name[0])
+        return names
 
     def pack(self, path: Path) -> None:
         """Write the wheels to one tar file, which is quicker to copy than many files."""
