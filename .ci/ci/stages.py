@@ -34,7 +34,9 @@ ALWAYS = (
     Stage("compat", 3.0, "make test-compat"),
     Stage("fixed-seeds", 3.1, "make sim-quick"),
     Stage("typescript", 4.6, "make test-typescript"),
-    Stage("go", 4.5, "make test-go"),
+    Stage("go", 3.0, "make test-go"),
+    Stage("java", 3.0, "make test-java"),
+    Stage("rust", 3.0, "make test-rust"),
     Stage("demo", 0.3, "make demo"),
 )
 
@@ -98,17 +100,21 @@ ROTATING = (
     ),
     Stage("python-3.11", 0.5, "make test-pythons test-traced VERSIONS=3.11", _INTERPRETER),
     Stage("python-3.12", 4.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
+    Stage("java-slow", 4.0, "make test-java-slow", f"java {_HOSTED}"),
+    Stage("rust-slow", 5.0, "make test-rust-slow", f"rust tests/rust {_HOSTED}"),
+    Stage("sdk-examples", 4.0, "make test-sdk-examples", "examples java rust"),
+    Stage("sdk-demos", 5.0, "make test-sdk-demos", "cluster/local examples fusee/host java rust"),
     Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
     Stage("python-3.13", 4.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
     Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
     Stage("ansible", 3.7, "make test-ansible", "ansible"),
     Stage(
         "bundle",
-        4.0,
+        6.5,
         "if command -v micromamba && command -v cargo; then make test-bundle;"
         " else echo 'not checked: it needs micromamba and Cargo'; fi",
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
-        " go/internal/host docs/go.md",
+        " go/internal/host docs/go.md docs/java.md docs/rust.md java/pom.xml rust/Cargo.toml",
     ),
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
     Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
