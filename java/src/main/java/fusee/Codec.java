@@ -32,14 +32,17 @@ import com.fasterxml.jackson.databind.introspect.Annotated;
 import com.fasterxml.jackson.databind.introspect.NopAnnotationIntrospector;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
+import com.fasterxml.jackson.databind.ser.std.ToStringSerializer;
 import com.fasterxml.jackson.databind.type.LogicalType;
 import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import fusee.errors.DecodeException;
 import fusee.errors.EncodeException;
+import java.io.File;
 import java.io.IOException;
 import java.lang.reflect.Type;
 import java.math.BigDecimal;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -62,11 +65,13 @@ final class Codec {
 
     private final ObjectMapper mapper;
     private final ObjectMapper withAllKeys;
+    private final Differences differences;
     private final Map<Type, Binding> bindings = new ConcurrentHashMap<>();
 
     Codec(Consumer<ObjectMapper> customizer) {
         mapper = newMapper();
         customizer.accept(mapper);
+        differences = new Differences(mapper);
         var always = new NopAnnotationIntrospector() {
             @Override
             public JsonInclude.Value findPropertyInclusion(Annotated member) {
@@ -88,9 +93,12 @@ final class Codec {
                 .addModules(new Jdk8Module(), new JavaTimeModule())
                 .addModule(new SimpleModule("fusee")
                         .addSerializer(Duration.class, durations)
+                        .addSerializer(Path.class, ToStringSerializer.instance)
+                        .addSerializer(File.class, ToStringSerializer.instance)
                         // A HashSet of enums has another order in each process.
                         .addAbstractTypeMapping(Set.class, LinkedHashSet.class))
                 .visibility(PropertyAccessor.FIELD, JsonAutoDetect.Visibility.ANY)
+                .visibility(PropertyAccessor.SETTER, JsonAutoDetect.Visibility.NONE)
                 .visibility(PropertyAccessor.GETTER, JsonAutoDetect.Visibility.NONE)
                 .visibility(PropertyAccessor.IS_GETTER, JsonAutoDetect.Visibility.NONE)
                 .withConfigOverride(
@@ -188,7 +196,7 @@ final class Codec {
         Json json = write(binding.writer, value);
         String difference;
         try {
-            difference = EXACT.contains(type) ? null : Differences.between(value, read(json, binding));
+            difference = EXACT.contains(type) ? null : differences.between(value, read(json, binding));
         } catch (IOException | RuntimeException | StackOverflowError e) {
             difference = " cannot be read back: " + textOf(e);
         }
@@ -270,13 +278,20 @@ final class Codec {
                 .filter(key -> !known.has(key))
                 .findFirst();
         for (var field : known.properties()) {
-            if (unknown.isPresent() && !given.has(field.getKey())) {
+            if (unknown.isPresent() && !given.has(field.getKey()) && !isFromAlias(field.getValue(), given, known)) {
                 throw new IOException(
                         "it lacks the key \"%s\" and has the unknown key \"%s\"; give a renamed field a @JsonAlias"
                                 .formatted(field.getKey(), unknown.get()));
             }
             refuseRenaming(given.path(field.getKey()), field.getValue());
         }
+    }
+
+    private static boolean isFromAlias(JsonNode value, JsonNode given, JsonNode known) {
+        return !value.isNull()
+                && given.propertyStream()
+                        .anyMatch(old ->
+                                !known.has(old.getKey()) && old.getValue().equals(value));
     }
 
     private static String textOf(Throwable error) {

@@ -130,7 +130,10 @@ public final class Context {
                 ? Captures.digestOf(original)
                 : execution.codec.encode(input, types.input());
         var task = new Task<O>(execution, reader(types.output(), name));
-        return execution.begin(task, stepCommand(name, options).input(recorded), Attempt.codeOf(types, function));
+        return execution.begin(
+                task,
+                stepCommand(name, options).input(recorded),
+                execution.captures.watch(name, original, recorded, Attempt.codeOf(types, function)));
     }
 
     private static Wire.StepCommand stepCommand(String name, StepOption[] options) {
@@ -256,7 +259,7 @@ public final class Context {
      * Starts a task, which begins once the caller waits. The tasks of a run take turns, so they share objects without
      * locks. A cancellation of the caller reaches the task too.
      *
-     * <p>A run waits only for the tasks that are in a {@link #shield} or clean up after a cancellation. So call
+     * <p>A run waits only for the tasks that are in a {@link #shield} of their own, or clean up after a cancellation. So call
      * {@link Task#get} or {@link Task#cancel} on each.
      */
     public <T> Task<T> fork(Supplier<T> code) {
@@ -318,7 +321,7 @@ public final class Context {
             try {
                 for (int i = next.getAndIncrement(); i < inputs.size(); i = next.getAndIncrement()) {
                     results.set(i, function.apply(inputs.get(i)));
-                    if (isCancelled()) {
+                    if (isCancelled() && next.get() < inputs.size()) {
                         throw execution.scheduler.current.takeCancellation();
                     }
                 }
@@ -385,7 +388,11 @@ public final class Context {
         execution.act();
         execution.check(workflow.name(), workflow.input, workflow.output);
         Json recorded = execution.codec.encode(input, workflow.input);
-        return beginChild(workflow, id, new Wire.ChildCommand().input(recorded).options(new Message().putAll(options)));
+        Message merged = new Message().putAll(options);
+        Child<O> child =
+                beginChild(workflow, id, new Wire.ChildCommand().input(recorded).options(merged));
+        child.isDetached = merged.fields.get("close_policy") == ClosePolicy.ABANDON;
+        return child;
     }
 
     /** Returns a child that an earlier run of this ID has started before it continued as new. */

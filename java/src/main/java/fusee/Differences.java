@@ -1,12 +1,17 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.Date;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.Iterator;
 import java.util.List;
@@ -17,6 +22,8 @@ import java.util.PriorityQueue;
 import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
 
 /** Compares a value with its decoded copy, also where its class has no {@code equals}. */
 final class Differences {
@@ -39,16 +46,58 @@ final class Differences {
         }
     };
 
-    private Differences() {}
+    /** How Jackson stores a class: as its fields or in a form of its own, and which fields it is told to leave out. */
+    private record Form(boolean isBean, Set<String> ignored) {}
+
+    private final ObjectMapper mapper;
+    private final Map<Class<?>, Form> forms = new ConcurrentHashMap<>();
+
+    Differences(ObjectMapper mapper) {
+        this.mapper = mapper;
+    }
+
+    private Form formOf(Class<?> type) {
+        var config = mapper.getDeserializationConfig();
+        var bean = config.introspect(mapper.constructType(type));
+        var ignored = new HashSet<>(config.getAnnotationIntrospector()
+                .findPropertyIgnoralByName(config, bean.getClassInfo())
+                .getIgnored());
+        try {
+            boolean isBean = mapper.getSerializerProviderInstance()
+                    .findValueSerializer(type)
+                    .properties()
+                    .hasNext();
+            if (isBean && !bean.findProperties().isEmpty()) {
+                ignored.addAll(bean.getIgnoredPropertyNames());
+            }
+            return new Form(isBean, ignored);
+        } catch (JsonMappingException e) {
+            return new Form(false, ignored);
+        }
+    }
 
     /** Returns the path of the first difference and what it is, or null. The text has none of the data. */
-    static String between(Object value, Object copy) {
+    String between(Object value, Object copy) {
         return between(value, copy, new IdentityHashMap<>());
     }
 
-    private static String between(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
+    private String between(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
         if (value == copy || (copy instanceof JsonNode && (value == null || value instanceof JsonNode))) {
             return null;
+        }
+        if ((value == null && copy.equals(Optional.empty()))
+                || (value instanceof Date && copy instanceof Date && isSameTime(value, copy))) {
+            return null;
+        }
+        if ((value instanceof Collection || value instanceof Map)
+                && value.getClass().isInstance(copy)
+                && !isOfJdk(value.getClass())
+                && !Modifier.isAbstract(baseOf(value.getClass()).getModifiers())) {
+            String difference =
+                    ofFields(value, copy, seen); // Jackson stores only the items of a subclass of ArrayList.
+            if (difference != null) {
+                return difference;
+            }
         }
         if (value instanceof Optional<?> a && copy instanceof Optional<?> b) {
             return between(a.orElse(null), b.orElse(null), seen);
@@ -60,16 +109,14 @@ final class Differences {
             if (a instanceof SortedMap<?, ?> sorted && sorted.comparator() != null) {
                 return " would lose its comparator; copy it into a LinkedHashMap";
             }
-            return a.keySet().equals(b.keySet())
-                    ? ofItems(a.values(), a.keySet().stream().map(b::get).toList(), seen)
-                    : ofItems(a.entrySet(), b.entrySet(), seen);
+            return ofItems(a.entrySet(), inOrderOf(a.keySet(), b.entrySet(), Map.Entry::getKey), seen);
         }
         if (value instanceof Collection<?> a && copy instanceof Collection<?> b) {
             if ((a instanceof SortedSet<?> sorted && sorted.comparator() != null)
                     || (a instanceof PriorityQueue<?> queue && queue.comparator() != null)) {
                 return " would lose its comparator; copy it into a List";
             }
-            return a instanceof Set<?> set && b.size() == set.size() && b.containsAll(set) ? null : ofItems(a, b, seen);
+            return ofItems(a, a instanceof Set ? inOrderOf(a, b, item -> item) : b, seen);
         }
         if (value instanceof Object[] a && copy instanceof Object[] b) {
             return ofItems(Arrays.asList(a), Arrays.asList(b), seen);
@@ -78,13 +125,27 @@ final class Differences {
             return " is %s and would come back as %s; declare its exact type, as in a record"
                     .formatted(classOf(value), classOf(copy));
         }
-        if ((!(value instanceof Record) && Objects.deepEquals(value, copy)) || seen.put(value, copy) == copy) {
+        if (value.getClass().isArray() || isOfJdk(value.getClass())) {
+            return Objects.deepEquals(value, copy) || value.toString().equals(copy.toString())
+                    ? null
+                    : " would come back changed"
+                            + (value instanceof Date || value instanceof java.util.Calendar ? "; use java.time" : "");
+        }
+        // The equals of a bean may compare only its ID.
+        return !forms.computeIfAbsent(value.getClass(), this::formOf).isBean && value.equals(copy)
+                ? null
+                : ofFields(value, copy, seen);
+    }
+
+    private String ofFields(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
+        if (seen.put(value, copy) == copy) {
             return null;
         }
-        if (value.getClass().isArray() || value.getClass().getName().startsWith("java.")) {
-            return value.toString().equals(copy.toString()) ? null : " would come back changed";
-        }
+        Set<String> ignored = forms.computeIfAbsent(value.getClass(), this::formOf).ignored;
         for (Field field : FIELDS.get(value.getClass())) {
+            if (isOfJdk(field.getDeclaringClass()) || ignored.contains(field.getName())) {
+                continue;
+            }
             try {
                 String difference = between(field.get(value), field.get(copy), seen);
                 if (difference != null) {
@@ -97,7 +158,31 @@ final class Differences {
         return null;
     }
 
-    private static String ofItems(Collection<?> values, Collection<?> copies, IdentityHashMap<Object, Object> seen) {
+    private static boolean isOfJdk(Class<?> type) {
+        return type.getClassLoader() == null || type.getClassLoader() == ClassLoader.getPlatformClassLoader();
+    }
+
+    /** Returns the nearest superclass from the JDK. A class that only has Object is as good as abstract. */
+    private static Class<?> baseOf(Class<?> type) {
+        return type == Object.class ? Collection.class : isOfJdk(type) ? type : baseOf(type.getSuperclass());
+    }
+
+    /** Lets a Timestamp from a database pass as a Date, if it has whole milliseconds. */
+    private static boolean isSameTime(Object value, Object copy) {
+        return value.getClass().getName().equals("java.sql.Timestamp")
+                && ((Date) value).toInstant().equals(((Date) copy).toInstant());
+    }
+
+    /** Pairs the members of a hashed collection with their originals, if they are equal. */
+    private static <T> Collection<T> inOrderOf(Collection<?> keys, Collection<T> copies, Function<T, Object> keyOf) {
+        var byKey = new HashMap<Object, T>();
+        copies.forEach(copy -> byKey.put(keyOf.apply(copy), copy));
+        return keys.size() == copies.size() && byKey.keySet().containsAll(keys)
+                ? keys.stream().map(byKey::get).toList()
+                : copies;
+    }
+
+    private String ofItems(Collection<?> values, Collection<?> copies, IdentityHashMap<Object, Object> seen) {
         if (values.size() != copies.size()) {
             return " would come back with another size";
         }

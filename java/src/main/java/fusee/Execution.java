@@ -38,6 +38,7 @@ final class Execution {
     final Context context = new Context(this);
     final Scheduler scheduler = new Scheduler(this);
     final Inbox inbox = new Inbox(this);
+    final Captures captures = new Captures(this);
     final Map<Long, Attempt.Code> steps = new ConcurrentHashMap<>();
     final Map<Long, Task<?>> operations = new LinkedHashMap<>();
 
@@ -132,6 +133,9 @@ final class Execution {
 
     /** Returns the commands of the turn, or else puts the reason of a hold into the answer. */
     synchronized List<Message> endTurn(Wire.CommandsMessage answer) {
+        if (!isDead) {
+            captures.checkTurn();
+        }
         List<Message> given = commands;
         commands = new ArrayList<>();
         isInTurn = false;
@@ -216,8 +220,10 @@ final class Execution {
         task.bindToCaller();
         if (!task.hasOutcome()) {
             Scheduler.Fiber caller = scheduler.current;
-            if (caller.cancelled != null && !caller.isShielded() && code == null && !caller.isWarned) {
-                caller.isWarned = true;
+            if (caller.cancelled != null
+                    && !caller.isShielded()
+                    && code == null
+                    && ++caller.waitsSinceCancellation == 2) {
                 warn("a cancelled task waits again at " + Sites.here()
                         + ", and keeps its run open; a loop must not swallow the CancelledException");
             }

@@ -2,24 +2,18 @@ package fusee;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import fusee.errors.ConfigException;
+import fusee.errors.DecodeException;
 import fusee.errors.EngineException;
 import fusee.errors.PayloadTooLargeException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
-import java.lang.reflect.Constructor;
-import java.lang.reflect.Field;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -29,26 +23,8 @@ final class Failures {
     private static final int CHAIN_MAX = 6; // The engine keeps eight errors, and may add two of its own.
     private static final int TEXT_MAX = 16 << 10;
     private static final int DATA_BYTES_MAX = 63 << 10;
-    private static final String BASE_MESSAGE = "$message";
-    private static final Pattern FRAME = Pattern.compile("\tat (?:\\S*/)?(\\S+)\\.([^.(]+)\\(([^:)]*):?(\\d{1,9})?\\)");
 
-    /** Like deserialization, these constructors run only the code of Throwable. */
-    private static final ClassValue<Constructor<?>> CONSTRUCTORS = new ClassValue<>() {
-        @Override
-        protected Constructor<?> computeValue(Class<?> type) {
-            try {
-                Class<?> factory = Class.forName("sun.reflect.ReflectionFactory");
-                return (Constructor<?>) factory.getMethod(
-                                "newConstructorForSerialization", Class.class, Constructor.class)
-                        .invoke(
-                                factory.getMethod("getReflectionFactory").invoke(null),
-                                type,
-                                Throwable.class.getConstructor(String.class, Throwable.class));
-            } catch (ReflectiveOperationException e) {
-                throw new ConfigException("Fusee needs the JDK's module jdk.unsupported to restore exceptions", e);
-            }
-        }
-    };
+    private static final Pattern FRAME = Pattern.compile("\tat (?:\\S*/)?(\\S+)\\.([^.(]+)\\(([^:)]*):?(\\d{1,9})?\\)");
 
     /** Wraps a step's exception with a decision about its retries. The record leaves the wrapper out. */
     static final class Verdict extends RuntimeException {
@@ -73,7 +49,7 @@ final class Failures {
         this.loaders = new LinkedHashSet<>(loaders);
         this.logger = logger;
         classes.forEach((name, type) -> names.putIfAbsent(type, name));
-        CONSTRUCTORS.get(RuntimeException.class);
+        ExceptionState.OF.get(RuntimeException.class); // A JDK without the needed module fails now.
     }
 
     static List<Throwable> chainOf(Throwable error) {
@@ -140,13 +116,16 @@ final class Failures {
             return link;
         }
         try {
-            link.data = fieldsOf(error);
+            Json data = ExceptionState.OF
+                    .get(error.getClass())
+                    .write(error, codec, text -> logger.log(Level.WARNING, text));
+            if (data != null && data.text().getBytes(UTF_8).length > DATA_BYTES_MAX) {
+                throw new PayloadTooLargeException("they have over 63 KiB", null);
+            }
+            link.data = data;
             link.exact = link.data != null;
         } catch (Throwable e) { // That must not hide the error itself.
-            logger.log(
-                    Level.WARNING,
-                    "cannot record the fields of " + link.type + ", so its copy is an ApplicationException: "
-                            + e.getMessage());
+            logger.log(Level.WARNING, "cannot record the fields of " + link.type + ": " + e.getMessage());
         }
         return link;
     }
@@ -172,38 +151,6 @@ final class Failures {
         return text.substring(0, Math.min(text.length(), TEXT_MAX));
     }
 
-    private Json fieldsOf(Throwable error) throws Throwable {
-        var data = new Message();
-        for (Field field : Differences.FIELDS.get(error.getClass())) {
-            if (!Throwable.class.isAssignableFrom(field.getType())) {
-                Object value = field.get(error);
-                data.put(field.getName(), value == null ? Json.NULL : codec.encode(value, field.getGenericType()));
-            }
-        }
-        // An own getMessage may add to the message of Throwable, and must not do so twice in the copy.
-        Class<?> top = error.getClass();
-        while (!top.getName().startsWith("java")
-                && !top.getSuperclass().getName().startsWith("java")) {
-            top = top.getSuperclass();
-        }
-        if (!error.getClass()
-                .getMethod("getMessage")
-                .getDeclaringClass()
-                .getName()
-                .startsWith("java")) {
-            data.put(
-                    BASE_MESSAGE,
-                    Json.of(MethodHandles.privateLookupIn(top, MethodHandles.lookup())
-                            .findSpecial(top.getSuperclass(), "getMessage", MethodType.methodType(String.class), top)
-                            .invoke(error)));
-        }
-        Json json = Json.of(data);
-        if (json.text().getBytes(UTF_8).length > DATA_BYTES_MAX) {
-            throw new PayloadTooLargeException("they have over 63 KiB", null);
-        }
-        return data.fields.isEmpty() ? null : json;
-    }
-
     /** Returns a copy that code can throw without declaring it. */
     RuntimeException restore(Wire.Failure failure) {
         Throwable copy = copyOf(failure);
@@ -224,8 +171,16 @@ final class Failures {
         Class<?> type = own == null ? classOf(failure.type) : null;
         if (type != null) {
             try {
-                return withStack(instantiate(type, failure, cause), failure);
+                return withStack(ExceptionState.OF.get(type).read(failure, cause, codec), failure);
             } catch (ReflectiveOperationException | IOException | RuntimeException | LinkageError e) {
+                Execution run = Execution.CURRENT.get();
+                if (run != null
+                        && e instanceof DecodeException
+                        && !Json.isNull(
+                                failure.data)) { // Another class would take another branch than before the deploy.
+                    throw run.refuse(
+                            "a change of " + type.getName() + " that does not fit its record (" + e.getMessage() + ")");
+                }
                 logger.log(
                         Level.WARNING,
                         "cannot restore " + type.getName() + ", so its copy is an ApplicationException: "
@@ -249,26 +204,6 @@ final class Failures {
             }
         }
         return null;
-    }
-
-    private Throwable instantiate(Class<?> type, Wire.Failure failure, Throwable cause)
-            throws ReflectiveOperationException, IOException {
-        Map<String, Json> data = Json.isNull(failure.data) ? new HashMap<>() : failure.data.members();
-        String message = failure.message.isEmpty() ? null : failure.message;
-        message = data.containsKey(BASE_MESSAGE) ? data.remove(BASE_MESSAGE).as(String.class) : message;
-        var copy = (Throwable) CONSTRUCTORS.get(type).newInstance(message, cause);
-        for (Field field : Differences.FIELDS.get(type)) {
-            Json value = data.get(field.getName());
-            if (Throwable.class.isAssignableFrom(field.getType())) {
-                field.set(copy, field.getType().isInstance(cause) ? cause : null);
-            } else if (value == null) {
-                throw new IOException("the record lacks its field " + field.getName());
-            } else if (!value.equals(Json.NULL) || field.getType() == Optional.class) {
-                field.set(copy, codec.decode(value, field.getGenericType()));
-            }
-        }
-        var unused = Arrays.asList(copy.getMessage(), copy.getCause()); // An override may fail on a copy.
-        return copy;
     }
 
     private static Throwable withStack(Throwable copy, Wire.Failure failure) {

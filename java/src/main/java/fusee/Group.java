@@ -36,7 +36,7 @@ final class Group<T extends Task<?>> {
                 .filter(Task::hasOutcome)
                 .min(Comparator.comparingLong(task -> task.order))
                 .orElse(null);
-        if (winner == null || (winner.isCancelled && caller.mustStop())) {
+        if (winner == null || (winner.cancelled == caller.cancelled && caller.mustStop())) {
             throw caller.takeCancellation();
         }
         if (!winner.hasFailed()) {
@@ -71,6 +71,9 @@ final class Group<T extends Task<?>> {
             return;
         }
         stopAll();
+        if (tasks.stream().noneMatch(Task::hasFailed)) {
+            return; // All were shielded, so the cancellation fails the next call instead.
+        }
         if (caller.mustStop()) {
             throw withFailedCleanup(caller.takeCancellation());
         }
@@ -91,12 +94,14 @@ final class Group<T extends Task<?>> {
         tasks.stream().filter(task -> !task.hasOutcome()).forEach(Task::stop);
         tasks.forEach(Task::stop);
         for (T task : tasks) {
-            scheduler.waitUntil(List.of(task), task::hasOutcome);
-            for (var fiber : task.scope == null ? List.<Scheduler.Fiber>of() : List.copyOf(task.scope.fibers)) {
-                if (fiber.cancelled != null && fiber != caller) {
-                    scheduler.waitUntil(List.of(fiber.outcome), fiber.outcome::hasOutcome);
-                }
+            if (task.scope != null && task.hasFailed() && task.cancelled == null) { // It may have left work behind.
+                task.cancelled = new Scheduler.Cancellation("");
+                task.scope.cancel("");
             }
+        }
+        for (T task : tasks) {
+            scheduler.waitUntil(List.of(task), task::hasOutcome);
+            task.awaitCancelledSubtasks();
         }
     }
 

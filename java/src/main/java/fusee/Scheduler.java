@@ -28,6 +28,15 @@ final class Scheduler {
 
     private static final ThreadLocal<Fiber> FIBER = new ThreadLocal<>();
 
+    /** One request to stop. Its identity tells it from an earlier one with the same reason. */
+    static final class Cancellation {
+        final String reason;
+
+        Cancellation(String reason) {
+            this.reason = reason;
+        }
+    }
+
     /** The thread of a task. It runs only while it has the turn. */
     static final class Fiber {
         final Semaphore resume = new Semaphore(0);
@@ -39,9 +48,9 @@ final class Scheduler {
         Task<?> outcome;
         Thread thread;
         boolean isReady;
-        boolean isWarned;
+        int waitsSinceCancellation;
         int throwCount;
-        String cancelled; // The reason of its newest cancellation.
+        Cancellation cancelled; // The newest.
         boolean isCancellationUnseen;
 
         boolean isShielded() {
@@ -56,7 +65,7 @@ final class Scheduler {
         /** Returns the cancellation for the task to throw. Its later calls work. */
         CancelledException takeCancellation() {
             isCancellationUnseen = false;
-            return new CancelledException(cancelled);
+            return new CancelledException(cancelled.reason);
         }
     }
 
@@ -81,7 +90,7 @@ final class Scheduler {
     /** What one cancellation reaches. It also lists the members of the scopes below it, oldest first. */
     static final class Scope {
         final Set<Fiber> fibers = new LinkedHashSet<>();
-        private final Set<Consumer<String>> waits = new LinkedHashSet<>();
+        private final Set<Consumer<Cancellation>> waits = new LinkedHashSet<>();
         private final Scope parent;
 
         Scope(Scope parent) {
@@ -89,16 +98,17 @@ final class Scheduler {
         }
 
         void cancel(String reason) {
+            var cancellation = new Cancellation(reason);
             for (Fiber fiber : fibers) {
-                fiber.cancelled = reason;
+                fiber.cancelled = cancellation;
                 fiber.isCancellationUnseen = true;
-                fiber.outcome.isCancelled = true;
+                fiber.outcome.cancelled = cancellation;
             }
-            List.copyOf(waits).forEach(wait -> wait.accept(reason));
+            List.copyOf(waits).forEach(wait -> wait.accept(cancellation));
         }
 
         /** Has a cancellation call a function, until the caller runs the result. */
-        Runnable onCancel(Consumer<String> wait) {
+        Runnable onCancel(Consumer<Cancellation> wait) {
             upwards(scope -> scope.waits.add(wait));
             return () -> upwards(scope -> scope.waits.remove(wait));
         }
@@ -209,7 +219,7 @@ final class Scheduler {
             while (!execution.isDead) {
                 Fiber next = ready.poll();
                 if (next != null && next.thread == null && next.cancelled != null) {
-                    end(next, new CancelledException(next.cancelled));
+                    end(next, new CancelledException(next.cancelled.reason));
                 } else if (next != null) {
                     switchTo(next);
                     return false;
@@ -300,7 +310,7 @@ final class Scheduler {
         Fiber fiber = current;
         Consumer<Task<?>> watcher = onEnd.andThen(task -> wake(fiber));
         tasks.forEach(task -> task.watchers.add(watcher));
-        Runnable release = fiber.scope.onCancel(reason -> wake(fiber));
+        Runnable release = fiber.scope.onCancel(cancellation -> wake(fiber));
         do {
             passTurn();
             fiber.resume.acquireUninterruptibly();
@@ -334,6 +344,11 @@ final class Scheduler {
             current = fiber;
         }
         execution.refuseAfterContinue();
+        if (fiber == main.first && main.isCancelled && timeout == null && !execution.inbox.handlers.isEmpty()) {
+            execution.warn(
+                    "the cancelled workflow waits at " + Sites.here()
+                            + " while handlers run, which are cancelled only after its end; let their conditions check ctx.isCancelled()");
+        }
         var wait = new Task<Void>(execution, null);
         Task<Void> timer = timeout == null
                 ? wait

@@ -2,6 +2,7 @@ package fusee;
 
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.type.TypeFactory;
+import com.fasterxml.jackson.datatype.jdk8.Jdk8TypeModifier;
 import java.io.Serializable;
 import java.lang.invoke.MethodType;
 import java.lang.invoke.SerializedLambda;
@@ -17,6 +18,8 @@ import java.util.stream.Stream;
 
 /** The types of a function's input and result. Java erases them, but a serializable lambda tells of its method. */
 record Signature(Type input, Type output) {
+    private static final TypeFactory TYPES = TypeFactory.defaultInstance().withModifier(new Jdk8TypeModifier());
+
     /** A function whose types the application has stated. */
     record Typed<I, O>(Signature signature, Step.Function<I, O> function) implements Step.Function<I, O> {
         @Override
@@ -28,6 +31,7 @@ record Signature(Type input, Type output) {
     private static final class Known {
         Method writeReplace;
         volatile Signature signature;
+        volatile boolean dependsOnReceiver;
     }
 
     private static final ClassValue<Known> KNOWN = new ClassValue<>() {
@@ -49,10 +53,12 @@ record Signature(Type input, Type output) {
             return typed.signature;
         }
         Known known = KNOWN.get(function.getClass());
-        if (known.signature == null) {
-            known.signature = known.writeReplace == null ? ofClass(function) : ofLambda(function);
+        Signature signature = known.signature;
+        if (signature == null) {
+            signature = known.writeReplace == null ? ofClass(function) : ofLambda(function, known);
+            known.signature = known.dependsOnReceiver ? null : signature;
         }
-        return known.signature;
+        return signature;
     }
 
     private static Signature ofClass(Serializable function) {
@@ -67,7 +73,7 @@ record Signature(Type input, Type output) {
         throw unknown(function.getClass());
     }
 
-    private static Signature ofLambda(Serializable function) {
+    private static Signature ofLambda(Serializable function, Known known) {
         SerializedLambda lambda = describe(function);
         ClassLoader loader = function.getClass().getClassLoader();
         var erased = MethodType.fromMethodDescriptorString(lambda.getInstantiatedMethodType(), loader);
@@ -83,24 +89,39 @@ record Signature(Type input, Type output) {
                 .map(one -> one.getGenericParameterTypes()[0])
                 .orElse(null);
         Type output = method.map(Method::getGenericReturnType).orElse(null);
+        if (method.isPresent()
+                && method.get().getDeclaringClass().getTypeParameters().length > 0
+                && lambda.getCapturedArgCount() == 1) { // An inherited method, such as orders::findById.
+            known.dependsOnReceiver = true;
+            JavaType base = TYPES.constructType(lambda.getCapturedArg(0).getClass())
+                    .findSuperType(method.get().getDeclaringClass());
+            input = resolve(input, base);
+            output = resolve(output, base);
+        }
         return new Signature(
                 erased.parameterCount() == 0 ? void.class : choose(erased.parameterType(0), input),
                 choose(erased.returnType(), output));
     }
 
+    private static Type resolve(Type declared, JavaType owner) {
+        return declared == null || declared instanceof Class || isComplete(declared)
+                ? declared
+                : TYPES.resolveMemberType(declared, owner.getBindings());
+    }
+
     /** Returns the method's declared type if the call site can take that, and otherwise the call site's. */
     private static Type choose(Class<?> erased, Type declared) {
         if (isComplete(declared)) {
-            JavaType resolved = TypeFactory.defaultInstance().constructType(declared);
+            JavaType resolved = TYPES.constructType(declared);
             if (erased.isAssignableFrom(
                     MethodType.methodType(resolved.getRawClass()).wrap().returnType())) {
                 return declared;
             }
             if (!isComplete(erased) && resolved.hasGenericTypes()) { // Such as an ArrayList for a List<Order>.
-                return TypeFactory.defaultInstance().constructSpecializedType(resolved, erased);
+                return TYPES.constructSpecializedType(resolved, erased);
             }
         }
-        if (erased == Object.class || !isComplete(erased)) {
+        if (Set.of(Object.class, Record.class, Serializable.class).contains(erased) || !isComplete(erased)) {
             throw unknown(erased);
         }
         return erased;
@@ -124,6 +145,10 @@ record Signature(Type input, Type output) {
     private static boolean isComplete(Type type) {
         if (type instanceof Class<?> plain) {
             return plain.isArray() ? isComplete(plain.getComponentType()) : plain.getTypeParameters().length == 0;
+        }
+        if (type instanceof JavaType resolved) {
+            return !resolved.isJavaLangObject()
+                    && resolved.getBindings().getTypeParameters().stream().allMatch(Signature::isComplete);
         }
         if (type instanceof ParameterizedType generic) {
             return Stream.of(generic.getActualTypeArguments()).allMatch(Signature::isComplete);

@@ -19,7 +19,9 @@ public sealed class Task<T> permits Child {
     Scheduler.Scope scope; // That of a forked function.
     Scheduler.Root root;
     String signal; // The name of the signal that it waits for.
-    boolean isCancelled;
+    Scheduler.Cancellation cancelled;
+    boolean isDetached; // A cancellation of its caller reaches it only while code awaits it.
+
     boolean hasLost; // A race has cancelled it.
     T value;
 
@@ -81,17 +83,22 @@ public sealed class Task<T> permits Child {
     void bindToCaller() {
         Scheduler.Fiber caller = execution.scheduler.current;
         root = caller.root;
-        release = caller.scope.onCancel(this::abort);
+        release = caller.scope.onCancel(cancellation -> {
+            if (!isDetached || !watchers.isEmpty()) {
+                abort(cancellation);
+            }
+        });
         if (caller.mustStop()) {
             abort(caller.cancelled);
         }
     }
 
-    private void abort(String reason) {
+    private void abort(Scheduler.Cancellation cancellation) {
+        String reason = cancellation.reason;
         if (execution.operations.containsKey(id)) {
             execution.add(new Wire.CancelCommand().id(id).reason(reason.isEmpty() ? null : reason));
         }
-        isCancelled = true;
+        cancelled = cancellation;
         end(new CancelledException(reason));
     }
 
@@ -99,9 +106,9 @@ public sealed class Task<T> permits Child {
         if (hasUnreadSignal()) {
             error = new CancelledException("");
             execution.inbox.giveBack(signal, unread);
-        } else if (!hasOutcome() && !isCancelled) {
+        } else if (!hasOutcome() && cancelled == null) {
             if (scope == null) {
-                abort("");
+                abort(new Scheduler.Cancellation(""));
             } else {
                 scope.cancel("");
             }
@@ -132,18 +139,23 @@ public sealed class Task<T> permits Child {
      */
     T await() {
         Scheduler.Fiber caller = execution.scheduler.current;
-        execution.scheduler.waitUntil(List.of(this), () -> hasOutcome() || (caller.mustStop() && !isCancelled));
+        execution.scheduler.waitUntil(
+                List.of(this), () -> hasOutcome() || (caller.mustStop() && cancelled != caller.cancelled));
         if (!hasOutcome()) {
             throw caller.takeCancellation();
         }
         if (hasFailed()) {
             execution.failed.remove(this);
-            if (isCancelled
+            if (cancelled != null) {
+                awaitCancelledSubtasks();
+            }
+            if (cancelled == caller.cancelled
                     && caller.mustStop()
                     && FuseeException.find(error(), CancelledException.class).isPresent()) {
                 caller.isCancellationUnseen = false;
             }
-            throw Task.<RuntimeException>rethrow(isCancelled && scope == null ? error.fillInStackTrace() : error());
+            throw Task.<RuntimeException>rethrow(
+                    cancelled != null && scope == null ? error.fillInStackTrace() : error());
         }
         if (unread != null) {
             value = reader.apply(unread);
@@ -151,6 +163,14 @@ public sealed class Task<T> permits Child {
             unread = null;
         }
         return value;
+    }
+
+    void awaitCancelledSubtasks() {
+        for (var fiber : scope == null ? List.<Scheduler.Fiber>of() : List.copyOf(scope.fibers)) {
+            if (fiber.cancelled != null && fiber != execution.scheduler.current) {
+                execution.scheduler.waitUntil(List.of(fiber.outcome), fiber.outcome::hasOutcome);
+            }
+        }
     }
 
     Exception error() {

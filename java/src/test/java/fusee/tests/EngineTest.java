@@ -181,4 +181,39 @@ class EngineTest extends Scripts {
             assertFalse(start(engine, script).result().contains(trace));
         }
     }
+
+    static final class Extended extends RuntimeException {
+        long code;
+        String hint;
+    }
+
+    static final class Renamed extends RuntimeException {
+        Long number;
+    }
+
+    @Test
+    void aChangedExceptionClassKeepsItsBranchOrHoldsTheRun() {
+        String id = register(ctx -> {
+            try {
+                return failWith(ctx, new Declined(7));
+            } catch (RuntimeException e) {
+                mark(ctx, "caught");
+                return ctx.waitFor(POKE) + " " + ((Extended) e).code;
+            }
+        });
+        try (Engine engine =
+                builder().directory(folder).error("Declined", Declined.class).open()) {
+            var run = engine.start(SCRIPT, id, 0);
+            eventually(() -> marksOf(run).equals("caught"));
+        }
+        try (Engine engine =
+                builder().directory(folder).error("Declined", Renamed.class).open()) {
+            engine.get(id).signal(POKE, 1);
+            contains(heldText(engine.get(SCRIPT, id)), "lacks its field number");
+        }
+        try (Engine engine =
+                builder().directory(folder).error("Declined", Extended.class).open()) {
+            assertEquals("1 7", engine.get(SCRIPT, id).result());
+        }
+    }
 }

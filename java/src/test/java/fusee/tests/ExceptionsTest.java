@@ -2,6 +2,7 @@ package fusee.tests;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import fusee.ApplicationException;
 import fusee.NonRetryable;
@@ -16,11 +17,14 @@ import fusee.errors.RetriesExhaustedException;
 import fusee.errors.StepException;
 import fusee.errors.StepTimeoutException;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.math.BigDecimal;
 import java.sql.SQLException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
@@ -78,7 +82,12 @@ class ExceptionsTest extends Scripts {
         assertEquals(
                 "java.io.IOException: gone",
                 caught(new IOException("gone"), e -> ((ApplicationException) e).getCause()));
-        contains(caught(new SQLException("locked", "40001"), e -> e), "java.sql.SQLException: locked");
+        assertEquals(
+                "40001", caught(new SQLException("locked", "40001"), e -> ((SQLException) e.getCause()).getSQLState()));
+        var missing = new UncheckedIOException(new java.nio.file.NoSuchFileException("a"));
+        assertEquals(missing + " a", caught(missing, e -> e + " " + e.getCause().getMessage()));
+        var unparsed = assertThrows(RuntimeException.class, () -> Instant.parse(missing.getMessage()));
+        assertEquals(unparsed.toString(), caught(unparsed, e -> e));
     }
 
     @Test
@@ -160,5 +169,32 @@ class ExceptionsTest extends Scripts {
             return sleep(ctx) + task.get();
         });
         assertEquals(9, causeOf(run, Declined.class).code);
+    }
+
+    static class Base extends RuntimeException {
+        private int code = 500;
+
+        int baseCode() {
+            return code;
+        }
+    }
+
+    static final class Odd extends Base {
+        private int code = 51;
+        Object[] arguments = {5L};
+        Throwable rollback;
+        Comparable<?> status = TimeUnit.DAYS;
+    }
+
+    @Test
+    void aFieldThatCannotBeStoredDoesNotChangeTheClass() {
+        assertEquals(
+                "[51, 500, null, null, DAYS]",
+                caught(
+                        (Odd) new Odd().initCause(new IOException()),
+                        e -> e instanceof Odd odd
+                                ? Arrays.asList(odd.code, odd.baseCode(), odd.arguments, odd.rollback, odd.status)
+                                : e));
+        contains(LOG, "the field arguments is null");
     }
 }

@@ -12,6 +12,7 @@ import fusee.RunStream;
 import fusee.Step;
 import fusee.errors.ReadOnlyViolationException;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -61,6 +62,11 @@ class MistakesTest extends Scripts {
                 holds("erased one of its types to List", ctx -> ctx.step("a", () -> List.of(1L))),
                 holds("is abstract", ctx -> ctx.<Runnable>step("a", () -> null)),
                 holds("NaN", ctx -> ctx.write(RunStream.of("a", Double.class), Double.NaN)),
+                holds("before that step has run", ctx -> {
+                    var batch = new ArrayList<>(List.of(1));
+                    ctx.startStep("send", () -> batch.size());
+                    batch.clear();
+                }),
                 holds("without tasks", ctx -> ctx.race()),
                 holds("in a predicate", ctx -> ctx.await(() -> ctx.now().equals(Instant.EPOCH))),
                 holds("outside the function", ctx -> ctx.fork(() -> ctx.continueAsNew(SCRIPT, 1))),
@@ -145,5 +151,16 @@ class MistakesTest extends Scripts {
         run.terminate("");
         eventually(() -> !logOf(run).isEmpty());
         contains(logOf(run), "catches Throwable", "MistakesTest.java:");
+    }
+
+    @Test
+    void capturesThatTheJournalLacksGetAWarning() {
+        var run = start(engine, ctx -> {
+            var paid = new ArrayList<String>();
+            List.of("ada", "bob").forEach(account -> ctx.run("pay", cents -> paid.add(account), 5));
+            return "";
+        });
+        run.result();
+        contains(logOf(run), "differ only in", "has changed during the step", "MistakesTest.java:");
     }
 }

@@ -4,6 +4,8 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import fusee.CancelledException;
+import fusee.ChildOptions;
+import fusee.ClosePolicy;
 import fusee.Context;
 import fusee.Run;
 import fusee.Signal;
@@ -354,5 +356,82 @@ class TasksTest extends Scripts {
         assertEquals(1, engine.calls("release", Void.class).size());
         contains(logOf(run), "waiting 1", "stepping", "leaving", "has not called its get", "before 1 of its tasks");
         assertEquals(5, logOf(run).size());
+    }
+
+    @Test
+    void theSubtasksOfAFailedOrCancelledTaskEndFirst() {
+        var run = start(
+                engine,
+                ctx -> thenMark(
+                        ctx,
+                        () -> ctx.map(List.of(1), 1, n -> {
+                            cleansUp(ctx, "a", "b");
+                            return failWith(ctx, new Declined(1));
+                        }),
+                        "undo"));
+        causeOf(run, Declined.class);
+        assertEquals("a b undo", marksOf(run));
+        endsCancelled(
+                cancelled(ctx -> thenMark(
+                        ctx,
+                        ctx.fork(() -> {
+                            cleansUp(ctx, "a", "b");
+                            return sleep(ctx);
+                        })::get,
+                        "undo")),
+                "a b undo");
+    }
+
+    @Test
+    void anEarlierCancelledTaskDoesNotUseUpTheRunsCancellation() {
+        endsCancelled(
+                cancelled(ctx -> {
+                    var timer = ctx.startSleep("", HOUR);
+                    timer.cancel();
+                    ctx.shield(() -> sleep(ctx));
+                    assertThrows(CancelledException.class, timer::get);
+                    return mark(ctx, "ship");
+                }),
+                "");
+    }
+
+    @Test
+    void anAbandonedChildThatNoTaskAwaitsSurvivesACancellation() {
+        String child = register(Scripts::sleep);
+        endsCancelled(
+                cancelled(ctx -> {
+                    ctx.startChild(SCRIPT, child, 0, new ChildOptions().withClosePolicy(ClosePolicy.ABANDON))
+                            .awaitStart();
+                    return sleep(ctx);
+                }),
+                "");
+        assertEquals("slept", engine.get(SCRIPT, child).result());
+    }
+
+    @Test
+    void aCancelledMapKeepsItsResultsIfAllHaveArrived() {
+        endsCancelled(
+                cancelled(ctx -> {
+                    var paid = ctx.map(List.of(1, 2), 2, n -> ctx.shield(() -> sleep(ctx) + n));
+                    return thenMark(ctx, () -> sleep(ctx), paid.get(0), paid.get(1));
+                }),
+                "slept1 slept2");
+    }
+
+    @Test
+    void aCancelledWorkflowThatWaitsForItsHandlersGetsAWarning() {
+        var run = poked(
+                ctx -> {
+                    ctx.onSignal(POKE, n -> sleep(ctx));
+                    try {
+                        return sleep(ctx);
+                    } finally {
+                        ctx.await(ctx::handlersDone);
+                    }
+                },
+                1);
+        run.cancel("");
+        endsCancelled(run, "");
+        contains(logOf(run), "while handlers run");
     }
 }

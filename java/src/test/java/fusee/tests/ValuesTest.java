@@ -3,6 +3,7 @@ package fusee.tests;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.databind.JsonNode;
@@ -18,10 +19,12 @@ import fusee.errors.DecodeException;
 import fusee.errors.EncodeException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.OffsetDateTime;
 import java.time.ZonedDateTime;
 import java.util.ArrayList;
+import java.util.Date;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -148,6 +151,10 @@ class ValuesTest extends Scripts {
 
     @Test
     void aFieldMayBeAddedOrRemoved() {
+        record Renamed(
+                @com.fasterxml.jackson.annotation.JsonAlias("name")
+                String title) {}
+        assertEquals(new Renamed("a"), read("{\"name\":\"a\",\"old\":1}", Renamed.class));
         assertEquals(new Quote(5, null), read("{\"cents\":5}", Quote.class));
         assertEquals(new Quote(5, "a"), read("{\"cents\":5,\"note\":\"a\",\"old\":1}", Quote.class));
     }
@@ -173,5 +180,64 @@ class ValuesTest extends Scripts {
         assertThrows(IllegalArgumentException.class, () -> new WorkflowOptions().withRetention(HOUR.negated()));
         assertThrows(IllegalArgumentException.class, () -> Retry.attempts(0));
         assertThrows(IllegalArgumentException.class, () -> engine.get("\ud83d"));
+    }
+
+    static final class Entity {
+        Animal pet;
+        Path path = Path.of("a/b");
+        Optional<String> note;
+        Date created = new java.sql.Timestamp(5);
+        private String cache;
+
+        @JsonIgnore
+        public String getCache() {
+            return cache;
+        }
+
+        @Override
+        public boolean equals(Object other) {
+            return other instanceof Entity;
+        }
+
+        @Override
+        public int hashCode() {
+            return 1;
+        }
+    }
+
+    static final class Page extends ArrayList<String> {
+        String next;
+    }
+
+    interface Repository<T> {
+        default Optional<T> find(T example) {
+            return Optional.of(example);
+        }
+    }
+
+    @Test
+    void aLenientEqualsHidesNoLoss() {
+        var entity = new Entity();
+        entity.cache = "left out";
+        contains(echo(Entity.class, entity).result(), "Entity@1");
+        var withDog = new Entity();
+        withDog.pet = new Dog();
+        contains(causeOf(echo(Entity.class, withDog), EncodeException.class), ".pet");
+        var page = new Page();
+        page.next = "2";
+        contains(causeOf(echo(Page.class, page), EncodeException.class), ".next");
+    }
+
+    @Test
+    void anInheritedMethodHasTheTypesOfItsReceiver() {
+        Repository<Card> cards = new Repository<>() {};
+        assertEquals(
+                "4",
+                start(
+                                engine,
+                                ctx -> ctx.step("find", cards::find, new Card("4"))
+                                        .orElseThrow()
+                                        .number)
+                        .result());
     }
 }

@@ -1,0 +1,180 @@
+package fusee;
+
+import fusee.errors.ConfigException;
+import fusee.errors.DecodeException;
+import fusee.errors.EncodeException;
+import fusee.errors.PayloadException;
+import fusee.errors.PayloadTooLargeException;
+import java.io.IOException;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.MethodType;
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Field;
+import java.util.Arrays;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+
+/** Writes the fields of an exception as JSON, and makes a copy from them without running the class's constructors. */
+final class ExceptionState {
+    private static final String BASE_MESSAGE = "$message";
+    private static final Json CAUSE = new Json("\"$cause\"");
+    private static final int FIELD_LENGTH_MAX = 16 << 10;
+
+    /** The JDK keeps its fields private. For these classes, the getters give the arguments of a public constructor. */
+    private static final Map<String, List<String>> GETTERS = Map.of(
+            "java.sql.SQLException", List.of("getMessage", "getSQLState", "getErrorCode"),
+            "java.nio.file.FileSystemException", List.of("getFile", "getOtherFile", "getReason"),
+            "java.nio.file.InvalidPathException", List.of("getInput", "getReason", "getIndex"),
+            "java.net.URISyntaxException", List.of("getInput", "getReason", "getIndex"),
+            "java.text.ParseException", List.of("getMessage", "getErrorOffset"),
+            "java.time.format.DateTimeParseException", List.of("getMessage", "getParsedString", "getErrorIndex"));
+
+    static final ClassValue<ExceptionState> OF = new ClassValue<>() {
+        @Override
+        protected ExceptionState computeValue(Class<?> type) {
+            try {
+                return new ExceptionState(type);
+            } catch (ReflectiveOperationException e) {
+                throw new ConfigException("Fusee needs the JDK's module jdk.unsupported to restore exceptions", e);
+            }
+        }
+    };
+
+    /** An enum in a field of an interface's type, such as a status of HTTP. */
+    private record Constant(String enumClass, String name) {}
+
+    private final Class<?> type;
+    private final List<String> getters;
+    private final Constructor<?> constructor;
+    private final Map<String, Field> fields = new LinkedHashMap<>();
+
+    private ExceptionState(Class<?> type) throws ReflectiveOperationException {
+        Class<?> base = type;
+        while (base != Throwable.class && !GETTERS.containsKey(base.getName())) {
+            base = base.getSuperclass();
+        }
+        this.type = type;
+        this.getters = GETTERS.getOrDefault(base.getName(), List.of());
+        Constructor<?> inherited = getters.isEmpty()
+                ? base.getConstructor(String.class)
+                : Stream.of(base.getConstructors())
+                        .filter(one -> one.getParameterCount() == getters.size()
+                                && !List.of(one.getParameterTypes()).contains(Throwable.class))
+                        .findFirst()
+                        .orElseThrow();
+        Class<?> factory = Class.forName("sun.reflect.ReflectionFactory");
+        this.constructor =
+                (Constructor<?>) factory.getMethod("newConstructorForSerialization", Class.class, Constructor.class)
+                        .invoke(factory.getMethod("getReflectionFactory").invoke(null), type, inherited);
+        for (Field field : Differences.FIELDS.get(type)) {
+            if (field.getDeclaringClass() != base && fields.putIfAbsent(field.getName(), field) != null) {
+                fields.put(field.getDeclaringClass().getSimpleName() + "." + field.getName(), field);
+            }
+        }
+    }
+
+    /** Returns the state, or null if there is none. A field that cannot be stored must not change which catch block runs. */
+    Json write(Throwable error, Codec codec, Consumer<String> warn) throws Throwable {
+        var data = new Message();
+        for (String getter : getters) {
+            if (!getter.equals("getMessage")) { // The record has the message, with its credentials masked.
+                data.put("$" + getter, Json.of(type.getMethod(getter).invoke(error)));
+            }
+        }
+        for (var field : fields.entrySet()) {
+            Json json = Json.NULL;
+            try {
+                json = write(field.getValue().get(error), field.getValue(), error, codec);
+            } catch (PayloadException e) {
+                warn.accept("the field " + field.getKey() + " is null in the copy of " + type.getName() + ": "
+                        + e.getMessage());
+            }
+            data.put(field.getKey(), json);
+        }
+        // An own getMessage may add to the message of Throwable, and must not do so twice in the copy.
+        if (!type.getMethod("getMessage").getDeclaringClass().getName().startsWith("java.")) {
+            Class<?> top = type;
+            while (!top.getSuperclass().getName().startsWith("java.")) {
+                top = top.getSuperclass();
+            }
+            data.put(
+                    BASE_MESSAGE,
+                    Json.of(MethodHandles.privateLookupIn(top, MethodHandles.lookup())
+                            .findSpecial(top.getSuperclass(), "getMessage", MethodType.methodType(String.class), top)
+                            .invoke(error)));
+        }
+        return data.fields.isEmpty() ? null : Json.of(data);
+    }
+
+    private static Json write(Object value, Field field, Throwable error, Codec codec) {
+        if (value == null) {
+            return Json.NULL;
+        }
+        if (value instanceof Throwable) {
+            if (value != error.getCause()) {
+                throw new EncodeException("it is an exception, but not the cause", null);
+            }
+            return CAUSE;
+        }
+        Json json = value instanceof Enum<?> constant && field.getType().isInterface()
+                ? Json.of(new Constant(constant.getDeclaringClass().getName(), constant.name()))
+                : codec.encode(value, field.getGenericType());
+        if (json.text().length() > FIELD_LENGTH_MAX) {
+            throw new PayloadTooLargeException("it has over 16 KiB", null);
+        }
+        return json;
+    }
+
+    Throwable read(Wire.Failure failure, Throwable cause, Codec codec)
+            throws ReflectiveOperationException, IOException {
+        Map<String, Json> data = Json.isNull(failure.data) ? Map.of() : failure.data.members();
+        var arguments = new Object[constructor.getParameterCount()];
+        arguments[0] = data.containsKey(BASE_MESSAGE)
+                ? data.get(BASE_MESSAGE).as(String.class)
+                : failure.message.isEmpty() ? null : failure.message;
+        for (int i = 0; i < getters.size(); i++) {
+            if (!getters.get(i).equals("getMessage")) {
+                arguments[i] = data.getOrDefault("$" + getters.get(i), Json.NULL)
+                        .as(constructor.getParameterTypes()[i]);
+            }
+        }
+        var copy = (Throwable) constructor.newInstance(arguments);
+        if (cause != null) {
+            copy.initCause(cause);
+        }
+        boolean hasUnknownKey =
+                data.keySet().stream().anyMatch(key -> !key.startsWith("$") && !fields.containsKey(key));
+        for (var field : fields.entrySet()) {
+            Json value = data.get(field.getKey());
+            if (value == null && (hasUnknownKey || field.getValue().getType().isPrimitive())) {
+                throw new DecodeException("the record lacks its field " + field.getKey(), null);
+            }
+            field.getValue().set(copy, read(value, field.getValue(), cause, codec));
+        }
+        var unused = Arrays.asList(copy.getMessage(), copy.getCause()); // An override may fail on a copy.
+        return copy;
+    }
+
+    private Object read(Json value, Field field, Throwable cause, Codec codec) throws ClassNotFoundException {
+        if (Json.isNull(value)) {
+            return field.getType() == Optional.class ? Optional.empty() : null;
+        }
+        if (value.equals(CAUSE) && field.getType() != String.class) {
+            return cause;
+        }
+        if (field.getType().isInterface() && value.text().startsWith("{\"enum_class\"")) {
+            var constant = value.as(Constant.class);
+            return Stream.of(Class.forName(constant.enumClass, false, type.getClassLoader())
+                            .asSubclass(field.getType())
+                            .getEnumConstants())
+                    .filter(one -> ((Enum<?>) one).name().equals(constant.name))
+                    .findFirst()
+                    .orElseThrow();
+        }
+        return codec.decode(value, field.getGenericType());
+    }
+}
