@@ -435,7 +435,7 @@ test-rust-slow: $(DEV) ## test the Rust SDK's features, and its conformance in t
 	@$(MAKE) --no-print-directory -j 3 rust-feature-tests rust-modes rust-checks
 
 rust-feature-tests:
-	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: traces:: frozen
+	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: traces:: frozen --test-threads 4
 
 rust-modes:
 	@$(RUST_CHECK) --mode server --mode group -- $(RUST_INTERPRETER)

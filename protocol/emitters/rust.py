@@ -40,8 +40,8 @@ _PARAMETERS = {
 }
 """The type of an option's parameter, if it is not that of a field."""
 _SIGNED = {"priority", "line", "took_us"}
-_ABSENCE_COUNTS = {"until", "code_void_after", "patches", "early", "stack"}
-"""The fields of the host whose absence means something else than zero."""
+_ABSENCE_COUNTS = {"until", "code_void_after", "patches", "early", "stack", "position"}
+"""The fields whose absence means something else than zero, or which the HTTP API sends as null."""
 _REPORTED_TIME = re.compile(r"(.+_)?at|delayed_until|deadline|starts|ends|upcoming")
 """The fields of reports that are times. The OpenAPI document has them as plain texts."""
 _ONLY_IN_PYTHON = {"ForkedEngine", "IllegalInWorkflow", "StepFailed"}

@@ -15,8 +15,8 @@ pub struct Entry<T> {
     pub item: Option<T>,
     /// Pass the last one to [`Run::read`] to resume.
     pub offset: u64,
-    /// The position of the step, or 0 if workflow code has written the item.
-    pub position: u64,
+    /// The position of the step, or `None` if workflow code has written the item.
+    pub position: Option<u64>,
     /// The attempt of that step.
     pub attempt: u64,
     /// The run within the chain.
@@ -30,7 +30,7 @@ impl<T> Entry<T> {
     /// so do not use this for a step that resumes from a heartbeat.
     pub fn voids(&self, earlier: &Self) -> bool {
         let after = match earlier.position {
-            0 => self.code_void_after,
+            None => self.code_void_after,
             position => (position == self.position).then_some(self.void_after),
         };
         self.item.is_none()
@@ -102,6 +102,7 @@ impl<T: Payload> StreamReader<T> {
         }
         let Some(entry) = self.entries.pop_front() else { return Ok(None) };
         let StreamEntry { offset, position, attempt, ordinal, void_after, code_void_after, .. } = entry;
+        let position = position.filter(|&position| position > 0); // A host sends 0 where the API sends null.
         let item = (!entry.restart).then(|| values::decode(&entry.value)).transpose()?;
         Ok(Some(Entry { item, offset, position, attempt, ordinal, void_after, code_void_after }))
     }

@@ -94,7 +94,7 @@ pub struct Event {
 #[serde(default)]
 pub struct StreamEntry {
     pub offset: u64,
-    pub position: u64,
+    pub position: Option<u64>,
     pub attempt: u64,
     pub ordinal: u64,
     pub value: Json,

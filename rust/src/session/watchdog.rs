@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The watchdog counts ticks, so that a pause of the whole process counts as only one.
 const TICK: Duration = Duration::from_millis(100);
-/// How long a closing host may take beyond the drain of its steps.
+/// How long a closing host may take beyond the drain of its steps, and a turn beyond its limit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the end of a session waits for code that nothing can end by force.
 const GRACE: Duration = Duration::from_secs(1);
@@ -66,6 +66,11 @@ impl Watchdog {
                 session.phase.send_replace(Phase::Ended);
             } else if session.is_stopped() {
                 stopped_for += TICK;
+            } else if let Some(run) = self.hopeless_run() {
+                session.fail(stopped(format!(
+                    "the code of run {}/{} does not return; fix it, and restart the program",
+                    run.id, run.ordinal
+                )));
             } else if closing_for > EXIT_TIMEOUT {
                 session.fail(stopped("the host has not closed in time, so the SDK has killed it"));
             } else if self.is_closing.load(Relaxed) {
@@ -75,7 +80,7 @@ impl Watchdog {
             }
             if let Some(run) = self.tick() {
                 let (Info { id, ordinal, workflow, .. }, limit) = (&*run, self.turn_timeout);
-                let advice = "It is held when it returns. If it never does, terminate that run and restart the program";
+                let advice = "It is held when it returns. If it does not return soon, the engine stops";
                 log(
                     Level::Error,
                     format_args!(
@@ -85,6 +90,14 @@ impl Watchdog {
             }
             thread::sleep(TICK);
         }
+    }
+
+    /// Returns the run whose turn has been overdue for so long that another process should take over.
+    fn hopeless_run(&self) -> Option<Arc<Info>> {
+        lock(&self.turn)
+            .clone()
+            .filter(|(_, age)| age.saturating_sub(self.turn_timeout) > EXIT_TIMEOUT)
+            .map(|(run, _)| run)
     }
 
     /// Returns the run whose turn has just become overdue.

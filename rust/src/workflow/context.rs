@@ -152,6 +152,9 @@ impl<S: 'static> Ctx<S> {
         function: impl Fn(Step<S>, I) -> F + Send + Sync + 'static,
         input: &I,
     ) -> StepCall<O> {
+        if size_of::<I>() == 0 && size_of_val(&function) > 0 {
+            self.execution().state().note_closure_step(name, Location::caller());
+        }
         let command = values::encode_input(input).map(|input| outgoing::step_command(name).input(input));
         StepCall::new(self.begin(command, Some(step_code(function))))
     }

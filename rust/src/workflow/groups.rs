@@ -172,16 +172,18 @@ impl<T: 'static> Group<T> {
     async fn stop<R>(self, mut outcome: Result<R>) -> Result<R> {
         self.running.values().for_each(Task::cancel);
         for mut task in self.running.into_values() {
-            let Some(error) = (&mut task).await.err().filter(|error| !error.is_cancelled()) else { continue };
-            if outcome.as_ref().is_err_and(|first| first.is_cancelled()) {
-                outcome = Err(error);
-            } else {
-                let text = format!(
-                    "the task of {} has failed, but its group has an earlier outcome: {error}",
-                    task.handle.site
-                );
-                task.handle.execution.log(Level::Warn, &text);
-            }
+            let lost = match (&mut task).await {
+                Err(error) if error.is_cancelled() => continue,
+                Err(error) if outcome.as_ref().is_err_and(|first| first.is_cancelled()) => {
+                    outcome = Err(error);
+                    continue;
+                }
+                Err(error) => format!("error ({error})"),
+                Ok(_) if outcome.is_ok() => "result".into(),
+                Ok(_) => continue,
+            };
+            let text = format!("the task of {} loses its {lost} to an earlier outcome", task.handle.site);
+            task.handle.execution.log(Level::Warn, &text);
         }
         outcome
     }

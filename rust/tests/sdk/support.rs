@@ -93,7 +93,7 @@ pub fn config() -> Config {
     let run = |ctx: Ctx, input| {
         SCRIPTS.lock().unwrap()[ctx.info().id.split(['+', '@']).next().unwrap()](ctx, input)
     };
-    // On a busy machine, the backtrace of a planned panic can take longer than the default.
+    // On a busy machine, unoptimised code can take longer than the default.
     Config::new().dir(":memory:").workflow(SCRIPT.define(run)).turn_timeout(HANG)
 }
 

@@ -15,7 +15,8 @@ cases!(
     dropping_a_task_spares_the_children_that_a_drop_spares,
     a_watch_wakes_tasks_in_their_order,
     the_oldest_outcome_is_ready_before_a_later_branch,
-    a_shared_future_outlives_one_of_its_readers
+    a_shared_future_outlives_one_of_its_readers,
+    a_lost_result_and_a_loop_over_a_closure_are_logged
 );
 
 async fn a_map_keeps_its_limit_and_the_order_of_its_items(engine: &TestEngine) -> Result<()> {
@@ -192,5 +193,17 @@ async fn a_shared_future_outlives_one_of_its_readers(engine: &TestEngine) -> Res
         first.await.is_ok()
     });
     assert_eq!(result_of(engine, script).await?, true);
+    Ok(())
+}
+
+async fn a_lost_result_and_a_loop_over_a_closure_are_logged(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let tasks = [1, 2, 3].map(|to| ctx.spawn(ctx.step("pay", move |step, ()| echo(step, to), &())));
+        hours(ctx, 1).await?;
+        ctx.race(tasks).await?
+    });
+    let run = start(engine, script).await?;
+    run.result().await?;
+    assert_eq!([logged(&run, "loses its result"), logged(&run, "captured variables")], [2, 1]);
     Ok(())
 }
