@@ -112,9 +112,20 @@ TYPESCRIPT_CONTENDERS = (
 )
 """Their drivers are in `typescript/bench/`."""
 
-GO_CONTENDERS = (
-    Contender("fusee-go", "Fusee", "its log, flushed"),
-    Contender("restate-go", "Restate", "its log, flushed", server=RESTATE),
-    Contender("temporal-go", "Temporal", _IN_SQLITE_WAL, server=TEMPORAL),
-)
+
+def _with_restate_and_temporal(language: str) -> tuple[Contender, ...]:
+    return (
+        Contender(f"fusee-{language}", "Fusee", "its log, flushed"),
+        Contender(f"restate-{language}", "Restate", "its log, flushed", server=RESTATE),
+        Contender(f"temporal-{language}", "Temporal", _IN_SQLITE_WAL, server=TEMPORAL),
+    )
+
+
+GO_CONTENDERS = _with_restate_and_temporal("go")
 """Their drivers are in `go/bench/`, where `rivals/go.mod` pins the other SDKs."""
+
+JAVA_CONTENDERS = _with_restate_and_temporal("java")
+"""Their drivers are in `java/bench/`, where `rivals/pom.xml` pins the other SDKs."""
+
+RUST_CONTENDERS = _with_restate_and_temporal("rust")
+"""Their drivers are in `rust/bench/`, where `rivals/Cargo.lock` pins the other SDKs."""

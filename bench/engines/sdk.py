@@ -59,6 +59,8 @@ class Language(NamedTuple):
     command: Callable[[str, Path], list[str]]
     """Takes a driver and the cache, and returns the command of its program."""
     targets: Mapping[str, Target] = TARGETS
+    warm_up_windows: int = 0
+    """The length of an extra warm-up for a slow JIT compiler. Every engine gets it."""
 
     @property
     def choices(self) -> list[Contender]:
@@ -101,7 +103,7 @@ def engine_rows(engine: Contender, trials: list[tuple[Speed, float]], runs: int)
     }
     chain = Row(
         f"chain_{engine.name}",
-        f"A step of a chain, p50: {engine.title}",
+        f"Time of a step in a chain, p50: {engine.title}",
         f"{duration(p50(steps_us))} ({duration(min(steps_us))} to {duration(max(steps_us))})",
         figures,
         notes=[
@@ -111,7 +113,7 @@ def engine_rows(engine: Contender, trials: list[tuple[Speed, float]], runs: int)
     )
     throughput = Row(
         f"throughput_{engine.name}",
-        f"Steps a second in {runs:,} runs of ten: {engine.title}",
+        f"Steps a second in {runs:,} runs of ten steps: {engine.title}",
         f"{p50(rates):,.0f} ({min(rates):,.0f} to {max(rates):,.0f})",
         {"rate": p50(rates)},
         notes=[pin for one in engine.components for pin in one.pins],
@@ -130,14 +132,14 @@ def ratio_rows(language: Language, rows: list[Row]) -> Iterator[Row]:
         their_us, their_rate = _speed_of(figures, other)
         chain, throughput = f"chain_over_{other.name}", f"throughput_over_{other.name}"
         if other is PYTHON:
-            text = f"A step of a chain in {language.title}, over one in Python"
+            text = f"Time of a step in {language.title}, relative to Python"
             yield language.row("chain", chain, text, our_us / their_us)
-            text = f"Throughput in {language.title}, over that in Python"
+            text = f"Throughput in {language.title}, relative to Python"
             yield language.row("throughput", throughput, text, our_rate / their_rate)
         else:
-            text = f"A step of a chain with {other.title}, over one with Fusee"
+            text = f"Time of a step with {other.title}, relative to Fusee"
             yield language.row("chain_lead", chain, text, their_us / our_us)
-            text = f"Fusee's throughput, over that of {other.title}"
+            text = f"Fusee's throughput, relative to {other.title}"
             yield language.row("throughput_lead", throughput, text, our_rate / their_rate)
 
 
@@ -147,9 +149,9 @@ def _speed_of(figures: dict[str, dict[str, float]], engine: Contender) -> tuple[
 
 def cpu_rows(language: Language, trials: list[Speed]) -> Iterator[Row]:
     """Yield the CPU time of the SDK's process over that of its host, for both loads."""
-    for load, step in (("chain", "a step of a chain"), ("burst", "a step in runs of ten")):
+    for load, step in (("chain", "a step of a chain"), ("burst", "a step in concurrent runs")):
         sdk_us, host_us = (p50([one.cpu_us[load][side] for one in trials]) for side in (0, 1))
-        text = f"The SDK's CPU for {step}, over its host's"
+        text = f"The SDK's CPU for {step}, relative to its host's"
         note = f"{duration(sdk_us)} against {duration(host_us)}"
         yield language.row("cpu", f"cpu_{load}", text, sdk_us / host_us, note)
 
@@ -160,10 +162,10 @@ def memory_rows(language: Language, memory: Memory, few: int, many: int) -> Iter
         " against ".join(f"{size / 2**20:.1f} MiB" for size in reversed(sizes))
         for sizes in (memory.resident, memory.heap)
     )
-    text = f"{language.runtime}'s resident memory with {many:,} parked runs, over that with {few:,}"
+    text = f"{language.runtime}'s resident memory with {many:,} parked runs, relative to {few:,}"
     ratio = memory.resident[1] / memory.resident[0]
     yield language.row("memory", MEMORY.name, text, ratio, f"{resident}; the heap has {heap}")
-    text = f"{language.runtime}'s threads with {many:,} parked runs, over those with {few:,}"
+    text = f"{language.runtime}'s threads with {many:,} parked runs, relative to {few:,}"
     first, last = memory.threads
     yield language.row("threads", "parked_threads", text, last / first, f"{last} against {first}")
 
@@ -194,10 +196,11 @@ def measure(
     trials: dict[Contender, list[tuple[Speed, float]]] = {
         engine: [] for engine in (PYTHON, *language.contenders) if engine in engines
     }
+    times_s = size.window_s, language.warm_up_windows * size.window_s
     for number in range(size.trials):
         for engine in rotated(list(trials), number, size.trials):
             program = [] if engine is PYTHON else language.command(engine.driver, cache)
-            trial = ["speed", engine.driver, size.window_s, size.runs_of(engine), *program]
+            trial = ["speed", engine.driver, *times_s, size.runs_of(engine), *program]
             with progress(engine.name):
                 speed, floor_us, _ = runner.run([*command, *trial], Speed, TRIAL_TIMEOUT_S)
             trials[engine].append((speed, floor_us))

@@ -1,6 +1,6 @@
 """One trial of `bench.engines.sdk`. It writes `result.json` in the working directory.
 
-python -m bench.engines.sdk_trial CACHE speed DRIVER WINDOW_S SIZE [COMMAND ...]
+python -m bench.engines.sdk_trial CACHE speed DRIVER WINDOW_S WARM_UP_S SIZE [COMMAND ...]
 python -m bench.engines.sdk_trial CACHE memory FEW MANY COMMAND ...
 
 SIZE is the number of steps in a chain, and of runs in a burst. COMMAND starts the driver's program;
@@ -171,11 +171,16 @@ async def _burst(program: Program, pids: list[int], runs: int, steps: int) -> Bu
 
 
 async def speed(
-    driver: str, window_s: float, size: int, command: Sequence[str], servers: Servers
+    driver: str,
+    window_s: float,
+    size: int,
+    command: Sequence[str],
+    servers: Servers,
+    warm_up_s: float = 0,
 ) -> Speed:
-    """Start an engine and measure it."""
+    """Start an engine and measure it. `warm_up_s` adds to the warm-up that every trial has."""
     if not command:
-        return await _measure(await _python(servers), servers, window_s, size)
+        return await _measure(await _python(servers), servers, window_s, size, warm_up_s)
     settings: dict[str, str] = {}
     async with (
         _start_engine(driver, servers, settings) as given,
@@ -183,13 +188,20 @@ async def speed(
     ):
         await program.ask("burst", 1, 1)  # After this, the host exists.
         pids = [program.pid, usage.only_child(program.pid)] if driver == "fusee" else []
-        measured = await _measure(partial(_burst, program, pids), servers, window_s, size)
+        measured = await _measure(
+            partial(_burst, program, pids), servers, window_s, size, warm_up_s
+        )
     measured.settings = settings
     return measured
 
 
-async def _measure(burst: RunBurst, servers: Servers, window_s: float, size: int) -> Speed:
+async def _measure(
+    burst: RunBurst, servers: Servers, window_s: float, size: int, warm_up_s: float
+) -> Speed:
     await burst(1, 1)
+    if warm_up_s:  # A JIT compiler counts calls, and bursts make the most calls in a given time.
+        await repeat(burst, size // 5, BURST_STEPS, 0.75 * warm_up_s)
+        await repeat(burst, 1, size, 0.25 * warm_up_s)
     await settle()
     await repeat(burst, 1, size, 2 * window_s)  # A JIT compiles the hot code meanwhile.
     flushes = usage.disk_flushes(servers.directory)
@@ -240,8 +252,9 @@ def main(cache: str, kind: str, *given: str) -> None:
     if kind == "memory":
         asyncio.run(run_trial(cache, partial(memory, list(map(int, given[:2])), given[2:])))
     else:
-        driver, window_s, size, *command = given
-        asyncio.run(run_trial(cache, partial(speed, driver, float(window_s), int(size), command)))
+        driver, window_s, warm_up_s, size, *command = given
+        trial = partial(speed, driver, float(window_s), int(size), command)
+        asyncio.run(run_trial(cache, partial(trial, warm_up_s=float(warm_up_s))))
 
 
 if __name__ == "__main__":

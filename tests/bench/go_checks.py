@@ -1,15 +1,9 @@
-"""A smoke test of the benchmark's driver for Fusee in Go. Only `make test-go-slow` runs it."""
-
-import sys
+"""Smoke tests of the benchmark's program for Fusee in Go. `make test-go-slow` runs them."""
 
 import pytest
 
 from bench.engines.go import GO
-from bench.engines.sdk_trial import running, speed
-from bench.engines.servers import Servers
-from tests.support.aio import in_loop
-
-pytestmark = [pytest.mark.real, pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")]
+from tests.bench.program_checks import ProgramChecks
 
 
 @pytest.fixture(scope="module")
@@ -19,20 +13,5 @@ def program(tmp_path_factory):
     return GO.command("fusee", cache)
 
 
-@in_loop
-async def test_a_trial_times_each_step_and_both_processes(program, tmp_path):
-    found = await speed("fusee", 0, 10, program, Servers(tmp_path, tmp_path))
-
-    assert len(found.chain.gaps_us) == 9
-    assert [[spent > 0 for spent in pair] for pair in found.cpu_us.values()] == [[True, True]] * 2
-
-
-@in_loop
-async def test_the_driver_fills_up_to_each_total(program, tmp_path):
-    host = [sys.executable, "-m", "fusee.cli"]
-    async with running(program, dir=tmp_path / "data", command=host) as (_, ask):
-        assert [await ask("fill", 3), await ask("fill", 150)] == [3, 150]
-        memory = await ask("memory")
-
-    assert memory["resident"] > memory["heap"] > 0
-    assert 0 <= memory["loaded"] <= 150
+class TestProgram(ProgramChecks):
+    pass
