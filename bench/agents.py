@@ -51,7 +51,7 @@ def cpu_row(framework: str, samples: Samples, turns: int) -> Row:
     ratios = [ours / theirs for ours, theirs in zip(durable, plain, strict=True)]
     return Row(
         f"agent_cpu_{framework}",
-        f"{FRAMEWORKS[framework]}: CPU of {turns} turns, over the same agent without an engine",
+        f"{FRAMEWORKS[framework]}: CPU of {turns} turns, relative to the agent without Fusee",
         spread(ratios),
         {"ratio": p50(ratios)},
         [Limit("ratio", "", at_most=2)],
@@ -66,7 +66,7 @@ def journal_row(framework: str, short: Samples, long: Samples, turns: int, long_
     ratio = turn_bytes / (short["durable"][0]["journal_bytes"] / turns)
     return Row(
         f"agent_journal_{framework}",
-        f"{FRAMEWORKS[framework]}: journal for each of {long_turns} turns, over each of {turns}",
+        f"{FRAMEWORKS[framework]}: journal per turn at {long_turns} turns, relative to {turns}",
         f"{ratio:.2f} ({turn_bytes / 1024:.1f} KiB a turn)",
         {"ratio": ratio, "turn_bytes": turn_bytes},
         [Limit("ratio", "", at_most=1.25)],

@@ -138,7 +138,7 @@ def step_rows(folder: Path, backup, rounds: int, seconds: float) -> list[Row]:
     return [
         Row(
             "backup_cpu",
-            "Backup: CPU of a step with a backup, over one without",
+            "Backup: CPU of a step with a backup, relative to one without",
             spread(ratios),
             {"ratio": median(ratios)},
             [Limit("ratio", "", at_most=CPU_RATIO_MAX)],
@@ -171,7 +171,7 @@ def restore_rows(folder: Path, sizes_mib: tuple[int, ...]) -> list[Row]:
     return [
         Row(
             "restore_time",
-            f"{what}: bytes for a second of CPU",
+            f"{what}: bytes restored per second of CPU",
             f"{', '.join(f'{rate:.0f}' for rate in rates)} MiB",
             {"growth": rates[-2] / rates[-1]},
             limits,

@@ -96,7 +96,7 @@ def measure(place: Path, *, quick: bool) -> list[Row]:
     return [
         Row(
             "store_beside",
-            f"{rows:,} rows of the store beside a loop that computes, over alone",
+            f"time to store {rows:,} runs while the event loop is busy, relative to an idle loop",
             spread(computing),
             figures,
             [

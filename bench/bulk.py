@@ -118,7 +118,7 @@ def measure(place: Path, *, quick: bool, count: int = COUNT) -> list[Row]:
     return [
         Row(
             f"bulk_{name}_growth",
-            f"Bulk {name}: time of {count:,} runs, over that of {count // 10:,}",
+            f"Bulk {name}: time of {count:,} runs, relative to {count // 10:,}",
             f"{many[name] / few[name]:.1f}",
             {"ratio": many[name] / few[name]},
             [limits.get(name, Limit("ratio", "", at_most=12))],

@@ -115,7 +115,7 @@ def measure(place: Path, *, quick: bool, count: int = COUNT) -> list[Row]:
     return [
         Row(
             "children_growth",
-            f"Children: CPU of a parent with {count:,}, over one with {count // 10:,}",
+            f"Children: CPU of a parent with {count:,} children, relative to {count // 10:,}",
             f"{10 * many_s / ten_s:.1f}",
             {"ratio": 10 * many_s / ten_s},
             [Limit("ratio", "", at_most=12)],
@@ -123,7 +123,7 @@ def measure(place: Path, *, quick: bool, count: int = COUNT) -> list[Row]:
         ),
         Row(
             "child_cpu",
-            "Children: CPU of a child, over a run that is started from outside",
+            "Children: CPU of a child, relative to a run that is started from outside",
             f"{many_s / outside_s:.2f}",
             {"ratio": many_s / outside_s},
             [Limit("ratio", "", at_most=1.5)],

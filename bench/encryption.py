@@ -61,7 +61,7 @@ def ratio_row(parent: Path | None, steps: int, rounds: int) -> Row:
     label = "in memory" if parent is None else "on disk"
     return Row(
         f"encryption_{label.split()[1]}",
-        f"Encryption: CPU of a small step with a key, over one without, {label}",
+        f"Encryption: CPU of a small step with a key, relative to one without, {label}",
         spread(ratios),
         {"ratio": median(ratios)},
         [] if parent is None else [Limit("ratio", "", at_most=CPU_RATIO_MAX)],

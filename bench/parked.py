@@ -161,7 +161,7 @@ def measure(place: Path, *, quick: bool) -> list[Row]:
     return [
         Row(
             "storm",
-            "timers due in one second, last one served",
+            "delay of the last timer, when the timers of all parked runs are due within one second",
             f"{stormy['late_s']:.2f} s late",
             stormy,
             [

@@ -126,7 +126,7 @@ async def working_mib(directory: Path, keys: int) -> float:
 
 
 async def one_customer(directory: Path, runs: int) -> Pair:
-    """Enqueue one customer's backlog, and then another customer's run.
+    """Enqueue one customer's backlog, and then another customer's.
 
     Return the memory of each run in the second half, and how many begin before the other's run.
     """
@@ -278,13 +278,25 @@ def measure(place: Path, *, quick: bool, runs: int = RUNS) -> list[Row]:
             grown_bytes,
             no_worse("bytes", 145, "B"),
         ),
-        ratio_row("admission", f"CPU of a run from {backlog}, over {few:,}", admission, "µs", 1.5),
-        ratio_row("open", f"Opening with {backlog}, over an empty queue", opening, "ms", 3),
-        ratio_row("failover", f"Failover with {backlog}, over an empty queue", failover, "ms", 3),
-        ratio_row("run", "CPU of a queued run of one step, over a direct one", cpu, "µs", 1.6),
+        ratio_row(
+            "admission", f"CPU of a run from {backlog}, relative to {few:,}", admission, "µs", 1.5
+        ),
+        ratio_row(
+            "open", f"Time to open with {backlog}, relative to an empty queue", opening, "ms", 3
+        ),
+        ratio_row(
+            "failover",
+            f"Time to fail over with {backlog}, relative to an empty queue",
+            failover,
+            "ms",
+            3,
+        ),
+        ratio_row(
+            "run", "CPU of a queued run of one step, relative to a direct one", cpu, "µs", 1.6
+        ),
         Row(
             "queue_fairness",
-            f"Runs of a customer's backlog of {many // 10:,} that begin before another's run",
+            f"Runs of a customer's backlog of {many // 10:,} that begin before another customer's",
             f"{ahead:.0f}",
             {"runs": ahead},
             [Limit("runs", "", at_most=1)],

@@ -109,7 +109,7 @@ def measure(place: Path, *, quick: bool) -> list[Row]:
     return [
         Row(
             "remote_chain",
-            "Remote steps: time of a step of a chain on loopback, over a local one",
+            "Remote steps: time of a step of a chain on loopback, relative to a local one",
             f"{remote_s / local_s:.1f}",
             {"ratio": remote_s / local_s},
             [Limit("ratio", "", at_most=6)],
@@ -117,7 +117,7 @@ def measure(place: Path, *, quick: bool) -> list[Row]:
         ),
         Row(
             "remote_scaling",
-            "Remote steps: throughput of two step workers over one, with steps of 5 ms CPU",
+            "Remote steps: throughput of two step workers relative to one, with steps of 5 ms CPU",
             f"{two / one:.2f}",
             {"ratio": two / one},
             [Limit("ratio", "", at_least=1.6)],

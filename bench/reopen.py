@@ -240,7 +240,7 @@ def tail_row(place: Path, *, quick: bool) -> Row:
     linear = (full.best_s - fixed_s) / (half.best_s - fixed_s) / (full.mib / half.mib)
     return Row(
         "reopen",
-        f"reopening {full.mib:,.0f} MiB of log, MiB/s",
+        f"rate of reading {full.mib:,.0f} MiB of log when opening, in MiB/s",
         f"{full.rate:,.0f}",
         {
             "mib_a_second": full.rate,
@@ -278,7 +278,7 @@ def parked_row(place: Path) -> Row:
     opened, committed = (p50([one[key] for one in found]) * 1000 for key in ("open_s", "commit_s"))
     return Row(
         "reopen_parked",
-        f"open to first commit, {PARKED:,} parked runs",
+        f"time from opening to the first commit, with {PARKED:,} parked runs",
         f"{committed:.0f} ms",
         {"first_commit_ms": committed, "open_ms": opened},
         [],

@@ -27,7 +27,7 @@ from bench.stats import p50
 
 RESULTS = ROOT / "bench" / "results"
 SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)
-RUNTIMES = {"typescript": "Node", "go": "Go"}
+RUNTIMES = {"typescript": "Node", "go": "Go", "java": "Java", "rust": "Rust"}
 """What runs each SDK. Its results have the version under this name, in lower case."""
 COMMANDS = {
     "engines": 'make bench-engines ARGS="{}"',

@@ -101,10 +101,10 @@ def measure(place: Path, *, quick: bool, runs: int | None = None) -> list[Row]:
         "disk_bytes": (place / "few" / FILE).stat().st_size / (few + CUSTOMERS),
     }
     return [
-        _opening(f"beside {few + runs:,} parked, {runs:,} finished runs", opened),
+        _opening(f"with {few + runs:,} parked and {runs:,} finished runs", opened),
         _memory(f"from {few:,} to {few + runs:,}", memory),
-        _lists(f"the newest 100 of {few + 2 * runs:,} runs", used),
-        _signal(f"of {few + runs:,}", used),
+        _lists(f"time to list the newest 100 of {few + 2 * runs:,} runs", used),
+        _signal(f"among {few + runs:,}", used),
     ]
 
 
@@ -112,7 +112,7 @@ def _opening(beside: str, opened: list[dict[str, float]]) -> Row:
     figures = {name: p50([one[name] for one in opened]) for name in ("commit_ms", "open_ms")}
     return Row(
         "open_stored",
-        f"open to first commit {beside}",
+        f"time from opening to the first commit, {beside}",
         f"{figures['commit_ms']:.0f} ms",
         figures,
         [Limit("commit_ms", "", at_most=300, unit="ms")],
@@ -122,7 +122,7 @@ def _opening(beside: str, opened: list[dict[str, float]]) -> Row:
 def _memory(grown: str, figures: dict[str, float]) -> Row:
     return Row(
         "stored_memory",
-        f"a parked run in the store, {grown}: memory, disk",
+        f"memory and disk for each further parked run, {grown}",
         f"{figures['memory_bytes']:.0f} B, {figures['disk_bytes']:.0f} B",
         figures,
         [
@@ -147,7 +147,7 @@ def _lists(what: str, used: dict[str, float]) -> Row:
 def _signal(of_runs: str, used: dict[str, float]) -> Row:
     return Row(
         "signal_stored",
-        f"from a signal to the next step of a parked run, {of_runs}",
+        f"time from a signal to the next step of one parked run {of_runs}",
         f"{used['signal_p50_ms']:.2f} ms",
         used,
         [Limit("signal_p50_ms", "p50", at_most=2, unit="ms")],

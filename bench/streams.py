@@ -89,7 +89,7 @@ async def latency_row(directory: Path, count: int) -> Row:
     assert len(items_ns) == TRIALS * count
     return ratio_row(
         "stream_latency",
-        "time from a write to a reader in the same process, over a step of a chain",
+        "time from a write to a reader in the same process, relative to a step of a chain",
         p50(items_ns) / p50(steps_ns),
         2,
         f"{us(p50(items_ns))} against {us(p50(steps_ns))}; p99 {us(p99(items_ns))}",
@@ -144,7 +144,7 @@ async def cpu_row(place: Path, count: int, trials: int) -> Row:
     step_ns, item_ns = steps - no_steps, items - no_items
     return ratio_row(
         "stream_cpu",
-        f"CPU of an item of {len(TOKEN)} bytes with {RUNS} runs writing, over an empty step",
+        f"CPU of an item of {len(TOKEN)} bytes with {RUNS} runs writing, relative to an empty step",
         item_ns / step_ns,
         0.5,
         f"{us(item_ns)} against {us(step_ns)}; at most {us(bursts)} in bursts of {BURST}",
@@ -212,14 +212,14 @@ async def long_rows(directory: Path, count: int, openings: int) -> list[Row]:
     return [
         ratio_row(
             "stream_replay",
-            f"time to load and replay a run with {count:,} items, over one with none",
+            f"time to load and replay a run with {count:,} items, relative to one with none",
             replay / plain,
             1.5,
             f"{us(replay)} against {us(plain)}, with {LONG_STEPS} steps",
         ),
         ratio_row(
             "stream_tail",
-            f"time to read the last {TAIL} of {count:,} items, over the last {TAIL} of 100",
+            f"time to read the last {TAIL} of {count:,} items, relative to the last {TAIL} of 100",
             tail / short,
             2,
             f"{us(tail)} against {us(short)}",
@@ -322,8 +322,8 @@ def readers_row(place: Path, count: int) -> Row:
     }
     return Row(
         "stream_readers",
-        f"Streams: {READERS} readers, of which half never read: time of a write, over no reader; "
-        "CPU of the process, over the other half alone; memory that stays",
+        f"Streams: {READERS} readers, half of them stalled: time of a write, "
+        "relative to no readers; CPU, relative to the active readers alone; retained memory",
         "{write:.2f}; {process:.2f}; {kept_mib:.1f} MiB".format_map(figures),
         figures,
         [

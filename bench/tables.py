@@ -60,7 +60,7 @@ def chain_table(results: Results, workload: Workload) -> str:
             f"{flushes:.1f}" if flushes else "none seen",
         ]
 
-    heads = ["engine", "step p50", "step p99", "disk floor", "p50 / floor", "flushes a step"]
+    heads = ["engine", "step p50", "step p99", "disk floor", "p50 / floor", "flushes per step"]
     return markdown(heads, [[engine.title, *cells(engine)] for engine in results.engines])
 
 
@@ -78,7 +78,7 @@ def throughput_table(results: Results, workload: Workload) -> str:
             f"{figures.memory_mib.median:,.0f} MiB",
         ]
 
-    heads = ["engine", "steps/s", "runs at once", "CPU a step", "memory"]
+    heads = ["engine", "steps/s", "runs at once", "CPU per step", "memory"]
     return markdown(heads, [[engine.title, *cells(engine)] for engine in results.engines])
 
 
@@ -218,7 +218,7 @@ def payloads_table(rows: Sequence[Row]) -> str:
         for kind, title in kinds.items()
     ]
     cells.append(["a pydantic model with more kinds of fields", _cost(found.get("step_shipment"))])
-    return markdown(["value, in and out", *(f"{kb} KB" for kb in sizes_kb)], cells)
+    return markdown(["argument and result", *(f"{kb} KB" for kb in sizes_kb)], cells)
 
 
 def advice_table(rows: Sequence[Row]) -> str:
@@ -245,7 +245,7 @@ def group_table(rows: Sequence[Row]) -> str:
     """Return a group's absolute figures, from the rows of `python -m bench`."""
     lines = {
         "failover": (
-            "from `kill -9` of a primary with 10,000 open runs to the first new commit",
+            "time from `kill -9` of a primary with 10,000 open runs to the first new commit",
             "{current:,.0f} ms",
         ),
         "idle_cpu": ("CPU of an idle replica", "{current:.1f} % of a core"),
@@ -279,8 +279,9 @@ def capacity_table(rows: Sequence[Row]) -> str:
         return [duration(server_us), duration(worker_us), significant(1e6 / server_us), *workers]
 
     heads = [
-        "steps in a run", "the server's CPU a step", "a worker's CPU a step", "steps/s of a core",
-        "workers with empty steps", "workers with steps of 1 ms",
+        "steps in a run", "server's CPU per step", "worker's CPU per step",
+        "steps/s per server core", "workers served, with empty steps",
+        "workers served, with steps of 1 ms",
     ]  # fmt: skip
     return markdown(heads, [[str(n), *cells(found.get(f"server_cpu_{n}"))] for n in (10, 100)])
 
@@ -293,12 +294,15 @@ def server_table(rows: Sequence[Row]) -> str:
             "{worker_us:,.0f} µs, {standalone_us:,.0f} µs",
         ),
         "scaling": (
-            "steps that use 1 ms of CPU: with one worker, and with two",
+            "throughput of steps that use 1 ms of CPU: with one worker, and with two",
             "{one_per_s:,.0f} steps/s, {two_per_s:,.0f} steps/s",
         ),
-        "kill": ("from `kill -9` of a worker to the next step of its run", "{moved_ms:,.0f} ms"),
+        "kill": (
+            "time from `kill -9` of a worker to the next step of its run",
+            "{moved_ms:,.0f} ms",
+        ),
         "pause": (
-            "p99 between paced steps: normally, and while another worker is stopped",
+            "p99 of the wait between steps: normally, and while another worker is stopped",
             "{normal_us:,.0f} µs, {paused_us:,.0f} µs",
         ),
         "many": ("the server's memory with 64 workers and 500 clients", "{server_mib:,.0f} MiB"),

@@ -143,7 +143,7 @@ def measure(place: Path, *, quick: bool) -> list[Row]:
         ),
     ]
     ratio = asyncio.run(step_ratio())
-    what = "Web UI: CPU of steps with two open pages, over steps alone"
+    what = "Web UI: CPU of steps with two open pages, relative to steps alone"
     limits = [Limit("ratio", "", at_most=STEP_BOUND)]
     return [*pages, Row("web_ui_steps", what, f"{ratio:.2f}", {"ratio": ratio}, limits)]
 

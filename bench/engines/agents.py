@@ -46,7 +46,7 @@ def ratio_row(framework: str, fusee: Row, *dbos: Row) -> Row:
     if least_ms <= 0:
         raise BenchmarkError("DBOS seems to add no time; measure again on an idle machine")
     ratio = fusee.figures["added_ms"] / least_ms
-    text = f"{FRAMEWORKS[framework]}: what Fusee adds, over DBOS on its better database"
+    text = f"{FRAMEWORKS[framework]}: time added by Fusee, relative to DBOS at its fastest"
     third = Limit("ratio", "", at_most=0.333)
     limits = [no_worse("ratio", 0.62) if framework == "pydantic_ai" else third]
     return Row(f"{framework}_added", text, f"{ratio:.2f}", {"ratio": ratio}, limits)

@@ -51,7 +51,7 @@ LOADS = (
     _load("large", "a step with 10 KB each way", 2.5, 4, "edit", 100, 10),
     _load("replay", "a step of a replay of 5,000", 2, 5, "replay", 1, 5_000, True),
     _load("chain", "a step of a chain", CPU_FLOOR, 1.5, "count", 1, 1_000, True),
-    _load("ten_steps", "a step in runs of ten", CPU_FLOOR, 1.5, "count", 1_000, 10, True),
+    _load("ten_steps", "a step in concurrent runs", CPU_FLOOR, 1.5, "count", 1_000, 10, True),
 )
 ROUNDS, QUICK_ROUNDS = 7, 1
 QUICK_SIZE = 20

@@ -56,7 +56,7 @@ def measure(
     rows = [rate_row(*item) for item in rates.items()]
     if len(rows) > 1 and rows[0].name == FUSEE:
         ratio = rows[0].figures["rate"] / max(row.figures["rate"] for row in rows[1:])
-        text = "Fusee's rate over that of DBOS on its better database"
+        text = "Fusee's rate, relative to DBOS on its faster database"
         limits = [Limit("ratio", "", at_least=10)]
         rows.append(Row("queue_rate", text, f"{ratio:.1f}", {"ratio": ratio}, limits))
     return rows
