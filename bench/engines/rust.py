@@ -17,7 +17,7 @@ from bench.engines.command import main
 from bench.engines.sdk import Language, measure, run_build
 
 SDK = ROOT / "rust"
-FUSEE, RIVALS = SDK / "bench" / "fusee", SDK / "bench" / "rivals"
+FUSEE, RIVALS = SDK / "bench", SDK / "bench" / "rivals"
 CRATES = {"restate": "restate-sdk", "temporal": "temporalio-sdk"}
 
 

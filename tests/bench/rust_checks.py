@@ -22,4 +22,6 @@ class TestProgram(ProgramChecks):
         sources = list(SDK.glob("bench/**/src/*.rs"))
         assert sources
         run_build(SDK, "rustfmt", "--check", "--edition=2024", *map(str, sources))
-        run_build(FUSEE, "cargo", "clippy", f"--target-dir={TARGET}", "--", "-Dwarnings")
+        run_build(
+            FUSEE, "cargo", "clippy", "--workspace", f"--target-dir={TARGET}", "--", "-Dwarnings"
+        )
