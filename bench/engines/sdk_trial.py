@@ -239,7 +239,7 @@ async def memory(sizes: list[int], command: Sequence[str], servers: Servers) -> 
         for size in sizes:
             if (counted := await ask("fill", size)) != size:
                 raise ServerError(f"the engine has {counted} runs instead of {size}")
-            while (now := await ask("memory"))["loaded"]:  # noqa: ASYNC110
+            while (now := await ask("memory"))["loaded"] > 0:  # noqa: ASYNC110
                 await asyncio.sleep(0.5)
             found.resident.append(now["resident"])
             found.heap.append(now["heap"])

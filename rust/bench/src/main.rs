@@ -14,8 +14,9 @@ const WAITS: Workflow<(), ()> = Workflow::new("waits");
 const WAKE: Signal<()> = Signal::new("wake");
 const STARTS_AT_ONCE: usize = 100;
 
-// These count the waiting runs that the program has started, and those that have left its memory.
+// These count the starts, loads and evictions of waiting runs. A run can be loaded more than once.
 static STARTED: AtomicU32 = AtomicU32::new(0);
+static LOADS: AtomicU32 = AtomicU32::new(0);
 static EVICTED: AtomicU32 = AtomicU32::new(0);
 
 #[derive(Deserialize)]
@@ -46,6 +47,7 @@ async fn chain(ctx: Ctx, mut left: u32) -> fusee::Result<u32> {
 }
 
 async fn waits(ctx: Ctx, (): ()) -> fusee::Result<()> {
+    LOADS.fetch_add(1, Relaxed);
     let _loaded = Loaded;
     ctx.wait_for(WAKE).await
 }
@@ -74,7 +76,7 @@ async fn fill(client: &Client, total: u32) -> trial::Result<Value> {
 ///
 /// Anonymous memory stands for the heap, because an allocator that counts would slow the other trials.
 fn memory() -> trial::Result<Value> {
-    let loaded = STARTED.load(Relaxed) - EVICTED.load(Relaxed);
+    let loaded = STARTED.load(Relaxed).max(LOADS.load(Relaxed)).saturating_sub(EVICTED.load(Relaxed));
     let status = std::fs::read_to_string("/proc/self/status")?;
     let bytes = |field: &str| -> trial::Result<u64> {
         let kib = status.split_whitespace().skip_while(|word| *word != field).nth(1);

@@ -20,8 +20,9 @@ final class FuseeProgram {
     private static final Signal<Signal.Empty> WAKE = Signal.of("wake");
     private static final int STARTS_AT_ONCE = 100;
 
-    // These count the waiting runs that the program has started, and those that have left its memory.
+    // These count the starts, loads and evictions of waiting runs. A run can be loaded more than once.
     private static final AtomicLong STARTED = new AtomicLong();
+    private static final AtomicLong LOADS = new AtomicLong();
     private static final AtomicLong EVICTED = new AtomicLong();
 
     private FuseeProgram() {}
@@ -35,6 +36,7 @@ final class FuseeProgram {
     }
 
     private static Void waits(Context ctx, Void unused) {
+        LOADS.incrementAndGet();
         try {
             ctx.waitFor(WAKE);
             return null;
@@ -61,7 +63,7 @@ final class FuseeProgram {
 
     /** Collects all garbage. Returns the sizes in bytes, and how many runs are still loaded. */
     private static Map<String, Long> memory() throws IOException, InterruptedException {
-        long loaded = STARTED.get() - EVICTED.get();
+        long loaded = Math.max(STARTED.get(), LOADS.get()) - EVICTED.get();
         System.gc();
         long heap = Runtime.getRuntime().totalMemory() - Runtime.getRuntime().freeMemory();
         long before;
