@@ -402,6 +402,7 @@ test-java: $(DEV) ## lint and test the Java SDK against the real host, with the 
 test-java-slow: $(DEV) build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
 	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=standalone
 	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
+	@$(BIN)/python -m pytest -q tests/bench/java_checks.py
 
 build/jdk-%/bin/java:
 	@echo "environment: Java $*"

@@ -52,7 +52,8 @@ final class FuseeProgram {
                 engine.start(WAITS, "waits-" + number, null);
             }
         };
-        var callers = Stream.generate(() -> new Thread(start)).limit(STARTS_AT_ONCE).toList();
+        var callers =
+                Stream.generate(() -> new Thread(start)).limit(STARTS_AT_ONCE).toList();
         callers.forEach(Thread::start);
         for (Thread caller : callers) {
             caller.join();
@@ -89,7 +90,8 @@ final class FuseeProgram {
                 .workflow(CHAIN, FuseeProgram::chain)
                 .workflow(WAITS, FuseeProgram::waits)
                 .open()) {
-            Trial.Run run = (id, steps) -> callers.submit(() -> engine.start(CHAIN, id, steps).result());
+            Trial.Run run = (id, steps) ->
+                    callers.submit(() -> engine.start(CHAIN, id, steps).result());
             Trial.Method fill = request -> fill(engine, request.get(1).asLong());
             Trial.serve(Map.of("burst", Trial.burst(run), "fill", fill, "memory", request -> memory()));
         }
