@@ -23,7 +23,7 @@ from bench.tables import duration
 
 MEMORY = Contender("parked", "Fusee", PYTHON.durability)
 """Lets `--only` select the rows of memory and threads."""
-MEMORY_TIMEOUT_S = 300.0
+MEMORY_TIMEOUT_S = 900.0
 RUNS_MAX = {"temporal": 50}
 """By driver, a limit on `Size.runs`. A trial of the full size would take minutes."""
 
