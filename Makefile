@@ -444,7 +444,7 @@ rust-modes:
 
 rust-checks:
 	@$(IN_RUST) cargo clippy -q --locked --all-targets $(RUST_FEATURES) -- -D warnings
-	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py
+	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py tests/bench/rust_checks.py
 
 test-sdk-examples: $(CLUSTER) ## lint and test the shops in Java and Rust, and the example in five languages
 	@$(MAKE) --no-print-directory -j 2 java-example-checks rust-example-checks
