@@ -66,7 +66,7 @@ class Burst:
     """When each step function ran, in seconds."""
     steps: int
     """The sum of the runs' results."""
-    cpu_us: list[float] = field(default_factory=list)
+    cpu_us: list[float] = field(default_factory=list[float])
     """For an SDK of Fusee, the CPU time of the program and that of its host."""
 
 
@@ -81,7 +81,7 @@ class Speed:
     settings: dict[str, str]
     chain: Chain
     steps_per_s: float
-    cpu_us: dict[str, list[float]] = field(default_factory=dict)
+    cpu_us: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
     """`Burst.cpu_us` for one step, of a `chain` and of a `burst`."""
 
 
