@@ -161,7 +161,7 @@ fields_from! {
     // The engine refuses the bytes of a path that is not UTF-8, whereas a lossy text would name another.
     &std::path::Path => |path| path.to_str().map_or_else(|| Self::of(path.as_os_str().as_encoded_bytes()), Self::of);
     // serde_json would write NaN as null, which has a meaning. The engine refuses this object.
-    f64 => |number| if number.is_finite() { Self::of(&number) } else { Fields::one("number", number.to_string()).into() };
+    f64 => |number| if number.is_finite() { Self::of(&number) } else { Fields::one("not a finite number", true).into() };
 }
 
 impl<T: Into<Self>> From<Option<T>> for Field {

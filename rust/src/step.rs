@@ -12,7 +12,7 @@ use std::marker::PhantomData;
 use std::mem::{replace, take};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 
 /// The least time between two heartbeats, so that a tight loop floods nothing.
 const HEARTBEAT_GAP: Duration = Duration::from_millis(20);
@@ -20,6 +20,11 @@ const DETAILS_BYTES_MAX: usize = 16 << 10;
 /// A longer step gains nothing from an early turn, and this clock may have left the engine's.
 const EARLY_MAX: Duration = Duration::from_millis(100);
 const EARLY_BYTES_MAX: usize = 1 << 20;
+/// How long an error waits for a close, and how long if it tells of a child process that a signal has ended.
+const ERROR_GRACE: Duration = Duration::from_millis(50);
+const SIGNAL_GRACE: Duration = Duration::from_secs(1);
+/// How an `ExitStatus` shows an unhandled signal, and a handled SIGHUP, SIGINT or SIGTERM.
+const SIGNAL_TEXTS: [&str; 4] = ["signal: ", "exit status: 129", "exit status: 130", "exit status: 143"];
 
 tokio::task_local!(static RUNNING: Arc<Attempt>);
 
@@ -125,6 +130,23 @@ impl<S> Step<S> {
         async move { Error(attempt.stopped().await) }
     }
 
+    /// Runs blocking code on a thread. Unlike with tokio's `spawn_blocking`, the attempt lasts until that
+    /// code returns, even after a stop. It thus keeps its permits, and a cancelled run waits for it.
+    pub async fn spawn_blocking<T: Send + 'static>(
+        &self,
+        code: impl FnOnce(Self) -> Result<T> + Send + 'static,
+    ) -> Result<T>
+    where
+        S: 'static,
+    {
+        let (step, running) = (self.clone(), self.attempt.threads.subscribe());
+        let thread = tokio::task::spawn_blocking(move || {
+            let _running = running;
+            if step.is_stopped() { Err(step.attempt.stop_error()) } else { catch(|| code(step)) }
+        });
+        thread.await??
+    }
+
     /// Reports whether the engine has stopped this attempt, for work on a thread that no drop reaches.
     pub fn is_stopped(&self) -> bool {
         lock(&self.attempt.progress).is_stopped
@@ -159,6 +181,8 @@ pub(crate) struct Attempt {
     stop: Notify,
     /// A write takes the only permit, and the host's answer gives it back.
     writable: Semaphore,
+    /// Each thread of `Step::spawn_blocking` holds a receiver.
+    threads: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -172,6 +196,13 @@ struct Progress {
     details: Json,
     is_heartbeat_due: bool,
     gap_ends: Option<Instant>,
+}
+
+/// Reports whether a shutdown, which ends child processes and pools too, may have caused an error.
+fn is_incidental(error: &Failure) -> bool {
+    error.named().is_none_or(|named| named.kind() == kind::PANIC)
+        && !error.is_final()
+        && error.next_delay().is_none()
 }
 
 /// Lists an attempt in its session while its task exists.
@@ -194,7 +225,16 @@ impl Attempt {
         turns: u64,
     ) -> Arc<Self> {
         let (progress, stop, writable) = (Mutex::default(), Notify::new(), Semaphore::new(1));
-        Arc::new(Self { session, message, turns, state, progress, stop, writable })
+        Arc::new(Self {
+            session,
+            message,
+            turns,
+            state,
+            progress,
+            stop,
+            writable,
+            threads: watch::Sender::new(()),
+        })
     }
 
     pub fn begin(session: &Arc<Session>, message: HostMessage, code: Option<StepCode>, turns: u64) {
@@ -262,7 +302,8 @@ impl Attempt {
         let (began, clock, finish) =
             (Instant::now(), session.clock(), outgoing::finish_message(self.message.token));
         let has_expired = self.message.until.is_some_and(|until| clock >= until); // Another engine may own the run.
-        let Some(code) = code.filter(|_| !has_expired && !session.is_stopped()) else {
+        let is_wanted = !(has_expired || session.is_stopped() || lock(&self.progress).is_stopped);
+        let Some(code) = code.filter(|_| is_wanted) else {
             lock(&self.progress).has_ended = true;
             return session.host.send(&if has_expired {
                 finish.expired(true).clock(clock)
@@ -273,20 +314,20 @@ impl Attempt {
         let outcome = match catch_async(self.call(code)).await.flatten() {
             // A step whose items are lost must not count as a success.
             Ok(value) => self.written().await.map(|()| value),
-            failure => failure,
+            Err(error) => {
+                self.await_shutdown(session, &error).await;
+                Err(error)
+            }
         };
+        self.threads.closed().await;
         self.flush_heartbeat();
         let mut progress = lock(&self.progress);
         progress.has_ended = true;
         let Progress { is_stopped, is_closing, has_seen_closing, .. } = *progress;
         drop(progress);
 
-        // A shutdown ends child processes and pools too, so only an error with a name or a verdict counts.
-        let has_given_up = |error: &Failure| match error.named().map(Failure::kind) {
-            None | Some(kind::PANIC) => {
-                (is_stopped || is_closing) && !error.is_final() && error.next_delay().is_none()
-            }
-            Some(name) => is_stopped && name == kind::STEP_CANCELLED,
+        let has_given_up = |error: &Failure| {
+            (is_stopped || is_closing) && is_incidental(error) || is_stopped && error.is(kind::STEP_CANCELLED)
         };
         let took = began.elapsed();
         let early = self
@@ -309,6 +350,21 @@ impl Attempt {
         session.host.flush();
     }
 
+    /// Holds an error back while the shutdown that has caused it may still be on its way to this attempt.
+    async fn await_shutdown(&self, session: &Session, error: &Failure) {
+        let text = format!("{error:?}");
+        let is_of_signal = SIGNAL_TEXTS.iter().any(|one| text.contains(one));
+        let end = Instant::now() + if is_of_signal { SIGNAL_GRACE } else { ERROR_GRACE };
+        while is_incidental(error)
+            && !session.is_simulated()
+            && !session.is_stopped()
+            && matches!(*lock(&self.progress), Progress { is_closing: false, is_stopped: false, .. })
+            && (Instant::now() < end || session.watchdog.is_closing())
+        {
+            session.pause(ERROR_GRACE).await;
+        }
+    }
+
     fn failed(&self, error: &Failure) -> Fields {
         outgoing::finish_message(self.message.token)
             .error(error)
@@ -320,8 +376,8 @@ impl Attempt {
         let mut function = trace::continued(&self.message.trace, || code(self.clone()))?;
         let stop = tokio::select! {
             biased;
-            outcome = &mut function => return outcome,
             stop = self.stopped() => stop,
+            outcome = &mut function => return outcome,
         };
         if lock(&self.progress).intercepts_stop {
             return function.await;
@@ -340,7 +396,10 @@ impl Attempt {
         drop(progress);
         match (gap_ends, &self.session) {
             (None, _) => self.flush_heartbeat(),
-            (Some(end), Some(session)) if !was_due => session.notify(Notice::Heartbeat(self.clone(), end)),
+            (Some(end), Some(session)) if !was_due => {
+                let attempt = self.clone();
+                session.notify(Notice::Timer(end, Box::new(move || attempt.flush_heartbeat())));
+            }
             _ => {}
         }
     }

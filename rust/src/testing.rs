@@ -98,7 +98,7 @@ pub async fn replay<S>(config: Config<S>, export: impl AsRef<Path>) {
 /// Lets a stub take simulated time, as for a timeout or a race.
 pub async fn sleep<S>(step: &Step<S>, duration: Duration) -> Result<()> {
     let attempt = &step.attempt;
-    let session = attempt.session.as_ref().filter(|session| session.setup.features.contains(&"simulation"));
+    let session = attempt.session.as_ref().filter(|session| session.is_simulated());
     let session = session
         .ok_or_else(|| Error::new(kind::CONFIG, "only a step of a test engine can take simulated time"))?;
     attempt.flush_heartbeat();

@@ -88,6 +88,7 @@ impl<S> StepWorker<S> {
     }
 
     /// Runs steps until `shutdown` ends, and then drains. It fails if the API refuses it or its host dies.
+    /// Then call `std::process::exit`, because the end of `main` would wait for a step that blocks.
     pub async fn run(mut self, shutdown: impl Future) -> Result<(), Failure> {
         let (count, steps) = (self.steps.len(), BTreeMap::from_iter(self.steps));
         if steps.len() < count.max(1) {

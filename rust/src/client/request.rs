@@ -198,7 +198,11 @@ impl Request {
             if !(self.waits && answer.as_ref().is_err_and(is_end_of_wait)) {
                 return answer;
             }
-            tokio::time::sleep(REPEAT_PAUSE).await;
+            match &self.client.transport {
+                Transport::Host(session) => session.pause(REPEAT_PAUSE).await,
+                #[cfg(feature = "http")]
+                Transport::Http(_) => tokio::time::sleep(REPEAT_PAUSE).await,
+            }
         }
     }
 

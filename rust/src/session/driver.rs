@@ -10,7 +10,7 @@ use crate::workflow::Execution;
 use crate::{Failure, kind, outgoing};
 use mio::unix::pipe::Receiver;
 use mio::{Events, Poll};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::mem::take;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ const BATCHED: [&str; 9] = ["step", "sleep", "now", "random", "uuid", "patched",
 pub(super) struct Driver<'a> {
     session: &'a Arc<Session>,
     runs: BTreeMap<u64, Rc<Execution>>,
-    heartbeats: VecDeque<(Arc<Attempt>, Instant)>,
+    timers: BTreeMap<Instant, Vec<Box<dyn FnOnce() + Send>>>,
     /// When to answer `idle`, unless the count of the calls' changes has moved on.
     idle: Option<(Instant, u64)>,
     /// What the host has said about its end.
@@ -36,7 +36,7 @@ pub(super) struct Driver<'a> {
 impl<'a> Driver<'a> {
     pub fn run(session: &'a Arc<Session>, poll: Poll, output: Receiver) {
         let mut driver =
-            Self { session, runs: BTreeMap::new(), heartbeats: VecDeque::new(), idle: None, end: None };
+            Self { session, runs: BTreeMap::new(), timers: BTreeMap::new(), idle: None, end: None };
         let read = catch(|| {
             driver
                 .read(poll, output)
@@ -48,7 +48,7 @@ impl<'a> Driver<'a> {
             driver.end.take().unwrap_or_else(|| Err(stopped(text)))
         });
         end.map_or_else(|reason| session.fail(reason), |()| session.stop(Ok(())));
-        lock(&session.notices).clear();
+        driver.timers.clear();
         driver.runs.into_values().for_each(|run| run.evict());
         while !lock(&session.attempts).is_empty() && *session.phase.borrow() != Phase::Ended {
             thread::sleep(Duration::from_millis(5));
@@ -177,7 +177,7 @@ impl<'a> Driver<'a> {
         for notice in notices {
             match notice {
                 Notice::EarlyTurn(attempt, value, now) => self.take_early(&attempt, value, now),
-                Notice::Heartbeat(attempt, at) => self.heartbeats.push_back((attempt, at)),
+                Notice::Timer(at, action) => self.timers.entry(at).or_default().push(action),
                 Notice::ForeignWake(number) => {
                     let mistake =
                         "a wait for something outside its run, such as a thread, a timer or a shared lock";
@@ -210,8 +210,8 @@ impl<'a> Driver<'a> {
     /// Does what is due, and returns the time until the next timer.
     fn fire_timers(&mut self) -> Option<Duration> {
         let now = Instant::now();
-        while let Some((attempt, _)) = self.heartbeats.pop_front_if(|(_, at)| *at <= now) {
-            attempt.flush_heartbeat();
+        while let Some(due) = self.timers.first_entry().filter(|first| *first.key() <= now) {
+            due.remove().into_iter().for_each(|action| action());
         }
         if let Some((_, seen)) = self.idle.take_if(|(at, _)| *at <= now) {
             match lock(&self.session.calls).changes {
@@ -219,7 +219,7 @@ impl<'a> Driver<'a> {
                 changes => self.idle = Some((now + IDLE_GAP, changes)),
             }
         }
-        let times = self.heartbeats.front().map(|(_, at)| *at).into_iter().chain(self.idle.map(|(at, _)| at));
+        let times = self.timers.keys().take(1).copied().chain(self.idle.map(|(at, _)| at));
         times.min().map(|at| at - now)
     }
 }

@@ -62,8 +62,8 @@ impl Setup {
 pub(crate) enum Notice {
     /// A step's value, and the time of the early turn that may take it.
     EarlyTurn(Arc<Attempt>, Json, i64),
-    /// An attempt holds a heartbeat back until the end of its gap.
-    Heartbeat(Arc<Attempt>, Instant),
+    /// Something to do at a time. The application's runtime may have no timers, or a paused clock.
+    Timer(Instant, Box<dyn FnOnce() + Send>),
     /// Something outside a run has woken its code.
     ForeignWake(u64),
 }
@@ -166,6 +166,7 @@ impl Session {
         self.host.kill();
         self.host.wake_driver();
         lock(&self.calls).open.clear();
+        lock(&self.notices).clear();
         lock(&self.attempts).values().for_each(|attempt| attempt.abandon());
     }
 
@@ -196,6 +197,17 @@ impl Session {
             drop(notices);
             self.host.wake_driver();
         }
+    }
+
+    /// Waits for a time, or until the session has stopped.
+    pub async fn pause(&self, duration: Duration) {
+        let (sender, receiver) = oneshot::channel::<()>();
+        self.notify(Notice::Timer(Instant::now() + duration, Box::new(|| drop(sender))));
+        _ = receiver.await;
+    }
+
+    pub fn is_simulated(&self) -> bool {
+        self.setup.features.contains(&"simulation")
     }
 
     /// Returns the host's answer to a question, or the engine's error. Dropping the future aborts the call.

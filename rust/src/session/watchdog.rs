@@ -13,8 +13,8 @@ use std::time::Duration;
 const TICK: Duration = Duration::from_millis(100);
 /// How long a closing host may take beyond the drain of its steps, and a turn beyond its limit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the end of a session waits for code that nothing can end by force.
-const GRACE: Duration = Duration::from_secs(1);
+/// How long the end of a session waits for the cleanup of stopped steps.
+const GRACE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Watchdog {
     turn_timeout: Duration,
@@ -48,6 +48,10 @@ impl Watchdog {
         self.is_overdue.swap(false, Relaxed)
     }
 
+    pub fn is_closing(&self) -> bool {
+        self.is_closing.load(Relaxed)
+    }
+
     /// Reports whether this is the first call.
     pub(super) fn begin_closing(&self) -> bool {
         !self.is_closing.swap(true, Relaxed)
@@ -57,12 +61,18 @@ impl Watchdog {
         let (mut closing_for, mut stopped_for) = (Duration::ZERO, Duration::ZERO);
         while *session.phase.borrow() != Phase::Ended {
             if stopped_for > GRACE {
-                log(
-                    Level::Warn,
-                    format_args!(
-                        "a step that ignores its stop, or blocked workflow code, outlives the engine"
-                    ),
-                );
+                let keys =
+                    Vec::from_iter(lock(&session.attempts).values().map(|one| one.message.key.clone()));
+                if !keys.is_empty() {
+                    let advice =
+                        "If they block, tokio waits for them at the end of `main`; call `std::process::exit`";
+                    log(
+                        Level::Warn,
+                        format_args!(
+                            "the steps {keys:?} still run {GRACE:?} after the engine's end. {advice}"
+                        ),
+                    );
+                }
                 session.phase.send_replace(Phase::Ended);
             } else if session.is_stopped() {
                 stopped_for += TICK;
@@ -73,7 +83,7 @@ impl Watchdog {
                 )));
             } else if closing_for > EXIT_TIMEOUT {
                 session.fail(stopped("the host has not closed in time, so the SDK has killed it"));
-            } else if self.is_closing.load(Relaxed) {
+            } else if self.is_closing() {
                 let drains =
                     !self.is_overdue() && lock(&session.attempts).values().any(|one| one.is_draining());
                 closing_for = if drains { Duration::ZERO } else { closing_for + TICK };

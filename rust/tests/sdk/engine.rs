@@ -47,13 +47,14 @@ async fn steps_survive_a_close_and_the_death_of_the_host() -> Result<()> {
     static RUNNING: AtomicU32 = AtomicU32::new(0);
     static LIFE: AtomicU32 = AtomicU32::new(1);
     static CLOSING: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(0);
+    static POOL: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(0);
     static FIRST: std::sync::OnceLock<Client> = std::sync::OnceLock::new();
     async fn work(step: Step, name: String) -> Result<String> {
         RUNNING.fetch_add(1, SeqCst);
         let (life, _guard) = (LIFE.load(SeqCst), OnDrop(|| _ = RUNNING.fetch_sub(1, SeqCst)));
         match (&*name, life) {
             ("drains", 1) => _ = CLOSING.acquire().await,
-            ("breaks", 1) => _ = CLOSING.acquire().await?,
+            ("breaks", 1) => _ = POOL.acquire().await?,
             ("intercepts", 1) => _ = step.intercept_stop().await,
             ("calls", 1) => while FIRST.get().unwrap().count("").await.is_ok() {},
             ("resumes", 1) => {
@@ -77,6 +78,8 @@ async fn steps_survive_a_close_and_the_death_of_the_host() -> Result<()> {
         script!(|ctx| try_join_all(names.map(|name| ctx.step(name, work, &name.into()))).await?.join(" "));
     let run = start(&engine, script).await?;
     eventually(async || RUNNING.load(SeqCst) == 6).await;
+    POOL.close();
+    tokio::task::yield_now().await; // The error precedes the close, as that of a child process at Ctrl-C does.
     engine.close().await?;
     assert_eq!(RUNNING.load(SeqCst), 0);
 
@@ -152,4 +155,48 @@ async fn close_kills_a_frozen_host() -> Result<()> {
     succeed(shell(&format!("kill -STOP {}", engine.host_pid())));
     assert_has(engine.close().await.unwrap_err(), &["has killed it"]);
     Ok(())
+}
+
+#[test]
+fn a_stopped_attempt_never_begins_and_a_thread_keeps_its_permit() -> Result<()> {
+    static CALLS: AtomicU32 = AtomicU32::new(0);
+    static HAS_GIVEN_UP: std::sync::Once = std::sync::Once::new();
+    static BEGUN: tokio::sync::Notify = tokio::sync::Notify::const_new();
+    static MAY_END: std::sync::Once = std::sync::Once::new();
+    let count = |step, ()| echo(step, CALLS.fetch_add(1, SeqCst));
+    let runtime = tokio::runtime::Builder::new_current_thread().build()?; // The SDK needs no timers.
+    runtime.block_on(async {
+        let engine = Engine::open(config()).await?;
+        let script = script!(|ctx| {
+            let blocker = ctx.step(
+                "blocks the runtime",
+                |step, ()| echo(step, ()).inspect(|_| HAS_GIVEN_UP.wait()),
+                &(),
+            );
+            ctx.step("late", count, &()).timeout(Duration::from_millis(50)).await.unwrap_err();
+            ctx.sleep("", Duration::from_millis(1)).await?; // The stop has arrived before this result.
+            HAS_GIVEN_UP.call_once(|| {});
+            blocker.await?;
+
+            let thread = async |step: Step, ()| {
+                step.spawn_blocking(|_| {
+                    BEGUN.notify_one();
+                    MAY_END.wait();
+                    Ok(())
+                })
+                .await
+            };
+            let limit = || Limit::new("one", 1);
+            let thread = ctx.step("thread", thread, &()).limit(limit());
+            ctx.step("begun", |_, ()| BEGUN.notified().map(Ok), &()).await?;
+            thread.cancel();
+            let next = ctx.step("next", count, &()).limit(limit());
+            fail_with(ctx, || Err("a plain error".into())).await.unwrap_err();
+            let has_waited = !next.is_finished();
+            MAY_END.call_once(|| {});
+            (has_waited, next.await?)
+        });
+        assert_eq!(result_of(&engine, script).await?, json!([true, 0]));
+        Ok(())
+    })
 }

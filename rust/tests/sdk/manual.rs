@@ -130,9 +130,10 @@ use fusee::{RemoteStep, StepWorker};
 
 const CHARGE: RemoteStep<i64, String> = RemoteStep::new("payments", "charge"); // ctx.remote(CHARGE, &990)
 
-async fn work() -> Result<(), Failure> {
+async fn work() {
     let worker = StepWorker::new().url("http://127.0.0.1:7118").step(CHARGE, charge).slots(8);
-    worker.run(tokio::signal::ctrl_c()).await
+    let outcome = worker.run(tokio::signal::ctrl_c()).await.inspect_err(|error| eprintln!("{error}"));
+    std::process::exit(outcome.is_err().into()) // A stuck step must not keep the process alive.
 }
 
 use tokio::signal::unix::{SignalKind, signal};
