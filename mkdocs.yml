@@ -78,6 +78,9 @@ nav:
           - examples/agent/README.md
           - examples/typescript_shop/README.md
           - examples/go_shop/README.md
+          - examples/java_shop/README.md
+          - examples/rust_shop/README.md
+          - examples/five_languages/README.md
           - examples/node_step/README.md
       - docs/from-temporal.md
       - docs/from-dbos.md
