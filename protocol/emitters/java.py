@@ -90,7 +90,7 @@ def _file(path: str, body: str) -> str:
 def _wire(model: Model, errors: Sequence[ErrorKind]) -> str:
     definitions = {one.name: one for one in model.messages}
     members = [f"static final int PROTOCOL = {model.protocol};", "private Wire() {}"]
-    incoming = list(_FROM_HOST)
+    incoming: list[str] = list(_FROM_HOST)
     merged: set[str] = set()
     for name in incoming:  # The list grows meanwhile.
         records = _records_of(definitions[name], definitions)

@@ -9,11 +9,16 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.function.Supplier;
+import java.util.regex.Pattern;
 
 /** Runs one call of a step's function, and tells the host how it has ended. */
 final class Attempt implements Runnable {
     private static final int HEARTBEAT_GAP_MILLIS = 20;
-    private static final int SHUTDOWN_GRACE_MILLIS = 5000;
+
+    /** How long a shutdown may take to reach the engine. A web server alone may drain for 30 seconds. */
+    private static final int SHUTDOWN_GRACE_MILLIS = 60_000;
+
+    private static final Pattern SHUT_DOWN = Pattern.compile("Shutting down|Terminated|shutdown");
 
     /** A longer step gains nothing from an early turn, and this clock may have left the engine's. */
     private static final int EARLY_MILLIS_MAX = 100;
@@ -218,9 +223,16 @@ final class Attempt implements Runnable {
                 || (isStopped && chain.stream().anyMatch(InterruptedException.class::isInstance))) {
             return true;
         }
+        if (chain.stream()
+                .anyMatch(link -> link instanceof java.util.concurrent.RejectedExecutionException
+                        && SHUT_DOWN.matcher(link.toString()).find())) {
+            return Threads.endsWithin(disturbed, SHUTDOWN_GRACE_MILLIS); // A framework stops its executors first.
+        }
         // Libraries report an interruption with errors of their own, and other shutdown hooks close their pools.
         return chain.stream().noneMatch(session.setup.failures()::isDeliberate)
-                && (isStopped || (isJvmExiting() && Threads.endsWithin(disturbed, SHUTDOWN_GRACE_MILLIS)));
+                && (isStopped
+                        || ((session.isClosing.get() || isJvmExiting())
+                                && Threads.endsWithin(disturbed, SHUTDOWN_GRACE_MILLIS)));
     }
 
     private static boolean isJvmExiting() {

@@ -15,6 +15,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
@@ -28,10 +29,10 @@ public class Client {
 
     private static final int TRACE_LENGTH_MAX = 4096; // The engine stores no more.
 
-    final Transport transport;
+    final Supplier<Transport> transport;
     final Setup setup;
 
-    Client(Transport transport, Setup setup) {
+    Client(Supplier<Transport> transport, Setup setup) {
         this.transport = transport;
         this.setup = setup;
     }
@@ -58,7 +59,7 @@ public class Client {
         boolean isPlain = Set.of("request_id", "version").containsAll(body.fields.keySet());
         request.takeDelivery(body).waits = body.fields.containsKey("update");
         Json json = putInput(body.put("id", Json.name(id)), workflow, input);
-        if (isPlain && transport instanceof HostCalls) {
+        if (isPlain && transport.get() instanceof HostCalls) {
             request.direct = new Wire.StartMessage()
                     .workflow(workflow.name())
                     .workflowId(id)
@@ -188,7 +189,7 @@ public class Client {
         }
         while (true) {
             try {
-                return transport.send(request).as(type);
+                return transport.get().send(request).as(type);
             } catch (OutcomeUnknownException e) {
                 if (!request.isEndOfWait(e)) {
                     throw e;
@@ -245,7 +246,8 @@ public class Client {
         /** Returns the client. It sends nothing yet. */
         public Client build() {
             Setup setup = setup();
-            return new Client(new HttpTransport(httpClient, urls, token, retryFor, setup.failures()), setup);
+            var transport = new HttpTransport(httpClient, urls, token, retryFor, setup.failures());
+            return new Client(() -> transport, setup);
         }
     }
 }

@@ -8,7 +8,10 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 
 /**
@@ -23,18 +26,50 @@ import java.util.function.Function;
  * <p>An open engine keeps the JVM alive. It installs no shutdown hook, so an exit without {@link #close} acts like a crash.
  */
 public final class Engine extends Client implements AutoCloseable {
-    private final Session session;
-    private final Duration drain;
+    private final Builder builder;
+    private final Opening opening;
 
-    private Engine(Session session, Duration drain) {
-        super(session.calls, session.setup);
-        this.session = session;
-        this.drain = drain;
+    /** The way from a built engine to its host. A recovered step may call the engine before its opening has returned. */
+    private static final class Opening {
+        final AtomicBoolean hasBegun = new AtomicBoolean();
+        final CompletableFuture<Session> done = new CompletableFuture<>();
+
+        Session session() {
+            if (!hasBegun.get()) {
+                throw new IllegalStateException("the engine is not open yet; call its open()");
+            }
+            try {
+                return done.join();
+            } catch (CompletionException e) {
+                throw new EngineStoppedException(
+                        "the engine has not opened: " + e.getCause().getMessage(), e.getCause());
+            }
+        }
+    }
+
+    private Engine(Builder builder, Opening opening) {
+        super(() -> opening.session().calls, builder.setup());
+        this.builder = builder;
+        this.opening = opening;
     }
 
     /** Returns a builder. Without a directory or a server, the engine reads {@code fusee.toml} and the {@code FUSEE_*} variables. */
     public static Builder builder() {
         return new Builder();
+    }
+
+    /** Opens an engine from {@link Builder#build}, as {@link Builder#open} does. An engine opens only once. */
+    public Engine open() {
+        if (opening.hasBegun.getAndSet(true)) {
+            throw new IllegalStateException("this engine has already been opened or closed; build another");
+        }
+        try {
+            opening.done.complete(builder.start());
+            return this;
+        } catch (RuntimeException | Error e) {
+            opening.done.completeExceptionally(new CompletionException(e));
+            throw e;
+        }
     }
 
     /**
@@ -43,7 +78,11 @@ public final class Engine extends Client implements AutoCloseable {
      */
     @Override
     public void close() {
-        session.close(drain);
+        if (!opening.hasBegun.getAndSet(true)) {
+            opening.done.completeExceptionally(new EngineStoppedException("it was closed first", null));
+        }
+        Optional.ofNullable(opening.done.exceptionally(error -> null).join())
+                .ifPresent(session -> session.close(builder.drain));
     }
 
     /**
@@ -51,12 +90,12 @@ public final class Engine extends Client implements AutoCloseable {
      * does not restart it: exit the program, or open another engine.
      */
     public CompletableFuture<Void> onExit() {
-        return session.onExit();
+        return opening.done.thenCompose(Session::onExit);
     }
 
     /** Returns the ID of the host's process. */
     public long hostPid() {
-        return session.host.process.pid();
+        return opening.session().host.process.pid();
     }
 
     /** The options of an engine. */
@@ -158,6 +197,18 @@ public final class Engine extends Client implements AutoCloseable {
 
         /** Starts a host, and returns once its engine is open and continues its runs. */
         public Engine open() {
+            return build().open();
+        }
+
+        /**
+         * Returns an engine that does nothing until its {@link Engine#open}. A framework can inject it first, and open it once
+         * everything that the steps use is ready. Leave the builder unchanged until then.
+         */
+        public Engine build() {
+            return new Engine(this, new Opening());
+        }
+
+        private Session start() {
             if (dir != null
                     && !dir.equals(":memory:")
                     && configFile == null
@@ -170,7 +221,7 @@ public final class Engine extends Client implements AutoCloseable {
                                 + " plain text; use FUSEE_DIR instead, or pass encryption_key_file as a setting",
                         null);
             }
-            return new Engine(start(new Wire.OpenMessage().dir(dir), attempt -> null), drain);
+            return start(new Wire.OpenMessage().dir(dir), attempt -> null);
         }
 
         Session start(Wire.OpenMessage open, Function<Wire.HostMessage, Attempt.Code> stubs) {

@@ -10,6 +10,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 
 /** The transport through a host's pipe. Each open call has a waiting thread, which bounds their number. */
@@ -27,13 +28,14 @@ final class HostCalls implements Transport {
     }
 
     Wire.HostMessage ask(Message question) {
-        return ask(question, Long.MAX_VALUE);
+        return ask(question, Long.MAX_VALUE, new CompletableFuture<>());
     }
 
-    private Wire.HostMessage ask(Message question, long nanos) {
+    /** Returns the answer, or null if another thread completes the future with that. */
+    private Wire.HostMessage ask(Message question, long nanos, CompletableFuture<Wire.HostMessage> future) {
         Execution.refuseClientCall();
         long id = activity.incrementAndGet();
-        var future = new CompletableFuture<Wire.HostMessage>();
+
         open.put(id, future);
         try {
             if (hasEnded) {
@@ -41,6 +43,10 @@ final class HostCalls implements Transport {
             }
             session.host.send(question.put("id", id));
             Wire.HostMessage answer = future.get(nanos, TimeUnit.NANOSECONDS);
+            if (answer == null) {
+                session.host.send(new Wire.AbortMessage().id(id));
+                return null;
+            }
             if (answer.type.equals("page") || Integer.parseInt(answer.status) < 300) {
                 return answer;
             }
@@ -98,7 +104,7 @@ final class HostCalls implements Transport {
         } else if (message instanceof Wire.StartMessage start) {
             start.key(request.key).trace(request.headers);
         }
-        return ask(message, request.nanosLeft()).body;
+        return ask(message, request.nanosLeft(), new CompletableFuture<>()).body;
     }
 
     @Override
@@ -107,14 +113,20 @@ final class HostCalls implements Transport {
                 .workflowId(run.id()).stream(stream).after(after).allRestarts(true);
         from.put("ordinal", run.ordinalOrNull());
         var isOver = new AtomicBoolean();
-        return Transport.paged(() -> {
-            if (isOver.get()) {
+        var next = new AtomicReference<>(new CompletableFuture<Wire.HostMessage>());
+        Stream<Wire.StreamEntry> entries = Transport.paged(() -> {
+            next.set(new CompletableFuture<>());
+            Wire.HostMessage page = isOver.get() ? null : ask(from, Long.MAX_VALUE, next.get());
+            if (page == null) {
                 return null;
             }
-            Wire.HostMessage page = ask(from);
             from.ordinal(page.ordinal).after(page.after);
-            isOver.set(page.status != null && !page.status.isEmpty());
+            isOver.compareAndSet(false, page.status != null && !page.status.isEmpty());
             return page.entries;
+        });
+        return entries.onClose(() -> {
+            isOver.set(true);
+            next.get().complete(null);
         });
     }
 }

@@ -3,6 +3,7 @@ package fusee;
 import com.fasterxml.jackson.annotation.JsonValue;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.TreeMap;
 
 /** A JSON object for the engine. {@link Wire} has a subclass for each message and command. */
 class Message {
@@ -17,12 +18,21 @@ class Message {
         return this;
     }
 
-    /** Sets the fields of some options. The later ones override the earlier ones. */
+    /** Sets the fields of some options. The later ones override the earlier ones, but maps add up. */
     final Message putAll(Options... options) {
         for (Options one : options) {
-            fields.putAll(one.fields);
+            one.fields.forEach((key, value) -> fields.merge(key, value, Message::merged));
         }
         return this;
+    }
+
+    private static Object merged(Object earlier, Object later) {
+        if (earlier instanceof Map<?, ?> a && later instanceof Map<?, ?> b) {
+            var both = new TreeMap<Object, Object>(a);
+            both.putAll(b);
+            return both;
+        }
+        return later;
     }
 
     final String type() {

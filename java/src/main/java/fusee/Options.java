@@ -6,6 +6,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.OffsetDateTime;
+import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
 import java.time.temporal.TemporalAccessor;
@@ -59,7 +60,13 @@ abstract class Options {
         if (value instanceof Path) {
             return value.toString();
         }
-        return value.equals(ZoneOffset.UTC) ? "UTC" : value;
+        if (value instanceof ZoneId zone
+                && zone.normalized() instanceof ZoneOffset offset
+                && offset.getTotalSeconds() % 3600 == 0) {
+            int hours = offset.getTotalSeconds() / 3600; // The zone database has these with the opposite sign.
+            return hours == 0 ? "UTC" : (hours < 0 ? "Etc/GMT+" : "Etc/GMT") + -hours;
+        }
+        return value;
     }
 
     static Map<String, Json> memo(Map<String, ?> values) {

@@ -90,9 +90,10 @@ final class Request {
     /** Returns the path below /api/v1, with the query. */
     String target(String wait) {
         var text = new StringJoiner("&", path + "?", "").setEmptyValue(path);
-        query("wait", waits ? wait : null)
-                .query
-                .forEach((name, value) -> text.add(name + "=" + escaped(value.toString())));
+        if (waits) {
+            query("wait", wait);
+        }
+        query.forEach((name, value) -> text.add(name + "=" + escaped(value.toString())));
         return text.toString();
     }
 

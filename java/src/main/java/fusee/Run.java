@@ -26,6 +26,8 @@ import java.util.stream.Stream;
  * @param <O> the type of its result
  */
 public final class Run<O> {
+    private static final Duration LOOK_MAX = Duration.ofSeconds(1);
+
     private final Client client;
     private final Codec codec;
     private final Type output;
@@ -84,17 +86,20 @@ public final class Run<O> {
     }
 
     /**
-     * Waits for the result for a limited time.
+     * Waits for the result for a limited time. It gives the engine up to a second to say whether the run has ended.
      *
      * @throws TimedOutException if no answer has come by then; the run goes on
      */
     public O result(Duration timeout) {
         Request request = request("GET", "result").waiting().timeout(timeout);
         request.direct = new Wire.ResultMessage().workflowId(id).put("ordinal", ordinalOrNull());
-        Answer answer;
-        do {
+        // A short wait could end before the answer about a run that has long ended.
+        Answer answer = timeout.compareTo(LOOK_MAX) < 0
+                ? client.call(request("GET", "result").query("wait", "0s").timeout(LOOK_MAX))
+                : client.call(request);
+        while ("running".equals(answer.status)) {
             answer = client.call(request);
-        } while ("running".equals(answer.status));
+        }
         if ("completed".equals(answer.status)) {
             return codec.decode(answer.result, output);
         }
@@ -184,13 +189,14 @@ public final class Run<O> {
 
     /**
      * Returns the entries of a stream, each once and in order, until the run has ended. The result waits for each entry,
-     * and goes on through failovers and continue-as-new.
+     * and goes on through failovers and continue-as-new. Another thread can close it, which ends the reading.
      *
      * @param after the offset of the last entry that the reader has, or 0
      */
     public <T> Stream<RunStream.Entry<T>> read(RunStream<T> stream, long after) {
         Execution.refuseClientCall();
         return client.transport
+                .get()
                 .read(this, stream.name(), after)
                 .map(entry ->
                         new RunStream.Entry<>(entry, entry.restart ? null : codec.<T>decode(entry.value, stream.type)));

@@ -30,13 +30,14 @@ final class Session {
     final Turns turns;
     final Map<Long, Attempt> attempts = new ConcurrentHashMap<>();
     final CompletableFuture<Void> ended = new CompletableFuture<>();
+    final AtomicBoolean isClosing = new AtomicBoolean();
 
     volatile Wire.HostMessage replayed;
 
     private final Wire.OpenMessage open;
     private final Function<Wire.HostMessage, Attempt.Code> stepsByName;
     private final CompletableFuture<Void> opened = new CompletableFuture<>();
-    private final AtomicBoolean isClosing = new AtomicBoolean();
+
     private final long began = System.nanoTime();
     private boolean hasClosed;
     private volatile RuntimeException failure;

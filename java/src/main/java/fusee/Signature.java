@@ -12,8 +12,10 @@ import java.lang.reflect.ParameterizedType;
 import java.lang.reflect.Type;
 import java.lang.reflect.WildcardType;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.Function;
 import java.util.stream.Stream;
 
 /** The types of a function's input and result. Java erases them, but a serializable lambda tells of its method. */
@@ -62,15 +64,31 @@ record Signature(Type input, Type output) {
     }
 
     private static Signature ofClass(Serializable function) {
-        for (Method method : function.getClass().getMethods()) {
-            if (!method.isBridge()
-                    && method.getParameterCount() < 2
-                    && Set.of("apply", "accept", "get", "run").contains(method.getName())) {
-                Type input = method.getParameterCount() == 0 ? void.class : method.getGenericParameterTypes()[0];
-                return new Signature(choose(Object.class, input), choose(Object.class, method.getGenericReturnType()));
-            }
+        List<Class<?>> kinds = Stream.<Class<?>>of(
+                        Step.Function.class, Step.Supplier.class, Step.Consumer.class, Step.Action.class)
+                .filter(kind -> kind.isInstance(function))
+                .toList();
+        if (kinds.size() > 1) {
+            throw new IllegalArgumentException("its class implements several kinds of step; pass a method reference");
         }
-        throw unknown(function.getClass());
+        Class<?> owner = function.getClass();
+        while (kinds.get(0).isAssignableFrom(owner.getSuperclass())
+                && List.of(owner.getGenericInterfaces()).contains(kinds.get(0))) {
+            owner = owner.getSuperclass(); // A proxy may repeat the interface without its type arguments.
+        }
+        var bindings = TYPES.constructType(owner).findSuperType(kinds.get(0)).getBindings();
+        Function<String, Type> argument = name -> {
+            JavaType bound = bindings.findBoundType(name);
+            return choose(
+                    Object.class,
+                    bound == null || bound.hasGenericTypes() || bound.isJavaLangObject() || bound.isArrayType()
+                            ? bound
+                            : bound.getRawClass());
+        };
+        boolean hasBoth = function instanceof Step.Function;
+        return new Signature(
+                hasBoth || function instanceof Step.Consumer ? argument.apply("I") : void.class,
+                hasBoth || function instanceof Step.Supplier ? argument.apply("O") : void.class);
     }
 
     private static Signature ofLambda(Serializable function, Known known) {

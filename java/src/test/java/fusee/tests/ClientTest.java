@@ -2,6 +2,7 @@ package fusee.tests;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -210,7 +211,11 @@ class ClientTest extends Scripts {
         Client client = client(way);
         var search = Map.of("Way", way, "Due", Instant.parse("2030-01-01T00:00:00Z"), "Price", new BigDecimal("10.5"));
         Run<Long> run = client.start(
-                COUNTER, way, 1L, new StartOptions().withSearch(search).withMemo(Map.of("for", "Ada")));
+                COUNTER,
+                way,
+                1L,
+                new StartOptions().withSearch(search).withMemo(Map.of("for", "Ada")),
+                new StartOptions().withSearch(Map.of("More", 1)));
         run.query(TOTAL);
         run.pause("why");
         assertEquals(
@@ -221,7 +226,10 @@ class ClientTest extends Scripts {
                 List.of(run.tree().branches().get(0).id()),
                 client.list(query).map(RunSummary::id).toList());
         run.resume("");
+        assertThrows(TimedOutException.class, () -> run.result(Duration.ZERO));
         run.terminate("enough");
+        eventually(() -> assertThrows(FuseeException.class, () -> run.result(Duration.ZERO))
+                instanceof WorkflowTerminatedException);
         contains(assertThrows(WorkflowTerminatedException.class, run::result), "enough");
         run.reset(ResetOptions.to(1).withNewId(way + 2));
         client.get(way + 2).signal(POKE, 2);
@@ -281,7 +289,12 @@ class ClientTest extends Scripts {
         Schedules schedules = client(way).schedules();
         Instant past = Instant.parse("2020-01-01T00:00:00Z");
         var options = new ScheduleOptions().withSkip(List.of(When.at(past))).withOverlap(Overlap.ALLOW_ALL);
-        schedules.put(way, List.of(When.cron("0 9 * * *").withZone(ZoneId.of("Asia/Tokyo"))), NIGHTLY, null, options);
+        schedules.put(
+                way,
+                List.of(When.cron("0 9 * * *").withZone(ZoneId.of(way.equals("host") ? "Asia/Tokyo" : "+09:00"))),
+                NIGHTLY,
+                null,
+                options);
         schedules.pause(way, "");
         assertTrue(schedules.list().get(0).isPaused());
         schedules.resume(way, "");
@@ -321,5 +334,19 @@ class ClientTest extends Scripts {
         assertEquals("OutcomeUnknown", failure.apply(Client.http(lossy).retryFor(Duration.ZERO)));
         assertEquals("AlreadyRunning", failure.apply(Client.http(dead, direct)));
         assertEquals("ConfigError", failure.apply(Client.http("127.0.0.1:1")));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"host", "http"})
+    void closingAStreamEndsItsReader(String way) {
+        var run = start(client(way), ctx -> {
+            ctx.write(ITEMS, 1);
+            return sleep(ctx);
+        });
+        var entries = run.read(ITEMS, 0);
+        var reader = entries.iterator();
+        assertEquals(1, reader.next().value());
+        CompletableFuture.delayedExecutor(20, TimeUnit.MILLISECONDS).execute(entries::close);
+        assertFalse(reader.hasNext());
     }
 }

@@ -25,9 +25,11 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executors;
 import java.util.concurrent.Semaphore;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -87,6 +89,10 @@ class EngineTest extends Scripts {
                 } else if (isFirst && name.equals("calls")) {
                     eventually(() -> first.count("") < 0);
                 }
+                if (isFirst && name.equals("fails")) {
+                    closing.await();
+                    throw new IOException("its pool is closed");
+                }
                 (name.equals("drains") ? closing : mayEnd).await();
                 return name + Step.current().lastHeartbeat(String.class).orElse(isFirst ? "-first" : "");
             } catch (FuseeException swallowed) {
@@ -102,28 +108,28 @@ class EngineTest extends Scripts {
             id = start(
                             first,
                             ctx -> ctx.map(
-                                    List.of("drains", "resumes", "stops", "calls"),
-                                    4,
+                                    List.of("drains", "resumes", "stops", "calls", "fails"),
+                                    5,
                                     name -> ctx.step(name, work, name)))
                     .id();
-            begun.acquire(4);
+            begun.acquire(5);
         }
         first.onExit().join();
         stopped.acquire();
         try (Engine second = builder.open()) {
-            begun.acquire(3);
+            begun.acquire(4);
             ProcessHandle.of(second.hostPid()).orElseThrow().destroyForcibly();
             assertThrows(EngineStoppedException.class, second.get(id)::result);
             assertInstanceOf(
                     EngineStoppedException.class,
                     assertThrows(CompletionException.class, second.onExit()::join)
                             .getCause());
-            stopped.acquire(3);
+            stopped.acquire(4);
         }
         mayEnd.countDown();
         try (Engine third = builder.open()) {
             assertEquals(
-                    "[drains-first, resumes-half, stops, calls]",
+                    "[drains-first, resumes-half, stops, calls, fails]",
                     third.get(SCRIPT, id).result());
         }
     }
@@ -214,6 +220,29 @@ class EngineTest extends Scripts {
         try (Engine engine =
                 builder().directory(folder).error("Declined", Extended.class).open()) {
             assertEquals("1 7", engine.get(SCRIPT, id).result());
+        }
+    }
+
+    @Test
+    void aFrameworkCanStopItsExecutorsFirstAndOpenTheEngineLate() throws Exception {
+        var executor = Executors.newSingleThreadExecutor();
+        executor.shutdown();
+        var thread = new CompletableFuture<Thread>();
+        String id = register(ctx -> ctx.step("a", () -> {
+            thread.complete(Thread.currentThread());
+            return executor.submit(() -> 0L).get();
+        }));
+        try (Engine engine = builder().directory(folder).open()) {
+            engine.start(SCRIPT, id, 0);
+            eventually(() -> thread.join().getState().name().endsWith("WAITING"));
+        }
+        try (Engine engine = builder().directory(folder).build()) {
+            assertThrows(IllegalStateException.class, () -> engine.count(""));
+            SCRIPTS.put(
+                    id,
+                    ctx -> ctx.step(
+                            "a", () -> engine.get(ctx.info().id()).describe().ordinal()));
+            assertEquals("1", engine.open().get(SCRIPT, id).result());
         }
     }
 }

@@ -240,4 +240,21 @@ class ValuesTest extends Scripts {
                                         .number)
                         .result());
     }
+
+    static class Pricing implements Step.Function<Long, List<Quote>> {
+        public void run() {}
+
+        @Override
+        public List<Quote> apply(Long cents) {
+            return quotes(List.of(cents));
+        }
+    }
+
+    @Test
+    void aClassHasTheTypesOfItsInterface() {
+        assertEquals(
+                "5",
+                start(engine, ctx -> ctx.step("a", new Pricing() {}, 5L).get(0).cents)
+                        .result());
+    }
 }
