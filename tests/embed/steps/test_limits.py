@@ -473,8 +473,10 @@ async def test_an_old_primary_warns_of_a_function_that_outlives_its_permit(tmp_p
         await group.hand_over(old, grace_ms=0)
 
         await until(lambda: len(calls) == 2, every_s=0.01)
-        await until(lambda: "a/1 still runs on this former primary" in caplog.text, every_s=0.01)
+        await until(lambda: "former primary" in caplog.text, every_s=0.01)
         may_end.set()
+
+    assert "a/1 still runs on this former primary" in caplog.text
 
 
 @in_loop
