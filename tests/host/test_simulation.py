@@ -99,7 +99,19 @@ async def rarely_differs(ctx, what):
     await ctx.step(f"pay-{differs and what == 'name'}", echo, differs and what == "input")
 
 
-WORKFLOWS = [fan, leaf, family, monthly, slow, blocked, restless, rarely_differs]
+async def always_differs(ctx, what):
+    load = next(LOADS)
+
+    async def count(_value):
+        return what == "update" and load
+
+    ctx.on("update", "count", count)
+    ctx.on("query", "count", lambda _: 0)
+    ctx.do("write", stream="news", value=what == "item" and load)
+    await ctx.step(f"pay-{what == 'name' and load}", echo)
+
+
+WORKFLOWS = [fan, leaf, family, monthly, slow, blocked, restless, rarely_differs, always_differs]
 
 
 class Simulation(Program):
@@ -284,6 +296,20 @@ def test_twenty_replays_find_a_rare_difference_even_in_a_deleted_run(calm, what,
 
     (problem,) = calm.report(replays=20)["problems"]
     assert text in problem
+
+
+@pytest.mark.parametrize(
+    ("what", "text"),
+    [("update", "result of an update"), ("item", "item of a stream"), ("name", "pay-"), ("", "")],
+)
+def test_replays_compare_the_outputs_of_a_run_that_was_queried_after_its_end(calm, what, text):
+    calm.start(always_differs, "a", what, update={"name": "count"})
+    calm.result("a")
+    calm.ask("call", method="POST", path="/runs/a/queries/count")
+
+    problems = calm.report(replays=2)["problems"]
+
+    assert [text in problem for problem in problems] == ([True] if what else [])
 
 
 def test_a_report_is_utf_8_even_if_a_step_has_returned_other_bytes(calm, monkeypatch):

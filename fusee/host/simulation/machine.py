@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import zip_longest
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -247,7 +248,12 @@ class Machine:
 
     def _differences(self, replays: int) -> list[str]:
         """Replay copies of the journals, until a call, an input or a result differs."""
-        runs = [run for run in self._journals.values() if run.held is None]
+        # A query can hold a run that has ended, and `held_runs` reports only the open ones.
+        runs = [
+            run
+            for run in self._journals.values()
+            if run.held is None or run.closed_status in _WITH_RESULT
+        ]
         if not (runs and replays):
             return []
         table = RunTable(1)
@@ -256,6 +262,7 @@ class Machine:
         draws, self._pipe.draws, self._is_checking = self._pipe.draws, None, True
         results = self._pipe.results
         ended = {run.key for run in runs if run.closed_status in _WITH_RESULT} & results.keys()
+        first: dict[str, list[bytes]] = {}
         try:
             for _ in range(replays):
                 self._pipe.results = again = dict[str, bytes]()
@@ -266,11 +273,24 @@ class Machine:
                     for key in sorted(ended & again.keys())
                     if _parsed(again[key]) != _parsed(results[key])
                 }
+                for key in sorted(ended & again.keys()):
+                    outputs = self._pipe.outputs[key]
+                    if text := _other_output(first.setdefault(key, outputs), outputs):
+                        others.setdefault(key, text)
                 if texts := others | found.different | found.changed_inputs:
                     return [f"the replay of run {key} differs: {texts[key]}" for key in texts]
         finally:
             self._pipe.draws, self._pipe.results, self._is_checking = draws, results, False
         return []
+
+
+def _other_output(first: list[bytes], later: list[bytes]) -> str:
+    """Say how the outputs of two replays differ, or return an empty text."""
+    for one, other in zip_longest(first, later, fillvalue=b"nothing"):
+        if one != other and _parsed(one) != _parsed(other):
+            values = f"{text_of(other):.80}, not {text_of(one):.80}"
+            return f"an item of a stream or the result of an update is {values}"
+    return ""
 
 
 def _parsed(value: bytes) -> object:

@@ -33,6 +33,8 @@ class SimulationPipe(Pipe):
         self.draws: Random | None = None
         self.results: dict[str, bytes] = {}
         """By a run's key, the value with which its code has last returned or continued."""
+        self.outputs: dict[str, list[bytes]] = {}
+        """By a run's key, the stream items and the handlers' results of its last load."""
         self._loaded: dict[int, str] = {}
         """The key of each run whose code the program has."""
         self._evicted: list[int] = []
@@ -69,7 +71,8 @@ class SimulationPipe(Pipe):
     def ask(self, turn: outgoing.Turn) -> list[Commands]:
         """See `Pipe.ask`. The program takes the seed's values as if they were recorded."""
         if isinstance(turn.event, events.Begin):
-            self._loaded[turn.run] = f"{turn.event.id}/{turn.event.ordinal}"
+            key = self._loaded[turn.run] = f"{turn.event.id}/{turn.event.ordinal}"
+            self.outputs[key] = []
             if (draws := self.draws) is not None:
                 recorded = turn.event.recorded
                 for _ in range(SEEDED_DRAWS):
@@ -78,12 +81,16 @@ class SimulationPipe(Pipe):
         return super().ask(turn)
 
     def answer(self, place: list[Commands], index: int = 0) -> Commands:
-        """See `Pipe.answer`. This also notes a run's result."""
+        """See `Pipe.answer`. This also notes a run's result and its other outputs."""
         answer = super().answer(place, index)
+        if (key := self._loaded.get(answer.run)) is None:
+            return answer
         for one in answer.commands:
-            if isinstance(one, commands.Return | commands.Continue) and answer.run in self._loaded:
+            if isinstance(one, commands.WriteItem | commands.Handled):
+                self.outputs[key].append(bytes(one.value))
+            elif isinstance(one, commands.Return | commands.Continue):
                 value = one.value if isinstance(one, commands.Return) else one.input
-                self.results[self._loaded[answer.run]] = bytes(value)
+                self.results[key] = bytes(value)
         return answer
 
     def receive(self, until_s: float | None) -> AnyMessage | None:
