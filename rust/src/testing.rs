@@ -162,7 +162,17 @@ impl<S> TestEngine<S> {
         }
         let own = outcome.map_err(Error).flatten().err();
         let own = own.map(|error| format!("{error:?}\nat {}", error.stack().unwrap_or("an unknown line")));
-        let problems: Vec<_> = own.into_iter().chain(stubs.misuses).chain(report.problems).collect();
+        let mut problems: Vec<_> = own.into_iter().chain(stubs.misuses).chain(report.problems).collect();
+        let mut runs = self.list("");
+        // If the simulation has given up, the list fails and the report says why.
+        while let Ok(Some(run)) = runs.next().await {
+            let held = run.held.filter(|_| run.closed_at.is_none());
+            problems.extend(
+                held.map(|why| {
+                    format!("run {} is held ({why}); terminate it if the test expects that", run.id)
+                }),
+            );
+        }
         assert!(problems.is_empty(), "{}\n\n{}", problems.join("\n"), report.trace);
     }
 

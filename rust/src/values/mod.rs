@@ -15,8 +15,11 @@ use serde_json::Value;
 use sorted::Sorted;
 use std::any::{TypeId, type_name};
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 
 const DEPTH_MAX: usize = 60;
+/// An object with more new keys is a map whose keys have another spelling, and no struct.
+const GAINED_MAX: usize = 100;
 
 /// A type that the engine can store as JSON. Derive `Serialize` and `Deserialize` to get it.
 pub trait Payload: Serialize + DeserializeOwned + 'static {}
@@ -118,58 +121,61 @@ fn verify_read(given: &str, rewritten: &str, reread: Reread) -> Result<(), Strin
         );
     }
     let (Ok(given), Ok(rewritten)) = (given.parse::<Value>(), rewritten.parse()) else { return Ok(()) };
-    let mut suspects = BTreeMap::new();
-    find_renamed(&given, &rewritten, "", &mut suspects);
-    for ((unknown, missing), pointer) in suspects {
-        let mut without = given.clone();
-        if let Some(Value::Object(object)) = without.pointer_mut(&pointer) {
-            object.retain(|key, _| key != unknown);
-        }
-        if reread(&without.to_string()).ok() == reread(&given.to_string()).ok() {
-            return Err(format!(
-                "it lacks the key {missing:?} and has the unknown key {unknown:?}; give a renamed field \
-                 #[serde(alias = {unknown:?})], or an unrelated optional field #[serde(skip_serializing_if)]"
-            ));
-        }
-    }
-    Ok(())
+    Renamings { whole: &given, reread, ignored: BTreeMap::new() }.refuse(&given, &rewritten, "")
 }
 
-/// Finds the objects that have both lost and gained a key. Either alone is a removed or an added field.
+/// Finds an object that has both lost and gained a key. Either alone is a removed or an added field.
 /// Together they suggest a new name, which would turn an amount into `None` or 0.
-fn find_renamed<'a>(
-    given: &'a Value,
-    read: &'a Value,
-    pointer: &str,
-    found: &mut BTreeMap<(&'a str, &'a str), String>,
-) {
-    match (given, read) {
-        (Value::Array(given), Value::Array(read)) => {
-            for (index, (given, read)) in given.iter().zip(read).enumerate() {
-                find_renamed(given, read, &format!("{pointer}/{index}"), found);
+struct Renamings<'a> {
+    whole: &'a Value,
+    reread: Reread,
+    /// By a key and those that its object is written with, whether the type ignores it or has it as an alias.
+    ignored: BTreeMap<(&'a String, Vec<&'a String>), bool>,
+}
+
+impl<'a> Renamings<'a> {
+    fn refuse(&mut self, given: &'a Value, read: &'a Value, pointer: &str) -> Result<(), String> {
+        if let (Value::Array(given), Value::Array(read)) = (given, read) {
+            let mut items = given.iter().zip(read).enumerate();
+            return items.try_for_each(|(index, (given, read))| {
+                self.refuse(given, read, &format!("{pointer}/{index}"))
+            });
+        }
+        let (Value::Object(given), Value::Object(read)) = (given, read) else { return Ok(()) };
+        let gained: Vec<_> = read.keys().filter(|key| !given.contains_key(*key)).collect();
+        let (mut aliases, mut unknown) = (0, None);
+        for (key, value) in given {
+            let pointer = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
+            let probe = || is_ignored(self.whole, &pointer, self.reread);
+            if let Some(kept) = read.get(key) {
+                self.refuse(value, kept, &pointer)?;
+            } else if gained.is_empty() || gained.len() > GAINED_MAX {
+                continue;
+            } else if *self.ignored.entry((key, read.keys().collect())).or_insert_with(probe) {
+                unknown = unknown.or((!value.is_null()).then_some(key));
+            } else {
+                aliases += 1;
+                // The alias may stand for any gained key with such a value, so one that fits is enough.
+                let similar = gained
+                    .iter()
+                    .map(|key| &read[*key])
+                    .filter(|new| discriminant(*new) == discriminant(value));
+                similar.map(|new| self.refuse(value, new, &pointer)).reduce(Result::or).transpose()?;
             }
         }
-        (Value::Object(given), Value::Object(read)) => {
-            let mut gained: Vec<_> = read.iter().filter(|(key, _)| !given.contains_key(*key)).collect();
-            let mut lost = None;
-            for (key, value) in given {
-                if let Some(kept) = read.get(key) {
-                    find_renamed(
-                        value,
-                        kept,
-                        &format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1")),
-                        found,
-                    );
-                } else if let Some(alias) = gained.iter().position(|(_, other)| *other == value) {
-                    gained.remove(alias);
-                } else if !value.is_null() {
-                    lost = Some(key);
-                }
-            }
-            if let (Some(lost), Some((gained, _))) = (lost, gained.first()) {
-                found.entry((lost, gained)).or_insert_with(|| pointer.to_owned());
-            }
-        }
-        _ => {}
+        let Some(unknown) = unknown.filter(|_| gained.len() > aliases) else { return Ok(()) };
+        Err(format!(
+            "it lacks the keys {gained:?} and has the unknown key {unknown:?}; give a renamed field \
+             #[serde(alias = {unknown:?})], or an unrelated optional field #[serde(skip_serializing_if)]"
+        ))
     }
+}
+
+/// Reports whether a type reads the same if one part of the value is replaced with nonsense.
+fn is_ignored(whole: &Value, pointer: &str, reread: Reread) -> bool {
+    let mut changed = whole.clone();
+    if let Some(part) = changed.pointer_mut(pointer) {
+        *part = serde_json::json!([[true], {}, 0.5]);
+    }
+    reread(&changed.to_string()).is_ok_and(|print| reread(&whole.to_string()).ok() == Some(print))
 }

@@ -99,17 +99,24 @@ impl State {
             self.tasks[id].code.is_some()
                 && self.tasks[id].members.iter().all(|id| self.promises[id].is_abandoned)
         };
+        let is_run_cancelled = self.tasks[&MAIN].cancellation.is_some();
+        // One that has only waited, such as the loser of a race with a timer, must take no further item.
+        if let Some(&id) =
+            self.interrupted.keys().rfind(|id| !is_run_cancelled && !self.tasks[id].has_acted && is_stuck(id))
+        {
+            return Some(id);
+        }
         let (&id, &since) = self.interrupted.iter().rfind(|(id, _)| is_stuck(id))?;
         let is_under_way = |other: &Id| {
             let promise = &self.promises[other];
             let cleans_up = |task| self.is_shield(task) || self.tasks[&task].cancellation.is_some();
-            promise.kind == "step" && *other < since
+            promise.kind == "step" && (*other < since || is_run_cancelled)
                 || !promise.is_abandoned && self.lineage(*other).skip(1).any(cleans_up)
         };
         if self.operations.values().any(is_under_way) {
             return None;
         }
-        if self.tasks[&MAIN].cancellation.is_some() {
+        if is_run_cancelled {
             self.warnings.push(format!(
 "the cancelled task of {} waits only for a channel or a lock, so the SDK drops it; to clean up, \
                  also select `ctx.cancelled()`",

@@ -150,6 +150,11 @@ impl Execution {
             let reader = self.state().messages.readers[&(event.r#type.clone(), event.name.clone())].clone();
             reader(&event.value)
         });
+        if !self.woken.borrow().is_empty() {
+            // The host fails the call, and replays the run to undo the change.
+            self.hold_near("a query or a validator that wakes a task");
+            return;
+        }
         let mut state = self.state();
         let violation = state
             .mistake

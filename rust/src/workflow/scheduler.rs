@@ -69,6 +69,8 @@ pub(super) struct Task {
     pub role: Role,
     pub code: Option<Code>,
     pub has_begun: bool,
+    /// It has done more than wait, and so may have to clean up.
+    pub has_acted: bool,
     outcome: Option<Outcome>,
     waker: Arc<TaskWaker>,
     /// Its promises that have no outcome yet.
@@ -112,8 +114,17 @@ impl Execution {
         let waker = Arc::new(TaskWaker { session, run: self.number, task: id, is_queued: true.into() });
         let (code, members) = (Some(code), BTreeSet::new());
         let has_begun = matches!(role, Role::Shield | Role::Group);
-        let task =
-            Task { role, code, has_begun, outcome: None, waker, members, cancellation: None, branches: 0 };
+        let task = Task {
+            role,
+            code,
+            has_begun,
+            outcome: None,
+            waker,
+            members,
+            cancellation: None,
+            branches: 0,
+            has_acted: false,
+        };
         state.tasks.insert(id, task);
         state.pass_interruption(id);
         drop(state);
@@ -254,6 +265,7 @@ impl State {
         }
         if let Some(owner) = owner {
             self.task(owner).members.insert(id);
+            self.task(owner).has_acted |= !matches!(self.promises[&id].kind, "sleep" | "wait" | "condition");
         }
     }
 

@@ -20,7 +20,9 @@ cases!(
     a_task_that_waits_for_the_lock_of_another_can_still_clean_up,
     only_the_close_policy_applies_to_an_abandoned_child,
     an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run,
-    a_step_whose_branch_has_missed_the_cancellation_is_logged
+    a_step_whose_branch_has_missed_the_cancellation_is_logged,
+    a_loser_that_has_only_waited_ends_at_once,
+    a_cancelled_workflow_gets_its_lock_after_the_steps_of_a_handler
 );
 
 /// Waits for a day, and then leaves the marks `a` and `b` whatever has happened.
@@ -250,5 +252,34 @@ async fn a_step_whose_branch_has_missed_the_cancellation_is_logged(engine: &Test
         assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
         assert_eq!(logged(&run, "may have missed"), warnings);
     }
+    Ok(())
+}
+
+async fn a_loser_that_has_only_waited_ends_at_once(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let unrelated = ctx.shield(move || hours(ctx, 9));
+        ctx.race([ctx.spawn(pending()), ctx.spawn(hours(ctx, 1))]).await?;
+        unrelated.is_finished()
+    });
+    assert_eq!(result_of(engine, script).await?, false);
+    Ok(())
+}
+
+async fn a_cancelled_workflow_gets_its_lock_after_the_steps_of_a_handler(engine: &TestEngine) -> Result<()> {
+    engine.stub("slow", async |step, ()| testing::sleep(&step, HOUR).await);
+    let script = script!(|ctx| {
+        let mutex = Rc::new(tokio::sync::Mutex::new(()));
+        let shared = mutex.clone();
+        ctx.on_signal(POKE, async move |_| {
+            (shared.lock().await, mark(ctx, "slow").await, mark(ctx, "slow").await).2
+        });
+        ctx.condition(|| !ctx.handlers_done()).await?;
+        let _guard = mutex.lock().await;
+        tidy(ctx).await?
+    });
+    let run = start(engine, script).with_signal(POKE, &1).await?;
+    run.cancel("").await?;
+    assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
+    assert_eq!(marks(&run).await, "slow slow a b");
     Ok(())
 }

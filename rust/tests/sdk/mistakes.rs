@@ -53,11 +53,18 @@ async fn a_mistake_holds_its_run_with_its_line() -> Result<()> {
     const QUERY: Query<bool, f64> = Query::new("query");
     let script = script!(|ctx| {
         ctx.on_query(QUERY, move |draws| if draws { Ok(ctx.random()) } else { panic!("a bug") });
-        ctx.wait_for(POKE).await?
+        let (sender, mut items) = tokio::sync::mpsc::channel(1);
+        ctx.on_validated_update(
+            Update::new("add"),
+            move |item| Ok(sender.try_send(*item)?),
+            async |_| Ok(()),
+        );
+        select! { biased; Some(item) = items.recv() => item, poke = ctx.wait_for(POKE) => poke? }
     });
     let run = start(&engine, script).await?;
     assert_is(run.query(QUERY, &true).await, &[kind::QUERY_FAILED, kind::READ_ONLY_VIOLATION]);
     assert_is(run.query(QUERY, &false).await, &[kind::QUERY_FAILED, kind::PANIC]);
+    assert_is(run.update::<_, ()>(Update::new("add"), &9).await, &[kind::READ_ONLY_VIOLATION]);
     run.signal(POKE, &1).await?;
     assert_eq!(run.result().await?, 1);
     Ok(())

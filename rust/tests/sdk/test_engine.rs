@@ -22,13 +22,17 @@ async fn it_finds_mistakes() {
             script!(|ctx| ctx.remote(RemoteStep::<(), ()>::new("pool", "far"), &()).await.ok()),
             script!(|ctx| mark(ctx, "mistyped").await.and(mark(ctx, "asserting").await).ok()),
         ];
+        start(engine, script!(|_| sold_out::<()>().unwrap())).await?;
         for script in scripts {
             result_of(engine, script).await?;
         }
         Ok(())
     });
     let text = panic_of(test).await;
-    assert_has(text.split("\n\n").next().unwrap(), &["pay", "stamp", "far", "mistyped", "asserting"]);
+    assert_has(
+        text.split("\n\n").next().unwrap(),
+        &["pay", "stamp", "far", "mistyped", "asserting", "is held"],
+    );
 }
 
 // tokio's paused clock must not disturb the SDK.

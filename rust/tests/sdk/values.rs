@@ -57,6 +57,14 @@ fn a_renamed_field_and_a_changing_default_are_refused() {
 
     let cents = |json| read::<[Price; 1]>(json!([json])).map(|[price]| price.cents);
     assert_has(cents(json!({"amount": 5, "note": "a"})).unwrap_err(), &["\"cents\"", "alias = \"amount\""]);
+    assert_has(cents(json!({"amount": 5, "note": "a", "removed": null})).unwrap_err(), &["amount"]);
+    #[derive(Debug, Serialize, Deserialize)]
+    enum Outer {
+        #[serde(alias = "Pay")]
+        Payment(Price),
+    }
+    assert_has(read::<Outer>(json!({"Pay": {"amount": 5}})).unwrap_err(), &["amount"]);
+    assert!(read::<Outer>(json!({"Pay": {"pennies": 5}})).is_ok());
     for fine in
         [json!({"cents": 5}), json!({"pennies": 5}), json!({"pennies": 5.0, "note": "a", "removed": 1})]
     {
