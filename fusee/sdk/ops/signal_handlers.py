@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.errors import DecodeError
 from fusee.base.format_levels import call_at_level
+from fusee.engine.core import WARNING
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.history import is_handled_signal
 from fusee.journal.texts import without_handler
@@ -105,7 +106,7 @@ class SignalHandlers:
         self.by_name: dict[str, SignalHandler] = {}
         self.running: dict[WorkflowTask[object], bool] = {}
         """The tasks of the handlers that have not ended, and whether Fusee has cancelled each."""
-        self._is_registering = False
+        self._is_registering = self._has_warned = False
         self.number = 0
         """The number of the signal that a handler has got last."""
 
@@ -271,7 +272,17 @@ class SignalHandlers:
             self._log_failure(task.get_name(), error)
 
     def _log_failure(self, name: str, error: BaseException) -> None:
-        self._activation.loop.call_exception_handler(
+        activation, run = self._activation, self._activation.run_state
+        # The journal has no outcome of a handler, so a replay cannot tell whether the error is new.
+        if activation.machine.replaying and not (self._has_warned or run.viewing):
+            self._has_warned = True
+            activation.say(
+                WARNING,
+                f"{run.key} replays with an error in the handler of {name}. If the log had no such"
+                " error when that signal arrived, changed code has lost the signal's effect: fix"
+                " the handler, and reset the run if it has gone on",
+            )
+        activation.loop.call_exception_handler(
             {"message": f"the handler of {name} failed, and the run goes on", "exception": error}
         )
 

@@ -6,7 +6,15 @@ import asyncio
 
 import pytest
 
-from fusee import Context, Signal, WorkflowCancelled, WorkflowFailed, WorkflowFinished, workflow
+from fusee import (
+    Context,
+    Engine,
+    Signal,
+    WorkflowCancelled,
+    WorkflowFailed,
+    WorkflowFinished,
+    workflow,
+)
 from fusee.testing import Faults, Simulator
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
@@ -225,6 +233,41 @@ async def test_the_error_of_a_handler_is_logged_and_the_run_goes_on(
     for name, error in (("divide", "ZeroDivision"), ("continue", "cannot call"), ("later", "late")):
         (line,) = [line for line in caplog.messages if f"handler of signal {name} failed" in line]
         assert error in line
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("deployed", [0, 1])
+@in_loop
+async def test_a_handler_that_a_deploy_has_broken_is_reported(tmp_path, caplog, deployed, is_async):
+    divisor = 1
+
+    @workflow
+    async def total(ctx: Context) -> int:
+        seen: list[int] = []
+
+        def note(number: int) -> None:
+            seen.append(number // divisor)
+
+        async def note_later(number: int) -> None:
+            note(number)
+
+        ctx.on_signal(add)(note_later if is_async else note)
+        ctx.on_query("seen")(lambda: seen)
+        await ctx.wait_for("close")
+        return sum(seen)
+
+    async with Engine.open(tmp_path / "data", workflows=[total]) as engine:
+        run = await engine.signal_with_start(total, "w", add, 2)
+        await run.signal(add, 3)
+        assert await run.query("seen") == [2, 3]
+    divisor = deployed
+    async with Engine.open(tmp_path / "data", workflows=[total]) as engine:
+        run = await engine.options(on_conflict="use_existing").start(total, "w")
+        await run.signal("close")
+        result = await run.result()
+
+    is_reported = "w/1 replays with an error in the handler of signal add" in caplog.text
+    assert (result, is_reported) == ((5, False) if deployed else (0, True))
 
 
 @workflow
