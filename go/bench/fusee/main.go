@@ -20,8 +20,8 @@ const (
 	startsAtOnce  = 100
 )
 
-// These count the waiting runs that the program has started, and those that have left its memory.
-var started, evicted atomic.Int64
+// These count the starts, loads and evictions of waiting runs. The host may load a run twice.
+var started, loads, evicted atomic.Int64
 
 func chain(ctx *fusee.Context, left int) (steps int, err error) {
 	for ; left > 0 && err == nil; steps++ {
@@ -31,6 +31,7 @@ func chain(ctx *fusee.Context, left int) (steps int, err error) {
 }
 
 func waits(ctx *fusee.Context, _ fusee.None) (fusee.None, error) {
+	loads.Add(1)
 	defer evicted.Add(1)
 	return wake.Wait(ctx, fusee.Forever)
 }
@@ -48,7 +49,7 @@ func fill(ctx context.Context, engine *fusee.Engine, total int64) int {
 
 // memory collects all garbage. It returns the sizes in bytes, and how many runs are still loaded.
 func memory([]int) any {
-	loaded := started.Load() - evicted.Load()
+	loaded := max(started.Load(), loads.Load()) - evicted.Load()
 	runtime.GC() // A sync.Pool keeps its items for one more collection.
 	debug.FreeOSMemory()
 	var stats runtime.MemStats
