@@ -195,6 +195,15 @@ public final class Engine extends Client implements AutoCloseable {
             return this;
         }
 
+        /**
+         * Runs workflow code on platform threads also from Java 25 on. Use it if the application computes on virtual threads,
+         * because all runs stand still while one waits for a carrier.
+         */
+        public Builder platformThreads() {
+            avoidsVirtual = true;
+            return this;
+        }
+
         /** Starts a host, and returns once its engine is open and continues its runs. */
         public Engine open() {
             return build().open();

@@ -45,7 +45,7 @@ final class Execution {
     /** The tasks whose exception the code has not got. */
     final Set<Task<?>> failed = new LinkedHashSet<>();
 
-    /** The thread that may use the context now. */
+    /** The thread that runs the code now. It is null while the turn waits for a thread to be scheduled. */
     volatile Thread owner;
 
     /** Whether the run is held or evicted. */

@@ -17,6 +17,7 @@ public abstract sealed class HostBuilder<B> extends BaseBuilder<B> permits Engin
     List<String> command = List.of();
     Consumer<String> hostLog = line -> System.err.println(line);
     Duration drain;
+    boolean avoidsVirtual;
 
     HostBuilder() {}
 

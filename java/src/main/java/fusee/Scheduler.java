@@ -251,7 +251,7 @@ final class Scheduler {
         }
         fiber.isReady = false;
         current = fiber;
-        execution.owner = fiber.thread;
+        execution.owner = null;
         if (isNew) {
             fiber.thread.start();
         } else {
@@ -269,6 +269,7 @@ final class Scheduler {
     private void run(Fiber fiber) {
         Execution.CURRENT.set(execution);
         FIBER.set(fiber);
+        execution.owner = fiber.thread;
         try {
             Exception failure = null;
             try {
@@ -314,6 +315,7 @@ final class Scheduler {
         do {
             passTurn();
             fiber.resume.acquireUninterruptibly();
+            execution.owner = fiber.thread;
             if (execution.isDead) {
                 throw unwind();
             }

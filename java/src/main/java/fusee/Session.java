@@ -51,6 +51,7 @@ final class Session {
             Function<Wire.HostMessage, Attempt.Code> stepsByName) {
         this.setup = builder.setup();
         this.open = open;
+        threads.avoidsVirtual = builder.avoidsVirtual;
         this.stepsByName = stepsByName;
         this.turns = new Turns(this, List.copyOf(workflows), turnTimeout);
         this.host = new HostProcess(builder.command, builder.hostLog, threads);

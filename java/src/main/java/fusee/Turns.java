@@ -25,6 +25,9 @@ final class Turns {
     /** Code that computes gets this many times as long as code that waits, because a cold JVM is slow. */
     private static final int COMPUTING_FACTOR = 5;
 
+    /** A virtual thread waits for a carrier while the application's own compute, which is no fault of its code. */
+    private static final int UNSCHEDULED_FACTOR = 100;
+
     private static final Set<String> IN_BATCH =
             Set.of("step", "sleep", "now", "random", "uuid", "patched", "search", "write", "status");
 
@@ -182,8 +185,9 @@ final class Turns {
             return;
         }
         Thread thread = turn.execution.owner;
-        boolean computes = thread == null || thread.getState() == Thread.State.RUNNABLE;
-        turn.watchedMillis += Session.TICK_MILLIS / (computes ? COMPUTING_FACTOR : 1);
+        int factor =
+                thread == null ? UNSCHEDULED_FACTOR : thread.getState() == Thread.State.RUNNABLE ? COMPUTING_FACTOR : 1;
+        turn.watchedMillis += Session.TICK_MILLIS / factor;
         if (turn.watchedMillis > timeoutMillis) {
             String what = "a turn of over " + timeoutMillis
                     + " ms, which blocks every run; wait only through the context, and"

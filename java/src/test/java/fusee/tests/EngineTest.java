@@ -31,6 +31,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -243,6 +244,27 @@ class EngineTest extends Scripts {
                     ctx -> ctx.step(
                             "a", () -> engine.get(ctx.info().id()).describe().ordinal()));
             assertEquals("1", engine.open().get(SCRIPT, id).result());
+        }
+    }
+
+    @Test
+    @org.junit.jupiter.api.condition.EnabledForJreRange(minVersion = 25)
+    void busyVirtualThreadsHoldNoRun() throws Exception {
+        Script script = ctx -> Thread.currentThread().toString().startsWith("Virtual");
+        try (Engine engine = builder().platformThreads().open()) {
+            assertEquals("false", start(engine, script).result());
+        }
+        try (Engine engine = builder().turnTimeout(Duration.ofMillis(500)).open()) {
+            long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(4);
+            Runnable compute = () -> {
+                while (System.nanoTime() < end) {
+                    Thread.onSpinWait();
+                }
+            };
+            for (int i = 0; i < Runtime.getRuntime().availableProcessors(); i++) {
+                Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, compute);
+            }
+            assertEquals("true", heldText(start(engine, script)));
         }
     }
 }
