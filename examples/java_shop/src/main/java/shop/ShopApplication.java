@@ -3,9 +3,12 @@ package shop;
 import fusee.Engine;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
-import org.springframework.context.ApplicationListener;
+import org.springframework.context.SmartLifecycle;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.context.event.EventListener;
+import org.springframework.core.Ordered;
+import org.springframework.core.annotation.Order;
 
 /** Serves a checkout. The configuration makes it standalone, a replica of a group, or a worker. */
 @SpringBootApplication(proxyBeanMethods = false)
@@ -20,12 +23,43 @@ public class ShopApplication {
     /** Without a directory, the engine reads fusee.toml and the FUSEE_* variables. */
     @Bean
     Engine engine(Checkout checkout) {
-        return Engine.builder().workflow(Checkout.WORKFLOW, checkout::run).open();
+        return Engine.builder().workflow(Checkout.WORKFLOW, checkout::run).build();
     }
 
-    /** Closing the engine ends the open requests, for which the web server would otherwise wait. */
+    /** Recovered steps run at once, so the engine opens after all beans are ready, and before the web server. */
     @Bean
-    ApplicationListener<ContextClosedEvent> closeEngineFirst(Engine engine) {
-        return event -> engine.close();
+    SmartLifecycle openEngine(Engine engine) {
+        return new SmartLifecycle() {
+            private volatile boolean isRunning;
+
+            @Override
+            public void start() {
+                engine.open();
+                isRunning = true;
+            }
+
+            @Override
+            public void stop() {
+                engine.close();
+                isRunning = false;
+            }
+
+            @Override
+            public boolean isRunning() {
+                return isRunning;
+            }
+
+            @Override
+            public int getPhase() {
+                return 0;
+            }
+        };
+    }
+
+    /** Steps drain while Spring's executors still work. The close also ends the requests that wait for results. */
+    @EventListener
+    @Order(Ordered.HIGHEST_PRECEDENCE)
+    void closeEngineFirst(ContextClosedEvent event) {
+        event.getApplicationContext().getBean(Engine.class).close();
     }
 }
