@@ -116,7 +116,13 @@ final class Captures {
     private static int stateOf(List<Object> captured) {
         int state = 0;
         for (Object value : captured) {
-            if (value instanceof Object[] || (value != null && UNSHARED.contains(value.getClass()))) {
+            if (value instanceof StringBuilder
+                    || value instanceof int[]
+                    || value instanceof long[]
+                    || value instanceof byte[]) {
+                state = 31 * state
+                        + Arrays.deepHashCode(new Object[] {value instanceof StringBuilder ? value.toString() : value});
+            } else if (value instanceof Object[] || (value != null && UNSHARED.contains(value.getClass()))) {
                 Collection<?> items = value instanceof Object[] array
                         ? Arrays.asList(array)
                         : value instanceof Map<?, ?> map ? map.values() : (Collection<?>) value;

@@ -27,6 +27,7 @@ import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
 import com.fasterxml.jackson.databind.deser.AbstractDeserializer;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
 import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
+import com.fasterxml.jackson.databind.deser.DeserializationProblemHandler;
 import com.fasterxml.jackson.databind.exc.UnrecognizedPropertyException;
 import com.fasterxml.jackson.databind.introspect.Annotated;
 import com.fasterxml.jackson.databind.introspect.NopAnnotationIntrospector;
@@ -34,6 +35,7 @@ import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.ser.std.ToStringSerializer;
 import com.fasterxml.jackson.databind.type.LogicalType;
+import com.fasterxml.jackson.databind.util.RawValue;
 import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import fusee.errors.DecodeException;
@@ -44,14 +46,18 @@ import java.lang.reflect.Type;
 import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Collection;
 import java.util.HashSet;
+import java.util.Iterator;
 import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 
 /** Turns the application's values into JSON and back, and refuses those that would not come back equal. */
 final class Codec {
@@ -209,7 +215,16 @@ final class Codec {
 
     /** Encodes a value whose reader chooses the type. */
     Json encodeUntyped(Object value) {
-        return write(mapper.writer(), value);
+        Object plain = value instanceof Optional<?> optional ? optional.orElse(null) : value;
+        if (plain instanceof Collection<?> items) { // Within an erased list, Jackson leaves out the IDs of types.
+            return write(
+                    mapper.writer(),
+                    items.stream()
+                            .map(item ->
+                                    new RawValue(write(mapper.writer(), item).text()))
+                            .toList());
+        }
+        return write(mapper.writer(), plain);
     }
 
     private static Json write(ObjectWriter writer, Object value) {
@@ -258,40 +273,48 @@ final class Codec {
         try {
             return binding.reader.readValue(json.text());
         } catch (UnrecognizedPropertyException e) {
-            Object value = binding.reader
-                    .without(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
-                    .readValue(json.text());
+            var skipped = new HashSet<String>();
+            var skipper = new DeserializationProblemHandler() {
+                @Override
+                public boolean handleUnknownProperty(
+                        DeserializationContext context,
+                        JsonParser in,
+                        JsonDeserializer<?> reader,
+                        Object bean,
+                        String key)
+                        throws IOException {
+                    skipped.add(key);
+                    in.skipChildren();
+                    return true;
+                }
+            };
+            Object value = binding.reader.withHandler(skipper).readValue(json.text());
             String rewritten =
                     withAllKeys.writerFor(binding.reader.getValueType()).writeValueAsString(value);
-            refuseRenaming(mapper.readTree(json.text()), mapper.readTree(rewritten));
+            refuseRenaming(mapper.readTree(json.text()), mapper.readTree(rewritten), skipped);
             return value;
         }
     }
 
     /** Refuses an object that both lacks a field and has an unknown key. */
-    private static void refuseRenaming(JsonNode given, JsonNode known) throws IOException {
+    private static void refuseRenaming(JsonNode given, JsonNode known, Set<String> skipped) throws IOException {
         for (int i = 0; given.isArray() && i < given.size(); i++) {
-            refuseRenaming(given.path(i), known.path(i));
+            refuseRenaming(given.path(i), known.path(i), skipped);
         }
-        Optional<String> unknown = given.properties().stream()
+        Map<Boolean, List<String>> others = given.propertyStream()
                 .map(Map.Entry::getKey)
                 .filter(key -> !known.has(key))
-                .findFirst();
+                .collect(Collectors.partitioningBy(skipped::contains));
+        Iterator<String> aliases = others.get(false).iterator(); // Jackson has read these under other names.
         for (var field : known.properties()) {
-            if (unknown.isPresent() && !given.has(field.getKey()) && !isFromAlias(field.getValue(), given, known)) {
+            String key = !given.has(field.getKey()) && aliases.hasNext() ? aliases.next() : field.getKey();
+            if (!given.has(key) && !others.get(true).isEmpty()) {
                 throw new IOException(
                         "it lacks the key \"%s\" and has the unknown key \"%s\"; give a renamed field a @JsonAlias"
-                                .formatted(field.getKey(), unknown.get()));
+                                .formatted(key, others.get(true).get(0)));
             }
-            refuseRenaming(given.path(field.getKey()), field.getValue());
+            refuseRenaming(given.path(key), field.getValue(), skipped);
         }
-    }
-
-    private static boolean isFromAlias(JsonNode value, JsonNode given, JsonNode known) {
-        return !value.isNull()
-                && given.propertyStream()
-                        .anyMatch(old ->
-                                !known.has(old.getKey()) && old.getValue().equals(value));
     }
 
     private static String textOf(Throwable error) {

@@ -217,7 +217,7 @@ public final class Context {
 
     /**
      * Has a function called for each value of a signal, in a task of its own. It gets buffered signals once the caller
-     * waits. If it throws, the host logs that, and the run goes on.
+     * waits. If it throws, the SDK logs that, and the run goes on.
      */
     public <T> void onSignal(Signal<T> signal, Consumer<? super T> handler) {
         execution.act();

@@ -1,6 +1,7 @@
 package fusee;
 
 import fusee.errors.DecodeException;
+import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -198,6 +199,20 @@ final class Inbox {
                 return end.value(read(event));
             } catch (Exception e) {
                 Wire.Failure failure = execution.isDead ? null : execution.failureOf(e);
+                if (failure != null
+                        && event.type.equals(
+                                "signal")) { // The journal has no outcome of this handler, so only the log can show
+                    // that a deploy has broken it.
+                    execution.log(
+                            Level.WARNING,
+                            "the handler of the signal \"" + event.name + "\" has thrown"
+                                    + (execution.turn.message.replaying ? " in a replay" : "")
+                                    + ", and the run goes on without its effect",
+                            e);
+                } else if (failure != null && execution.scheduler.current.root.fibers.size() > 1) {
+                    execution.warn("the update \"" + event.name
+                            + "\" has failed, but tasks that it has forked go on; cancel them, or use all");
+                }
                 return end.error(failure).cancelled(failure == null);
             }
         });
@@ -216,7 +231,11 @@ final class Inbox {
     }
 
     boolean areHandlersDone() {
+        return handlers.isEmpty() && !handlesGivenBack();
+    }
+
+    boolean handlesGivenBack() {
         handlersOfGivenBack.removeIf(Task::hasOutcome);
-        return handlers.isEmpty() && handlersOfGivenBack.isEmpty();
+        return !handlersOfGivenBack.isEmpty();
     }
 }

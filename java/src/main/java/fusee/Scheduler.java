@@ -81,10 +81,6 @@ final class Scheduler {
             isCancelled = true;
             first.own.cancel(reason);
         }
-
-        boolean mayEnd() {
-            return fibers.stream().noneMatch(fiber -> fiber.isShielded() || fiber.cancelled != null);
-        }
     }
 
     /** What one cancellation reaches. It also lists the members of the scopes below it, oldest first. */
@@ -189,6 +185,13 @@ final class Scheduler {
         return root;
     }
 
+    private boolean mayEnd(Root root) {
+        if (root == main && !(root.end instanceof Wire.FailCommand) && execution.inbox.handlesGivenBack()) {
+            return false; // The host waits only for the handlers that it has called.
+        }
+        return root.fibers.stream().noneMatch(fiber -> fiber.isShielded() || fiber.cancelled != null);
+    }
+
     private void endRoot(Root root) {
         ending.remove(root);
         if (root == main) {
@@ -229,7 +232,7 @@ final class Scheduler {
                 } else if (!wakeCondition()) {
                     Root root = ending.isEmpty()
                             ? null
-                            : ending.stream().filter(Root::mayEnd).findFirst().orElse(null);
+                            : ending.stream().filter(this::mayEnd).findFirst().orElse(null);
                     if (root == null) {
                         break;
                     }

@@ -46,7 +46,7 @@ public sealed class Task<T> permits Child {
             if (hasFailed()) {
                 throw Task.<RuntimeException>rethrow(error());
             }
-            return unread == null ? value : reader.apply(unread);
+            return unread != null && execution.isAnswering() ? reader.apply(unread) : take();
         }
         execution.act();
         return await();
@@ -157,6 +157,10 @@ public sealed class Task<T> permits Child {
             throw Task.<RuntimeException>rethrow(
                     cancelled != null && scope == null ? error.fillInStackTrace() : error());
         }
+        return take();
+    }
+
+    private T take() {
         if (unread != null) {
             value = reader.apply(unread);
             execution.inbox.unread.remove(unread);

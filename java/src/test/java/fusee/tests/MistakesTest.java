@@ -67,6 +67,11 @@ class MistakesTest extends Scripts {
                     ctx.startStep("send", () -> batch.size());
                     batch.clear();
                 }),
+                holds("a container", ctx -> {
+                    int[] page = {1};
+                    ctx.startStep("fetch", () -> page[0]);
+                    page[0]++;
+                }),
                 holds("without tasks", ctx -> ctx.race()),
                 holds("in a predicate", ctx -> ctx.await(() -> ctx.now().equals(Instant.EPOCH))),
                 holds("outside the function", ctx -> ctx.fork(() -> ctx.continueAsNew(SCRIPT, 1))),

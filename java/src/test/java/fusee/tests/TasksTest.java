@@ -11,6 +11,8 @@ import fusee.Run;
 import fusee.Signal;
 import fusee.Task;
 import fusee.TestEngine;
+import fusee.Update;
+import fusee.errors.UpdateFailedException;
 import fusee.errors.WorkflowCancelledException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -433,5 +435,55 @@ class TasksTest extends Scripts {
         run.cancel("");
         endsCancelled(run, "");
         contains(logOf(run), "while handlers run");
+    }
+
+    @Test
+    void aRunWaitsForTheHandlerOfASignalThatWasGivenBack() {
+        var run = poked(
+                ctx -> {
+                    var wait = ctx.startWait(POKE);
+                    sleep(ctx);
+                    wait.cancel();
+                    ctx.onSignal(POKE, n -> mark(ctx, sleep(ctx)));
+                    return "";
+                },
+                1);
+        assertEquals("slept", run.result() + marksOf(run));
+    }
+
+    @Test
+    void aSignalThatAPredicateHasReadDoesNotArriveAgain() {
+        var run = poked(
+                ctx -> {
+                    if (ctx.info().ordinal() > 1) {
+                        return ctx.waitFor(POKE, HOUR);
+                    }
+                    var wait = ctx.startWait(POKE);
+                    ctx.await(() -> wait.isDone() && wait.get() == 1);
+                    return ctx.continueAsNew(SCRIPT, 1);
+                },
+                1);
+        assertEquals("Optional.empty", run.result());
+    }
+
+    @Test
+    void whatAFailedHandlerLeavesBehindIsLoggedAlsoInAReplay() {
+        var book = Update.of("book", Void.class, String.class);
+        var run = poked(
+                ctx -> {
+                    ctx.onSignal(POKE, n -> {
+                        throw new Declined(n);
+                    });
+                    ctx.onUpdate(book, none -> {
+                        cleansUp(ctx);
+                        throw new Declined(2);
+                    });
+                    return sleep(ctx);
+                },
+                1);
+        assertThrows(UpdateFailedException.class, () -> run.update(book, null));
+        engine.crash();
+        run.result();
+        contains(logOf(run), "has thrown,", "has thrown in a replay", "forked go on");
     }
 }

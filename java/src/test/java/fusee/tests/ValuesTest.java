@@ -6,9 +6,11 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import fusee.Query;
+import fusee.RemoteStep;
 import fusee.Retry;
 import fusee.Run;
 import fusee.Signal;
@@ -256,5 +258,22 @@ class ValuesTest extends Scripts {
                 "5",
                 start(engine, ctx -> ctx.step("a", new Pricing() {}, 5L).get(0).cents)
                         .result());
+    }
+
+    @Test
+    void neitherAnEqualDefaultNorAnAliasHidesARenaming() {
+        record Outer(
+                @com.fasterxml.jackson.annotation.JsonAlias("pet")
+                Animal animal) {}
+        assertThrows(DecodeException.class, () -> read("{\"feet\":2,\"age\":4}", Animal.class));
+        assertThrows(DecodeException.class, () -> read("{\"pet\":{\"feet\":2}}", Outer.class));
+    }
+
+    @Test
+    void aStubKeepsTheTypesInItsList() {
+        engine.stub("cards", Void.class, none -> List.of(new Card("4")));
+        var step = RemoteStep.of("p", "cards", new TypeReference<Void>() {}, new TypeReference<List<Payment>>() {});
+        assertEquals(
+                "[Card[number=4]]", start(engine, ctx -> ctx.step(step, null)).result());
     }
 }
