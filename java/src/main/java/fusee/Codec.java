@@ -269,6 +269,11 @@ final class Codec {
         }
     }
 
+    /** Decodes a value again, and returns how the two differ, or null. A random default of a missing field does. */
+    String differenceOnRereading(Object decoded, Json json, Type type) {
+        return EXACT.contains(type) || takesAnything(type) ? null : differences.between(decoded, decode(json, type));
+    }
+
     private Object read(Json json, Binding binding) throws IOException {
         try {
             return binding.reader.readValue(json.text());

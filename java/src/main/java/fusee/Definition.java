@@ -14,11 +14,13 @@ record Definition<I, O>(Workflow<I, O> workflow, Workflow.Code<I, O> code, Messa
         return execution.next == null ? execution.encode(result, workflow.output, workflow.name()) : null;
     }
 
-    /** Refuses the input of a start that the code could not read. */
+    /** Refuses the input of a start that the code could not read, and fills in defaults that would vary. */
     Json check(Codec codec, Json input) {
-        if (codec.decode(input, workflow.input) == null && input == null) {
+        I value = codec.decode(input, workflow.input);
+        if (value == null && input == null) {
             throw new DecodeException("the workflow " + workflow.name() + " needs an input", null);
         }
-        return input;
+        boolean varies = codec.differenceOnRereading(value, input, workflow.input) != null;
+        return varies ? codec.encode(value, workflow.input) : input;
     }
 }

@@ -329,7 +329,15 @@ final class Execution {
 
     @SuppressWarnings("TypeParameterUnusedInFormals")
     <T> T decode(Json recorded, Type type, String name) {
-        return require("the type for a recorded value of", name, () -> codec.<T>decode(recorded, type));
+        return require("the type for a recorded value of", name, () -> {
+            T value = codec.decode(recorded, type);
+            String difference = codec.differenceOnRereading(value, recorded, type);
+            if (difference != null) {
+                throw new IllegalArgumentException(
+                        "on replay, the value" + difference + "; give a missing field a constant default");
+            }
+            return value;
+        });
     }
 
     Json encode(Object value, Type type, String name) {

@@ -6,8 +6,11 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import fusee.Engine;
 import fusee.RemoteStep;
+import fusee.Run;
+import fusee.Signal;
 import fusee.Step;
 import fusee.TestEngine;
+import fusee.Workflow;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -33,6 +36,31 @@ class TestEngineTest extends Scripts {
                 IllegalStateException.class);
         contains(assertThrows(AssertionError.class, engine::close), "'stamp'", "'captured'", "\"far\" needs a stub");
         contains(LOG, "no step has used the stub \"typo\"");
+    }
+
+    record Sent(int cents) {}
+
+    static final class Keyed {
+        int cents;
+        UUID key = UUID.randomUUID();
+    }
+
+    @Test
+    void aRandomDefaultOfAStartIsStored() {
+        var keyed = Workflow.of("keyed", Keyed.class, String.class);
+        try (var engine = TestEngine.open(builder().workflow(keyed, (ctx, order) -> order.cents + " " + order.key))) {
+            var sent = Workflow.of("keyed", Sent.class, String.class);
+            assertTrue(engine.start(sent, "keyed", new Sent(5)).result().startsWith("5 "));
+        } // The replays compare the result.
+    }
+
+    @Test
+    void aRandomDefaultOfARecordedValueHoldsItsRun() {
+        try (Engine engine = builder().open()) {
+            Run<String> run = start(engine, ctx -> ctx.waitFor(Signal.of("order", Keyed.class)).key);
+            run.signal(Signal.of("order", Sent.class), new Sent(5));
+            contains(heldText(run), "key", "constant default");
+        }
     }
 
     @Test
