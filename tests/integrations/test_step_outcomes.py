@@ -52,16 +52,19 @@ async def reason_of(run, text="waits for its database"):
 
 async def interrupt_after_the_commit(app, directory, step):
     """Leave the run "a" open in a directory. Its step has committed, but has no outcome."""
+    has_returned = asyncio.Event()  # A close within the driver's commit can leave a task behind.
 
     async def unreported(name: str) -> str:
         await (step(name) if app.is_async else asyncio.to_thread(step, name))
+        has_returned.set()
         await asyncio.Event().wait()
 
     unreported.__dict__.update(step.__dict__)
     workflow = calling(unreported, name="enter", timeout="1h")
     async with Engine.open(directory, workflows=[workflow], drain=0) as engine:
         await engine.start(workflow, "a", "a")
-        await until(app.entries, every_s=0.01)
+        await has_returned.wait()
+        assert app.entries()
 
 
 @in_loop
