@@ -35,8 +35,8 @@ ALWAYS = (
     Stage("fixed-seeds", 3.1, "make sim-quick"),
     Stage("typescript", 4.6, "make test-typescript"),
     Stage("go", 3.0, "make test-go"),
-    Stage("java", 3.0, "make test-java"),
-    Stage("rust", 3.0, "make test-rust"),
+    Stage("java", 2.7, "make test-java"),
+    Stage("rust", 2.0, "make test-rust"),
     Stage("demo", 0.3, "make demo"),
 )
 
