@@ -171,6 +171,8 @@ NOT_FOR_A_LIST = (
     "fusee.io.encryption",
     "fusee.loop",
     "fusee.node",
+    "fusee.record.failure.decode",
+    "fusee.record.failure.encode",
     "fusee.runtime.lifecycle",
     "fusee.vr",
 )

@@ -9,7 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.exits import NO_TEXT, on_error
-from fusee.record.failure.encode import describe_failure, raise_site
+from fusee.record.failure.brief import describe_failure
+from fusee.record.failure.encode import raise_site
 
 if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask

@@ -29,7 +29,8 @@ from fusee.engine.program import OpResult
 from fusee.engine.residency.stall_reports import record_stall
 from fusee.engine.run_state import AttemptState, Awaited, Forwarded, RunState
 from fusee.engine.streams.writes import REFUSALS, Item, count_of, read_writers, take_items
-from fusee.record.failure.encode import describe_failure, encode_failure
+from fusee.record.failure.brief import describe_failure
+from fusee.record.failure.encode import encode_failure
 from fusee.record.failure.recorded import name_of_class
 from fusee.record.group import decode_group
 from fusee.record.kinds import (

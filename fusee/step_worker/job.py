@@ -22,7 +22,8 @@ from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.record.codec.payload import too_large
-from fusee.record.failure.encode import describe_failure, encode_failure
+from fusee.record.failure.brief import describe_failure
+from fusee.record.failure.encode import encode_failure
 from fusee.sdk.current import decode_details, encode_details
 from fusee.step_worker.items import ItemSender, check_nesting
 

@@ -12,7 +12,7 @@ import json
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any
 
-from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import Status
 from sim.checkers.chains import broken_chains, chain_of, end_of, first_of, signal_of
 from sim.checkers.facts import Facts

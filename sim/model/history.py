@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.journal_copy import NOT_COPIED
 from fusee.record import kinds
-from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import OpKind, Outcome, Status
 from sim.model.semantics import events
 from sim.model.semantics.events import Result

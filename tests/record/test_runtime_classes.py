@@ -6,7 +6,8 @@ import gc
 import weakref
 
 from fusee import Context, StepFailed, is_error, workflow
-from fusee.record.failure.encode import decode_failure, describe_failure, encode_failure
+from fusee.record.failure.brief import describe_failure
+from fusee.record.failure.encode import decode_failure, encode_failure
 from tests.support.failures import round_trip
 
 registered = []

@@ -25,7 +25,7 @@ from fusee.engine.program import OpResult
 from fusee.engine.run_state import FinishedRun, RunState, newest_records
 from fusee.record.codec.exact import is_same_json
 from fusee.record.completion_token import decode_input
-from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.recorded import name_of_class
 from fusee.record.kinds import Completed, Heartbeat, OpKind, Outcome, Scheduled
 

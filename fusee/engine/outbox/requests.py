@@ -26,7 +26,7 @@ from fusee.engine.outbox.messages import (
 )
 from fusee.engine.outbox.receiver import Delivery, receive, refused_with
 from fusee.engine.outbox.results import arrived, end_link, note_recorded, refusal
-from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import (
     ChildScheduled,
     ChildStarted,

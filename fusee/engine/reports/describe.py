@@ -26,7 +26,7 @@ from fusee.journal.history import History, build_history, size_bytes_in
 from fusee.record.attributes import Attributes, changed, values_of
 from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import Unreadable
-from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.recorded import FailureInfo
 from fusee.record.kinds import (
     AnyRecord,

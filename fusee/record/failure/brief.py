@@ -1,12 +1,12 @@
-"""Read the type and a short text of a recorded failure, for lists. No exception is rebuilt."""
+"""Read the type and the text of a recorded failure. No exception is rebuilt."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from fusee.base.errors import RetriesExhausted, StepFailed
+from fusee.base.errors import DecodeError, RetriesExhausted, StepFailed
 from fusee.record.failure.recorded import ExceptionRecord, name_of_class
 
 if TYPE_CHECKING:
@@ -22,6 +22,27 @@ class BriefError(NamedTuple):
 
     type: str = ""
     text: str = ""
+
+
+class _Summary(msgspec.Struct):
+    type: str = ""
+    text: str = ""
+    state: dict[str, Any] = {}
+
+
+_read_summary = msgspec.json.Decoder(_Summary).decode
+
+
+def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
+    """Return the class as "module:qualname" and the message, without rebuilding the exception."""
+    try:
+        summary = _read_summary(data)
+    except Exception as exc:
+        raise DecodeError(f"not a recorded failure: {exc}") from exc
+    kind = summary.state.get("type")
+    if summary.type == _STEP_FAILED and isinstance(kind, str) and kind:
+        return kind, summary.text
+    return summary.type, summary.text
 
 
 def brief_errors(failure: bytes) -> list[BriefError]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from fusee.base.errors import DecodeError, StepCancelled, StepFailed
+from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import (
     ERROR_CHAIN_MAX,
@@ -52,7 +52,7 @@ from fusee.record.failure.values import ValueWriter
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-__all__ = ["decode_failure", "describe_failure", "encode_failure", "is_error", "raise_site"]
+__all__ = ["decode_failure", "encode_failure", "is_error", "raise_site"]
 
 _BYTES_MAX = 1 * MIB
 """After this many bytes, version 1 cuts the texts of a failure to `_SHORT`."""
@@ -64,16 +64,6 @@ _ITEMS_MAX = 100
 _FRAMES_MAX = 100
 _MESSAGE_ATTRIBUTES = ("message", "msg", "strerror", "filename", "filename2")
 _CANCELLED = "asyncio.exceptions:CancelledError"
-_STEP_FAILED = name_of_class(StepFailed)
-
-
-class _Summary(msgspec.Struct):
-    type: str = ""
-    text: str = ""
-    state: dict[str, Any] = {}
-
-
-_read_summary = msgspec.json.Decoder(_Summary).decode
 
 
 def encode_failure(exc: BaseException) -> bytes:
@@ -92,18 +82,6 @@ def encode_failure(exc: BaseException) -> bytes:
         return write(
             ExceptionRecord(type=name_of_class(type(exc)), text=cut(text, ERROR_TEXT_BYTES_MAX))
         )
-
-
-def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
-    """Return the class as "module:qualname" and the message, without rebuilding the exception."""
-    try:
-        summary = _read_summary(data)
-    except Exception as exc:
-        raise DecodeError(f"not a recorded failure: {exc}") from exc
-    kind = summary.state.get("type")
-    if summary.type == _STEP_FAILED and isinstance(kind, str) and kind:
-        return kind, summary.text
-    return summary.type, summary.text
 
 
 def raise_site(data: bytes) -> str:
