@@ -16,6 +16,8 @@ from bench.paired import QUICK, Side, Window, mean_cpu_us, measure_pair, shorten
 from bench.rows import Limit, Row, failed_row, progress
 
 WINDOW = Window(seconds=3.5, samples=2)
+ROUNDS = 3
+"""Each round has new processes, because two processes of one commit can differ by a twentieth."""
 AGENT = Load(step="agent", steps=300)
 PROCESS = "{:,.0f} µs"
 NO_LOSS = (0.97, 1.1)
@@ -58,6 +60,12 @@ MEMORY_LOAD_FLOOR = 0.95
 NAMES = (*LOAD_OF, *GROWTHS, MEMORY.name)
 
 
+def median_round(rounds: Sequence[list[list[Sample]]]) -> list[list[Sample]]:
+    """Return the samples of both sides from the round with the median gain."""
+    ordered = sorted(rounds, key=lambda pair: mean_cpu_us(pair[1]) / mean_cpu_us(pair[0]))
+    return ordered[len(ordered) // 2]
+
+
 def memory_row(pairs: Mapping[str, Sequence[Sequence[Sample]]], *, is_reference: bool) -> Row:
     """Compare each load's peaks after equal work, although the faster side went on for longer."""
     peaks: dict[str, tuple[float, float]] = {}
@@ -93,7 +101,9 @@ def measure(
 
     @cache
     def samples(name: str) -> list[list[Sample]]:
-        return measure_pair([Side(loads[name], tree) for tree in (ROOT, baseline)], place, window)
+        sides = [Side(loads[name], tree) for tree in (ROOT, baseline)]
+        rounds = 1 if quick else ROUNDS
+        return median_round([measure_pair(sides, place, window) for _ in range(rounds)])
 
     def row(name: str) -> Row:
         if name == MEMORY.name:

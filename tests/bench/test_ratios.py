@@ -65,6 +65,12 @@ def test_memory_is_compared_after_equal_work_and_for_each_load() -> None:
     assert verdict(106) == "NOT REACHED", "the other load's saving must not hide this"
 
 
+def test_a_cpu_row_reports_the_round_with_the_median_gain() -> None:
+    rounds = [[[Sample(now, 1)], [Sample(before, 1)]] for now, before in ((9, 9), (2, 4), (1, 0.5))]
+
+    assert cpu.median_round(rounds) is rounds[0]
+
+
 def test_the_readme_names_every_row() -> None:
     readme = (ROOT / "bench" / "README.md").read_text()
 
