@@ -40,6 +40,7 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 import fusee
+from fusee.integrations.fingerprints import warn_once
 from fusee.integrations.frameworks import is_transient_status, own_error, retry_after
 from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.retry_policy import RetryPolicy
@@ -249,7 +250,17 @@ class _Request:
             return _dump_response(response)
         # Only `tokens=` makes a stream of this request, which must not cost the caller its usage.
         if settings.include_usage is None:
-            settings = dataclasses.replace(settings, include_usage=True)
+            asking = dataclasses.replace(settings, include_usage=True)
+            source = self.model.stream_response(instructions, input, asking, *others, **rest)
+            try:
+                return _dump_response(_response_of(await self._read(source), asking))
+            except Exception as error:
+                if not _refuses_usage(error):
+                    raise
+                warn_once(
+                    "the provider refuses `stream_options`, so with `tokens=` it may report no"
+                    " usage; set ModelSettings(include_usage=False) to avoid the refused requests"
+                )
         source = self.model.stream_response(instructions, input, settings, *others, **rest)
         return _dump_response(_response_of(await self._read(source), settings))
 
@@ -286,6 +297,12 @@ class _Request:
         if advice is not None and advice.suggested is not None:
             return advice.suggested, delay
         return is_transient_status(status) if isinstance(status, int) else _broke_off(error), delay
+
+
+def _refuses_usage(error: Exception) -> bool:
+    """Return whether a provider has refused the option that adds the usage to a stream."""
+    is_named = "stream_options" in str(error) or "include_usage" in str(error)
+    return is_named and getattr(error, "status_code", None) in (400, 422)
 
 
 def _overrides_only_get_response(model: Model) -> bool:

@@ -11,6 +11,7 @@ from agents import (
     ModelRetrySettings,
     ModelSettings,
     MultiProvider,
+    OpenAIChatCompletionsModel,
     OpenAIResponsesWSModel,
     Runner,
     function_tool,
@@ -307,3 +308,17 @@ def test_the_policy_of_the_settings_can_retry_more_errors(status, requests, serv
         ask(durable(served(server, model_settings=ModelSettings(retry=retry)), retry=AT_ONCE))
 
     assert len(server.requests) == requests
+
+
+def test_tokens_work_with_a_provider_that_refuses_stream_options(caplog):
+    def script(request):
+        refusal = Refusal(400, message="Unknown parameter: 'stream_options'.")
+        return refusal if "stream_options" in request.body else Reply("It rains.")
+
+    with ModelServer(script) as server:
+        plain = served(server, OpenAIChatCompletionsModel, model_settings=ModelSettings())
+        agent = durable(plain, tokens=tokens)
+
+        assert ask(agent).result == "It rains."
+        assert ["stream_options" in one.body for one in server.requests] == [True, False]
+    assert "may report no usage" in caplog.text
