@@ -159,6 +159,7 @@ def _replay(
     if key_id := found.missing_key:
         advice = "set encryption_key_file, or export the runs with --decrypt"
         raise KeyMissing(f"{directory} has runs encrypted with key {key_id}; {advice}", key_id)
+    found.log_warnings()
     return outgoing.Replayed(found.same, found.without_code, found.different, found.changed_inputs)
 
 

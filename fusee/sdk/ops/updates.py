@@ -138,6 +138,8 @@ class Updates:
         """Whether the main task has ended. The run then accepts no more updates."""
         self.is_deferring = False
         """Whether the code has called `ctx.defer_updates` (UP-10)."""
+        self.replay_warning = ""
+        """Describes the latest update that has ended in another way than its record says."""
         self._cancel_causes: dict[int, BaseException] = {}
         """Why Fusee has cancelled a running handler, by position."""
 
@@ -277,11 +279,11 @@ class Updates:
             machine.mismatch = undone_update(machine.facts, history.scheduled[position], error)
             return
         now, before = ("succeeds", "failed") if error is None else ("fails", "succeeded")
-        activation.say(
-            WARNING,
+        self.replay_warning = (
             f"run {activation.run_state.key}: on replay, the update at position {position} {now},"
-            f" but its caller was told that it {before}; check the state of this run",
+            f" but its caller was told that it {before}; check the state of this run"
         )
+        activation.say(WARNING, self.replay_warning)
 
     def cancel_handlers(self, cause: BaseException) -> None:
         """Cancel each running handler once. Its caller gets `cause` unless it still returns."""

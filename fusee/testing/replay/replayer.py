@@ -14,7 +14,6 @@ from typing import Any
 import msgspec
 
 from fusee.base.errors import KeyMissing, RunNotFound
-from fusee.base.logging import logger
 from fusee.io.encryption.keys import KeySource, load_keys
 from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
@@ -134,8 +133,7 @@ class Replayer:
             for key, text in replayed.different.items():
                 different.setdefault(key, f"{text} (with PYTHONHASHSEED={hash_seed})")
         first = found[0]
-        for text in first.warnings:
-            logger("fusee.workflow").warning(text)
+        first.log_warnings()
         same = first.same + len(first.different) - len(different)
         changed = {
             key: text
@@ -169,6 +167,7 @@ class Replayer:
         _check_key(found, str(path))
         if not (found.same or found.different or found.without_code):
             raise RunNotFound(f"{directory} has no run with the ID {workflow_id!r}")
+        found.log_warnings()
         skipped = tuple(found.without_code)
         return Replays(str(directory), found.same, found.different, skipped, found.changed_inputs)
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from fusee.base.logging import logger
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
@@ -37,6 +38,7 @@ from fusee.record.codec import varying_defaults
 from fusee.record.kinds import Stage, Status
 from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.loader import Loader
+from fusee.sdk.activation import Activation
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 
@@ -76,7 +78,12 @@ class ReplayResult(msgspec.Struct):
     changed_inputs: dict[str, str] = {}
     """By run key, how the inputs of a run in `same` differ."""
     warnings: list[str] = []
-    """What a subprocess has noticed about stored values whose classes have changed."""
+    """Updates that end differently, and in a subprocess also values whose classes have changed."""
+
+    def log_warnings(self) -> None:
+        """Log each of the `warnings`."""
+        for text in self.warnings:
+            logger("fusee.workflow").warning(text)
 
 
 class NoSteps:
@@ -172,6 +179,9 @@ class Replay:
                 changed = None if self._program is None else self._program.machine.changed_inputs
                 if text := changed_inputs_text(changed):
                     result.changed_inputs[key] = text
+                updates = self._program.updates if isinstance(self._program, Activation) else None
+                if updates is not None and updates.replay_warning:
+                    result.warnings.append(updates.replay_warning)
         return result
 
     def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:
@@ -259,7 +269,7 @@ def main() -> None:
     warnings: list[str] = []
     varying_defaults.listeners.append(warnings.append)
     replayed = replay_directory(Path(task.directory), workflows, task.keys, None, interceptors)
-    replayed.warnings = warnings
+    replayed.warnings += warnings
     answer = msgspec.json.encode(replayed)
     # Put the result on the last line, after anything that imported modules have printed.
     sys.stdout.flush()

@@ -1,11 +1,13 @@
 """A deploy does not silently change whether an update has taken effect."""
 
+import asyncio
 from contextlib import asynccontextmanager, suppress
 
 import pytest
 
 from fusee import Context, Engine, UpdateFailed, workflow
 from fusee.engine.lifecycle import reload
+from fusee.testing import Replayer
 from tests.support.aio import in_loop, until
 
 limits = {"count": 0}
@@ -55,4 +57,20 @@ async def test_an_update_that_no_longer_fails_gets_a_warning(caplog):
     async with with_changed_limit(5, 10) as run:
         assert await run.result() == [9]
 
+    assert "succeeds, but its caller was told that it failed" in caplog.text
+
+
+def test_the_replayer_warns_of_an_update_that_no_longer_fails(tmp_path, caplog):
+    async def record():
+        async with Engine.open(tmp_path, workflows=[cart]) as engine:
+            with pytest.raises(UpdateFailed):
+                await (await engine.start(cart, "w")).update("add", 9)
+
+    limits["count"] = 5
+    asyncio.run(record())
+    Replayer([cart]).replay_id(tmp_path, "w")
+    assert "its caller was told" not in caplog.text
+
+    limits["count"] = 10
+    assert Replayer([cart]).replay_id(tmp_path, "w").same == 1
     assert "succeeds, but its caller was told that it failed" in caplog.text
