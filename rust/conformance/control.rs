@@ -72,12 +72,13 @@ impl Branch {
             (vec![json(()); parts.len()], Vec::from_iter(0..parts.len()), Ok(()));
         while !parts.is_empty() {
             let (outcome, place, others) = select_all(parts).await;
+            let is_cancelled = ctx.is_cancelled(); // Having asked, this code may go on after a cancellation.
             if kind == "race" || kind == if outcome.is_ok() { "any" } else { "all" } {
                 others.into_iter().for_each(Task::detach);
                 return outcome;
             }
             parts = others;
-            if outcome.as_ref().is_err_and(|error| error.is_cancelled() && ctx.is_cancelled()) {
+            if outcome.as_ref().is_err_and(|error| error.is_cancelled() && is_cancelled) {
                 cancellation = outcome.clone().map(drop);
             }
             results[indexes.swap_remove(place)] = outcome.unwrap_or_else(|error| json(names_of(&error)));

@@ -44,11 +44,11 @@ struct Handle {
 }
 
 macro_rules! handle {
-    ($operation:expr, $result:expr) => {
-        handle!($operation, $result, |_| None)
+    ($it:expr, $operation:expr, $result:expr) => {
+        handle!($it, $operation, $result, |_| None)
     };
-    ($operation:expr, $result:expr, $child:expr) => {{
-        let polled = Rc::new(RefCell::new($operation));
+    ($it:expr, $operation:expr, $result:expr, $child:expr) => {{
+        let polled = Rc::new(RefCell::new(if $it.has("as") { $operation.start() } else { $operation }));
         let (cancelled, child) = (polled.clone(), Some(polled.clone()).and_then($child));
         let poll: Poller = Box::new(move |cx| polled.borrow_mut().poll_unpin(cx).map_ok($result));
         Handle {
@@ -216,18 +216,19 @@ impl Branch {
         let (ctx, name, plan, signal) =
             (self.ctx, it.text("name"), it.clone(), Signal::<Value>::named(it.text("signal")));
         match &*it.text("do") {
-            "sleep" if it.has("until_ms") => handle!(ctx.sleep_until(&name, it.time("until_ms")), json),
-            "sleep" => handle!(ctx.sleep(&name, it.duration("duration")), json),
+            "sleep" if it.has("until_ms") => handle!(it, ctx.sleep_until(&name, it.time("until_ms")), json),
+            "sleep" => handle!(it, ctx.sleep(&name, it.duration("duration")), json),
             "wait" if it.has("timeout") => {
-                handle!(ctx.wait_for(signal).timeout(it.duration("timeout")), |got| got
+                handle!(it, ctx.wait_for(signal).timeout(it.duration("timeout")), |got| got
                     .unwrap_or(json("timed out")))
             }
-            "wait" => handle!(ctx.wait_for(signal), json),
+            "wait" => handle!(it, ctx.wait_for(signal), json),
             "completion" => {
                 let completion = ctx.completion::<Value, _>(&name, move |step, token| {
                     steps::hand_out(step, plan.clone(), token)
                 });
                 handle!(
+                    it,
                     with_options!(completion, it.options(), [timeout heartbeat: duration, retry: retry]),
                     json
                 )
@@ -248,7 +249,7 @@ impl Branch {
                  timeout delay queue_timeout debounce debounce_max: duration],
                 |child| "memo" => given.add("memo", Fields::plain, child, Child::memo),
                 "search" => given.add("search", Fields::attribute, child, Child::search));
-            return handle!(child, json, Some);
+            return handle!(it, child, json, Some);
         }
         let step = if given.has("pool") {
             ctx.remote(RemoteStep::named(given.text("pool"), it.text("name")), input)
@@ -262,6 +263,6 @@ impl Branch {
         let step = with_options!(step, given, [timeout heartbeat: duration, retry: retry, read_only on_cancel: get],
             |step| "pool" => step,
             "limits" => given.get::<Program>("limits").iter().fold(step, |step, one| step.limit(limit_of(one))));
-        handle!(step, json)
+        handle!(it, step, json)
     }
 }

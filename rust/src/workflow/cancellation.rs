@@ -4,7 +4,6 @@ use super::execution::State;
 use super::scheduler::{Id, MAIN, Promise, Role};
 use crate::{Failure, kind};
 use std::collections::BTreeSet;
-use std::mem::take;
 
 impl State {
     /// Cancels a pending promise and all below it, in the order of their calls.
@@ -24,11 +23,12 @@ impl State {
             let promise = &self.promises[&id];
             !self.is_shield(id) && (id == top || !promise.is_abandoned || promise.waker.is_some())
         };
-        for id in self.below(top).chain([top]).filter(is_reached).collect::<BTreeSet<_>>() {
+        let reached: BTreeSet<_> = self.below(top).chain([top]).filter(is_reached).collect();
+        reached.iter().for_each(|&id| self.note_branches(id));
+        for id in reached {
             self.promise(id).cancelled_at.get_or_insert(now);
             if let Some(task) = self.tasks.get_mut(&id) {
                 task.cancellation = Some(cancellation.clone());
-                task.branches = task.members.iter().filter(|id| self.promises[id].waker.is_some()).count();
                 self.interrupted.entry(id).or_insert(now);
             } else {
                 self.withdraw(id, reason);
@@ -47,7 +47,10 @@ impl State {
         let owner = self.promises[&id]
             .owner
             .filter(|owner| self.interrupted.contains_key(owner) && self.can_cancel(id));
-        if let Some(cancellation) = owner.and_then(|owner| self.tasks[&owner].cancellation.clone()) {
+        if let Some(owner) = owner
+            && let Some(cancellation) = self.tasks[&owner].cancellation.clone()
+        {
+            self.task(owner).branches.inform();
             self.cancel_with(id, &cancellation, "");
         }
     }
@@ -57,7 +60,7 @@ impl State {
     }
 
     /// Gives up the outcome of a promise whose future is dropped, and cancels it unless it goes on.
-    pub fn release(&mut self, id: Id, actor: Id, is_detached: bool) {
+    pub fn release(&mut self, id: Id, is_detached: bool) {
         let goes_on = is_detached || self.outlives_its_future(&self.promises[&id]);
         let Promise { kind, site, cancelled_at, .. } = self.promises[&id];
         let was_awaited = self.promise(id).waker.take().is_some();
@@ -66,11 +69,10 @@ impl State {
             self.tasks.get(&id).is_some_and(|task| !task.has_begun || task.role == Role::Group);
         if (has_effects || is_unstarted) && !(goes_on || was_awaited || cancelled_at.is_some()) {
             self.warnings.push(format!(
-"the {kind} of {site} was never awaited. It began at its call, and dropping it cancels what is \
-                 left of it; await it, or call `detach` or `cancel`"
-));
+                "the {kind} of {site} was started but never awaited, and dropping it cancels what is left \
+                 of it; await it, or call `detach` or `cancel`"
+            ));
         }
-        self.task(actor).branches = self.task(actor).branches.saturating_sub(was_awaited.into());
         self.promise(id).is_detached = true;
         if self.promise(id).outcome.is_some() {
             self.give_back(id);
@@ -118,23 +120,11 @@ impl State {
         }
         if is_run_cancelled {
             self.warnings.push(format!(
-"the cancelled task of {} waits only for a channel or a lock, so the SDK drops it; to clean up, \
+                "the cancelled task of {} waits only for a channel or a lock, so the SDK drops it; to clean up, \
                  also select `ctx.cancelled()`",
-self.promises[&id].site
-));
-        }
-        Some(id)
-    }
-
-    /// Warns of an effect after a cancellation that only some branches of its task may have got.
-    pub fn warn_of_branches(&mut self, id: Id) {
-        if let Promise { kind: kind @ ("step" | "child"), owner: Some(owner), site, .. } = self.promises[&id]
-            && take(&mut self.task(owner).branches) > 1
-        {
-            self.warnings.push(format!(
-                "the {kind} of {site} begins after a cancellation that its branch of a join may have missed; \
-                 put cleanup into `ctx.shield`, and other branches into `ctx.all` or `ctx.map`"
+                self.promises[&id].site
             ));
         }
+        Some(id)
     }
 }

@@ -3,6 +3,7 @@
 use super::execution::{Execution, current};
 use super::handle::Handle;
 use super::operation::{Child, Completion, Condition, ContinueAsNew, Operation, StepCall};
+use super::polls::Plan;
 use super::scheduler::MAIN;
 use crate::fields::Fields;
 use crate::incoming::{Event, Recorded};
@@ -23,7 +24,7 @@ use uuid::Uuid;
 
 /// The first argument of a workflow. `S` is the state that its steps share.
 ///
-/// **An operation begins when you call it**, and not when you await it. Dropping its future cancels it.
+/// An operation begins when you await it or call its `start`. Dropping its future cancels it.
 ///
 /// The context is `Copy`, so any `move` closure or block can use it. It is not `Send`, so a thread, a
 /// tokio task or a step cannot:
@@ -105,17 +106,14 @@ impl<S> Ctx<S> {
         state.actor(site).map(|_| state.give(command, site)).is_some()
     }
 
-    /// Begins an operation. The journal does not record one whose command is an error.
+    /// Plans an operation. The journal does not record one whose command is an error.
     #[track_caller]
-    pub(super) fn begin(&self, command: Result<Fields, Failure>, code: Option<StepCode>) -> Handle {
-        let kind = command.as_ref().map_or("operation", |command| command.tag);
-        Handle::new(self.execution(), kind, Location::caller(), |state, id| match command {
-            Ok(command) => {
-                let operation = state.begin(id, command);
-                state.steps.extend(code.map(|code| (operation, code)));
-            }
-            Err(error) => state.settle(id, Err(error)),
-        })
+    pub(super) fn plan(&self, command: Result<Fields, Failure>, code: Option<StepCode>) -> Handle {
+        let (execution, site) = (self.execution(), Location::caller());
+        match command {
+            Ok(command) => Handle::planned(execution, Plan::Command(command, code), site),
+            Err(error) => Handle::new(execution, "operation", site, |state, id| state.settle(id, Err(error))),
+        }
     }
 
     /// Takes the next recorded value of a list, if one is left.
@@ -156,14 +154,14 @@ impl<S: 'static> Ctx<S> {
             self.execution().state().note_closure_step(name, Location::caller());
         }
         let command = values::encode_input(input).map(|input| outgoing::step_command(name).input(input));
-        StepCall::new(self.begin(command, Some(step_code(function))))
+        StepCall::new(self.plan(command, Some(step_code(function))))
     }
 
     /// Like [`Self::step`], but a step worker runs the function.
     #[track_caller]
     pub fn remote<I: Payload, O: Payload>(&self, step: RemoteStep<I, O>, input: &I) -> StepCall<O> {
         let command = outgoing::step_command(step.name()).pool(&*step.pool);
-        StepCall::new(self.begin(values::encode_input(input).map(|input| command.input(input)), None))
+        StepCall::new(self.plan(values::encode_input(input).map(|input| command.input(input)), None))
     }
 
     /// Runs `hand_out` as a step, and waits until a client completes or fails its token.
@@ -173,20 +171,20 @@ impl<S: 'static> Ctx<S> {
         name: &str,
         hand_out: impl Fn(Step<S>, CompletionToken) -> F + Send + Sync + 'static,
     ) -> Completion<O> {
-        Completion::new(self.begin(Ok(outgoing::completion_command(name)), Some(step_code(hand_out))))
+        Completion::new(self.plan(Ok(outgoing::completion_command(name)), Some(step_code(hand_out))))
     }
 
-    /// Waits for a duration. The timer survives a restart. The name may be empty.
+    /// Waits for a duration, which counts from this call. The timer survives a restart. The name may be empty.
     #[track_caller]
     pub fn sleep(&self, name: &str, duration: Duration) -> Operation {
-        Operation::new(self.begin(Ok(outgoing::sleep_command().name(name).duration(duration)), None))
+        Operation::new(self.plan(Ok(outgoing::sleep_command().name(name).duration(duration)), None))
     }
 
     /// Waits until a time.
     #[track_caller]
     pub fn sleep_until(&self, name: &str, time: SystemTime) -> Operation {
         let micros = i64::try_from((Timestamp(time).nanos().max(0) + 999) / 1000).unwrap_or(i64::MAX);
-        Operation::new(self.begin(Ok(outgoing::sleep_command().name(name).until(micros)), None))
+        Operation::new(self.plan(Ok(outgoing::sleep_command().name(name).until(micros)), None))
     }
 
     /// Waits until a predicate of the run's variables holds. It must not change anything, nor read the time.
@@ -200,19 +198,19 @@ impl<S: 'static> Ctx<S> {
     pub fn child<I: Payload, O: Payload>(&self, workflow: Workflow<I, O>, id: &str, input: &I) -> Child<O> {
         let command = values::encode_input(input)
             .map(|input| outgoing::child_command(workflow.name(), id).input(input));
-        Child::new(self.begin(command, None))
+        Child::new(self.plan(command, None))
     }
 
     /// Returns a child that an earlier run of this ID started before it continued as new.
     #[track_caller]
     pub fn existing_child<I, O: Payload>(&self, workflow: Workflow<I, O>, id: &str) -> Child<O> {
-        Child::new(self.begin(Ok(outgoing::child_command(workflow.name(), id).existing(true)), None))
+        Child::new(self.plan(Ok(outgoing::child_command(workflow.name(), id).existing(true)), None))
     }
 
     /// Asks the newest run of another ID to stop.
     #[track_caller]
     pub fn cancel_run(&self, id: &str, reason: &str) -> Operation {
-        Operation::new(self.begin(Ok(outgoing::cancel_run_command(id).reason(reason)), None))
+        Operation::new(self.plan(Ok(outgoing::cancel_run_command(id).reason(reason)), None))
     }
 
     /// Ends this run when it is awaited, and begins the next with an empty journal.
@@ -245,7 +243,10 @@ impl<S: 'static> Ctx<S> {
     #[track_caller]
     pub fn is_cancelled(&self) -> bool {
         let execution = self.execution();
-        let state = execution.state();
+        let mut state = execution.state();
+        if let Some(id) = state.current {
+            state.task(id).branches.inform();
+        }
         state.tasks.get(&state.current.unwrap_or(MAIN)).is_some_and(|task| task.cancellation.is_some())
     }
 
@@ -260,17 +261,18 @@ impl<S: 'static> Ctx<S> {
     }
 
     /// Returns the cancellation with which the task's next operation would fail, as after a shield.
-    /// That operation then works.
+    /// That operation then works. It also returns a cancellation that this branch of a `join!` has missed.
     #[track_caller]
     pub fn take_cancellation(&self) -> Result<()> {
         let execution = self.execution();
         let mut state = execution.state();
         let Some(id) = state.actor(Location::caller()) else { return Ok(()) };
-        state
-            .interrupted
-            .remove(&id)
-            .and_then(|_| state.task(id).cancellation.clone())
-            .map_or(Ok(()), |error| Err(Error(error)))
+        let is_interrupted = state.interrupted.remove(&id).is_some();
+        let task = state.task(id);
+        let cancellation =
+            task.cancellation.clone().filter(|_| is_interrupted || task.branches.may_have_missed());
+        task.branches.inform();
+        cancellation.map_or(Ok(()), |error| Err(Error(error)))
     }
 
     /// Returns the time, and the same time on replay.

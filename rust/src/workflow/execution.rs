@@ -1,6 +1,7 @@
 //! One load of a run's code. It turns the host's events into outcomes, and the code's calls into commands.
 
 use super::messages::Messages;
+use super::polls::{Plan, Polls, Rank};
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
 use crate::diagnostics::{catch, log};
@@ -74,8 +75,11 @@ pub(super) struct State {
     pub current: Option<Id>,
     /// The one promise that may be ready in this poll.
     pub granted: Option<Id>,
-    /// The order of each outcome that the code has not taken.
-    pub untaken: BTreeSet<u64>,
+    pub polls: Polls,
+    /// The work of each promise that has not begun.
+    pub plans: BTreeMap<Id, Plan>,
+    /// The rank of each outcome that the code has not taken.
+    pub untaken: BTreeSet<Rank>,
     /// The tasks with a cancellation that no call has returned, each with the counter at that cancellation.
     pub interrupted: BTreeMap<Id, u64>,
     /// By the order of their outcomes, the promises that the current task wants to have granted.
@@ -186,7 +190,8 @@ impl Execution {
     pub fn evict(self: &Rc<Self>) {
         let mut state = self.state();
         state.is_dead = true;
-        let (tasks, rest) = (take(&mut state.tasks), (take(&mut state.messages), take(&mut state.steps)));
+        let tasks = take(&mut state.tasks);
+        let rest = (take(&mut state.messages), take(&mut state.steps), take(&mut state.plans));
         drop(state);
         self.enter(|| {
             for task in tasks.into_values().rev() {

@@ -20,10 +20,11 @@ impl<S: 'static> Ctx<S> {
     /// The tasks of a run take turns on one thread, so they can share an `Rc<RefCell<T>>`.
     #[track_caller]
     pub fn spawn<T: 'static>(&self, task: impl Future<Output = Result<T>> + 'static) -> Task<T> {
-        Task::new(self.execution(), Role::Spawned, task, Location::caller())
+        Task::new(self.execution(), Role::Spawned, task, Location::caller()).start()
     }
 
-    /// Runs code that no cancellation reaches. It goes on even if you drop it, and the run waits for it.
+    /// Runs code that no cancellation reaches. The shield begins when you await, start or detach it. It
+    /// then goes on even if you drop it, and the run waits for it.
     ///
     /// The shield returns the outcome of its code. If the caller was cancelled meanwhile, the caller's next
     /// operation fails.
@@ -87,7 +88,10 @@ impl<S: 'static> Ctx<S> {
             let Some(item) = (running < limit).then(|| items.next()).flatten() else { return Ok(None) };
             ctx.take_cancellation()?;
             let function = function.clone();
-            Ok(Some(Task::new(execution.clone(), Role::Spawned, async move { function(item).await }, site)))
+            Ok(Some(
+                Task::new(execution.clone(), Role::Spawned, async move { function(item).await }, site)
+                    .start(),
+            ))
         }))
     }
 

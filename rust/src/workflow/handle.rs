@@ -1,9 +1,11 @@
 //! Connects a future of workflow code to its promise.
 
-use super::execution::{Code, Execution, Outcome, Site, State, current};
-use super::scheduler::{Id, Role};
+use super::execution::{Execution, Outcome, Site, State, current};
+use super::polls::Plan;
+use super::scheduler::{Id, Promise, Role};
 use crate::Failure;
 use crate::fields::Field;
+use std::cell::OnceCell;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
@@ -15,6 +17,17 @@ pub(super) struct Handle {
     id: Option<Id>,
     /// Dropping the handle leaves the promise alone.
     pub is_detached: bool,
+    /// What [`Self::operation`] returns once the code has taken the outcome.
+    ended: OnceCell<Result<u64, Failure>>,
+}
+
+impl Promise {
+    fn operation(&self) -> Result<u64, Failure> {
+        match &self.outcome {
+            Some((_, Err(error))) if self.operation == 0 => Err(error.clone()),
+            _ => Ok(self.operation),
+        }
+    }
 }
 
 impl Handle {
@@ -34,13 +47,35 @@ impl Handle {
             }
         }
         drop(state);
-        Self { execution, site, id, is_detached: false }
+        Self { execution, site, id, is_detached: false, ended: OnceCell::new() }
     }
 
-    pub fn of_task(execution: Rc<Execution>, role: Role, code: Code, site: Site) -> Self {
-        let owner = execution.state().actor(site);
-        let id = owner.map(|owner| execution.spawn(role, Some(owner), code, site));
-        Self { execution, site, id, is_detached: role == Role::Shield }
+    /// Adds a promise that begins once the code awaits or starts it.
+    pub fn planned(execution: Rc<Execution>, plan: Plan, site: Site) -> Self {
+        let is_shield = matches!(plan, Plan::Task(Role::Shield, _));
+        let mut handle = Self { execution, site, id: None, is_detached: is_shield, ended: OnceCell::new() };
+        let Some(actor) = handle.execution.state().actor(site) else { return handle };
+        let mut state = handle.execution.state();
+        let kind = if let Plan::Command(command, _) = &plan { command.tag } else { "task" };
+        let id = *handle.id.insert(state.add_promise(kind, None, site));
+        state.plans.insert(id, plan);
+        if kind == "sleep" {
+            state.polls.wanted.insert(id); // As in tokio, a timer counts from its call.
+        }
+        // The cancellation must reach this call, even if another branch takes it before the task waits.
+        let fails = !is_shield && state.interrupted.contains_key(&actor);
+        drop(state);
+        if fails {
+            handle.execution.begin_plan(id, actor);
+        }
+        handle
+    }
+
+    /// Begins the promise now, unless it has begun.
+    pub fn start(&self) {
+        if let Some((id, actor)) = self.act(|_, id, actor| (id, actor)) {
+            self.execution.begin_plan(id, actor);
+        }
     }
 
     /// Calls a function with the promise, if it still exists and the code may change it.
@@ -59,24 +94,30 @@ impl Handle {
                 "a change to the options of an operation that began before an earlier await,",
                 self.site,
             ),
-            None => {}
+            None => {
+                if let Some(Plan::Command(command, _)) = state.plans.get_mut(&id) {
+                    command.set(name.into(), value);
+                }
+            }
         });
     }
 
-    /// Returns the host's ID of the operation, or the error that has kept it from beginning.
+    /// Starts the operation, and returns the host's ID for it, or the error that has kept it from beginning.
     pub fn operation(&self) -> Result<u64, Failure> {
-        match self.id.and_then(|id| {
-            self.execution.state().promises.get(&id).map(|one| (one.operation, one.outcome.clone()))
-        }) {
-            Some((0, Some((_, Err(error))))) => Err(error),
-            other => Ok(other.map_or(0, |(operation, _)| operation)),
-        }
+        self.start();
+        let pending = self.id.and_then(|id| self.execution.state().promises.get(&id).map(Promise::operation));
+        pending.or_else(|| self.ended.get().cloned()).unwrap_or(Ok(0))
     }
 
     pub fn is_finished(&self) -> bool {
-        self.id.is_some_and(|id| {
-            self.execution.state().promises.get(&id).is_none_or(|one| one.outcome.is_some())
-        })
+        let (Some(id), mut state) = (self.id, self.execution.state()) else { return false };
+        let is_finished = state.promises.get(&id).is_none_or(|one| one.outcome.is_some());
+        if !is_finished && state.plans.contains_key(&id) && !state.polls.will_begin(id) {
+            let mistake =
+                "a call of `is_finished` on a future that has not begun; add `.start()` to the call";
+            state.refuse(mistake, self.site);
+        }
+        is_finished
     }
 
     pub fn cancel(&self) {
@@ -91,21 +132,26 @@ impl Handle {
         }
         let outcome = self.act(|state, id, actor| {
             let earlier = state.promise(id).waker.replace(cx.waker().clone());
-            // A future that several tasks share polls its promises with one waker of its own.
-            state.adopt(id, actor, earlier.is_some_and(|waker| waker.data() == cx.waker().data()));
-            state.pass_interruption(id);
-            let (order, _) = *state.promise(id).outcome.as_ref()?;
-            if state.granted != Some(id) && !state.is_oldest(order) {
-                state.due.insert(order, id);
-                return None;
+            if !state.plans.contains_key(&id) {
+                // A future that several tasks share polls its promises with one waker of its own.
+                state.adopt(id, actor, earlier.is_some_and(|waker| waker.data() == cx.waker().data()));
+                state.pass_interruption(id);
             }
+            let order = state.promise(id).outcome.as_ref().map(|(order, _)| *order);
+            let Some(order) = order.filter(|_| state.granted == Some(id) || state.is_first(id)) else {
+                state.due.extend(order.map(|order| (order, id)));
+                state.note_pending(id);
+                return None;
+            };
             state.due.remove(&order);
+            state.note_ready();
             let promise = state.remove(id)?;
+            _ = self.ended.set(promise.operation());
             let (_, outcome) = promise.outcome?;
+            let is_cancellation = outcome.as_ref().is_err_and(Failure::is_cancelled);
+            state.note_outcome(id, actor, cx.waker(), is_cancellation);
             // An earlier cancellation of only this promise says nothing of the task's own.
-            if promise.cancelled_at.as_ref() >= state.interrupted.get(&actor)
-                && outcome.as_ref().is_err_and(Failure::is_cancelled)
-            {
+            if is_cancellation && promise.cancelled_at.as_ref() >= state.interrupted.get(&actor) {
                 state.interrupted.remove(&actor);
             }
             Some(outcome)
@@ -131,7 +177,13 @@ impl Handle {
 
     /// Cancels the promise unless it is detached, and gives up its outcome.
     pub fn release(&self) {
-        self.act(|state, id, actor| state.release(id, actor, self.is_detached));
+        let plan = self.id.and_then(|id| self.execution.state().plans.remove(&id));
+        self.act(|state, id, _| {
+            let Some(plan) = &plan else { return state.release(id, self.is_detached) };
+            state.note_dropped_wait(id, plan);
+            state.give_back(id);
+            state.remove(id);
+        });
     }
 }
 

@@ -2,9 +2,9 @@
 
 use super::Ctx;
 use super::execution::{Code, Execution, Outcome, Site, State, code_of};
-use super::handle::Handle;
 use super::operation::{Operation, Wait};
-use super::scheduler::{Id, MAIN, Role};
+use super::polls::Plan;
+use super::scheduler::{Id, MAIN, Promise, Role};
 use crate::diagnostics::catch;
 use crate::fields::{Fields, Json};
 use crate::incoming::Event;
@@ -12,6 +12,7 @@ use crate::values::{self, Check};
 use crate::{Failure, Payload, Query, Result, Signal, Update, kind, outgoing};
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::panic::Location;
 use std::rc::Rc;
 
@@ -27,6 +28,12 @@ pub(super) struct Messages {
     checks: Vec<(TypeId, Check)>,
     /// By number, the name and the value of each signal that a wait has got and the code has not.
     given_back: BTreeMap<u64, (String, Json)>,
+    /// By name, the command of each wait that the code has dropped in this turn before it could begin.
+    dropped_waits: BTreeMap<String, (Fields, Site)>,
+    /// The names of such waits, until a later wait gets a signal.
+    passed_over: BTreeSet<String>,
+    /// The waits that have taken a signal from `given_back` at their call, and may never be awaited.
+    claims: BTreeSet<Id>,
     /// The tasks of the running handlers.
     pub running: BTreeSet<Id>,
 }
@@ -35,10 +42,10 @@ impl<S: 'static> Ctx<S> {
     /// Waits for the next value of a signal. A wait that is dropped leaves its signal to the next reader.
     #[track_caller]
     pub fn wait_for<T: Payload>(&self, signal: Signal<T>) -> Wait<T> {
-        Wait::new(Handle::new(self.execution(), "wait", Location::caller(), |state, id| {
-            let schema = state.schema_of::<T>();
-            state.begin_wait(id, signal.name(), schema);
-        }))
+        let schema = self.execution().state().schema_of::<T>();
+        let handle = self.plan(Ok(outgoing::wait_command(signal.name()).schema(schema)), None);
+        handle.act(|state, id, _| state.plan_wait(id, signal.name()));
+        Wait::new(handle)
     }
 
     /// Calls a handler for each value of a signal, in a task of its own. The host logs the handler's
@@ -99,7 +106,7 @@ impl<S: 'static> Ctx<S> {
     pub fn signal<T: Payload>(&self, id: &str, signal: Signal<T>, value: &T) -> Operation {
         let command = values::encode(value)
             .map(|value| outgoing::send_command(signal.name()).value(value).workflow_id(id));
-        Operation::new(self.begin(command, None))
+        Operation::new(self.plan(command, None))
     }
 
     /// Leaves further updates to the next run, ahead of [`Self::continue_as_new`].
@@ -181,6 +188,7 @@ impl Execution {
 
     /// Passes one signal that a wait has given back to its handler, and reports whether there was one.
     pub(super) fn handle_given_back(&self) -> bool {
+        self.state().revoke_claims();
         let number = self.state().next_for_handler();
         let Some((name, value)) = number.and_then(|number| self.state().messages.given_back.remove(&number))
         else {
@@ -191,7 +199,8 @@ impl Execution {
     }
 
     fn spawn_handler(&self, role: Role, key: (String, String), value: Json) {
-        if key.0 == "signal" && self.state().has_returned() {
+        // The host warns once it knows of the workflow's end. Until then, only the SDK can.
+        if key.0 == "signal" && self.state().ending.contains(&MAIN) {
             self.state().warnings.push(format!(
                 "the handler of {:?} gets a signal after the workflow has returned, so the result lacks its \
                  effect; to take buffered signals at once, use `wait_for` with a timeout of zero",
@@ -231,17 +240,74 @@ impl State {
         found.filter(|_| self.next.is_none()).map(|(number, _)| *number)
     }
 
-    fn begin_wait(&mut self, id: Id, name: &str, schema: Option<usize>) {
+    /// Gives a new wait a signal that is already here, so that its first poll can be ready.
+    fn plan_wait(&mut self, id: Id, name: &str) {
         self.promise(id).signal = Some(name.to_owned());
-        let earlier = self
-            .messages
-            .given_back
-            .extract_if(.., |_, (other, _)| other == name && self.next.is_none())
-            .next();
-        match earlier {
-            Some((number, (_, value))) => self.deliver_signal(id, number, value),
-            None => _ = self.begin(id, outgoing::wait_command(name).schema(schema)),
+        if self.can_cancel(id) && self.take_given_back(id) {
+            self.messages.claims.insert(id);
+            if self.messages.passed_over.remove(name) {
+                self.prefer(id);
+            }
         }
+    }
+
+    fn take_given_back(&mut self, id: Id) -> bool {
+        let name = self.promises[&id].signal.as_ref().filter(|_| self.next.is_none());
+        let earlier = self.messages.given_back.extract_if(.., |_, (other, _)| Some(&*other) == name).next();
+        earlier.map(|(number, (_, value))| self.deliver_signal(id, number, value)).is_some()
+    }
+
+    /// Gives a wait that begins a signal that is already here, and reports whether there was one.
+    pub fn take_unclaimed_signal(&mut self, id: Id) -> bool {
+        if self.promises[&id].signal.is_none() {
+            return false;
+        }
+        self.revoke_claims();
+        self.take_given_back(id)
+    }
+
+    /// Takes their signals back from the waits that the code has not awaited, such as a disabled branch.
+    fn revoke_claims(&mut self) {
+        for id in take(&mut self.messages.claims) {
+            let promise = self.promises.get(&id).filter(|one| one.signal_number.is_some());
+            if let Some(rank) = promise.and_then(Promise::rank).filter(|_| self.plans.contains_key(&id)) {
+                self.give_back(id);
+                self.untaken.remove(&rank);
+                self.promise(id).outcome = None;
+            }
+        }
+    }
+
+    /// Notes a wait that has lost a `select!` at once, and so has never asked the host for a signal.
+    pub fn note_dropped_wait(&mut self, id: Id, plan: &Plan) {
+        if let (Promise { signal: Some(name), site, .. }, Plan::Command(command, _)) =
+            (&self.promises[&id], plan)
+            && id > self.polls.since
+        {
+            let command = outgoing::wait_command(name).with("schema", command.get("schema").cloned());
+            self.messages.dropped_waits.insert(name.clone(), (command, site));
+            self.messages.passed_over.insert(name.clone());
+        }
+    }
+
+    /// Waits in the place of each such wait, and keeps the signal for the next reader. Otherwise a loop that
+    /// always has other work ready would never get that signal.
+    pub fn begin_standing_waits(&mut self) {
+        for (name, (command, site)) in take(&mut self.messages.dropped_waits) {
+            let is_needless = self.tasks[&MAIN].code.is_none()
+                || self.pending_wait(&name).is_some()
+                || self.messages.given_back.values().any(|(other, _)| *other == name);
+            if !is_needless {
+                let id = self.add_promise("wait", None, site);
+                let promise = self.promise(id);
+                (promise.signal, promise.is_detached) = (Some(name), true);
+                self.begin(id, command);
+            }
+        }
+    }
+
+    fn pending_wait(&self, name: &str) -> Option<Id> {
+        self.operations.values().copied().find(|id| self.promises[id].signal.as_deref() == Some(name))
     }
 
     pub fn deliver_signal(&mut self, id: Id, number: u64, value: Json) {
@@ -256,7 +322,11 @@ impl State {
             return self.commands.push(outgoing::unread_command(number));
         }
         self.promise(id).signal_number = Some(number);
+        let is_standing = take(&mut self.promise(id).is_detached);
         self.settle(id, Ok(value));
+        if is_standing {
+            self.release(id, false);
+        }
     }
 
     /// Takes an unread signal from its wait, for the oldest pending wait or else the next reader.
@@ -269,8 +339,7 @@ impl State {
         };
         let value = std::mem::replace(outcome, Err(Failure::new(kind::CANCELLED, "the wait was cancelled")))
             .unwrap_or_default();
-        let pending = self.operations.values().find(|id| self.promises[id].signal.as_ref() == Some(&name));
-        if let (Some(&other), None) = (pending, &self.next) {
+        if let (Some(other), None) = (self.pending_wait(&name), &self.next) {
             self.withdraw(other, "");
             self.deliver_signal(other, number, value);
         } else {

@@ -1,5 +1,6 @@
 //! Runs workflow code. All of it is on one thread, outside the application's runtime.
 
+mod branches;
 mod cancellation;
 mod context;
 mod execution;
@@ -7,6 +8,7 @@ mod groups;
 mod handle;
 mod messages;
 pub mod operation;
+mod polls;
 mod scheduler;
 
 pub use context::{Ctx, Info, ScheduledStart};

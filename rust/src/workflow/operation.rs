@@ -1,11 +1,13 @@
 //! The futures that [`Ctx`] returns. Their methods set options, and belong right after the call.
 //!
-//! Each has begun when you get it, and dropping it cancels it. They work with `join!`, `select!` and the
-//! combinators of `futures`. If several have an outcome, the one with the earliest outcome is ready first.
+//! An operation begins when you await it, or when you call `start` or `detach`. Only a sleep counts from its
+//! call. Dropping an operation cancels it. Operations work with `join!`, `select!` and the combinators of
+//! `futures`. If several have an outcome, the one with the earliest outcome is ready first.
 
 use super::Ctx;
 use super::execution::{Execution, Site};
 use super::handle::Handle;
+use super::polls::Plan;
 use super::scheduler::{MAIN, Role};
 use crate::fields::{Field, Fields, Json};
 use crate::options::Retry;
@@ -27,12 +29,18 @@ impl Handle {
 
 macro_rules! controls {
     () => {
+        /// Begins it now, so that it goes on while you await something else.
+        pub fn start(self) -> Self {
+            self.handle.start();
+            self
+        }
+
         /// Cancels it unless it has ended, as dropping it does. You can still await its outcome.
         pub fn cancel(&self) {
             self.handle.cancel();
         }
 
-        /// Reports whether it has an outcome, so that an await would not wait.
+        /// Reports whether it has an outcome, so that an await would not wait. It must have begun.
         pub fn is_finished(&self) -> bool {
             self.handle.is_finished()
         }
@@ -40,9 +48,10 @@ macro_rules! controls {
     (detach) => {
         controls!();
 
-        /// Lets it go on without this future. A cancellation of the caller still reaches it, unless it is
-        /// a child, for which only the close policy applies.
+        /// Begins it, and lets it go on without this future. A cancellation of the caller still reaches it,
+        /// unless it is a child, for which only the close policy applies.
         pub fn detach(mut self) {
+            self.handle.start();
             self.handle.is_detached = true;
         }
     };
@@ -51,7 +60,7 @@ macro_rules! controls {
 macro_rules! operations {
     ($($(#[$doc:meta])+ $kind:ident<T $(= $default:ty)?> $($detach:ident)?;)+) => {$(
         $(#[$doc])+
-        #[must_use = "dropping an operation cancels it"]
+        #[must_use = "await or detach an operation, because dropping it cancels it"]
         pub struct $kind<T $(= $default)?> {
             handle: Handle,
             output: PhantomData<fn() -> T>,
@@ -116,7 +125,7 @@ impl<T: Payload> Wait<T> {
 }
 
 /// The wait for a signal, which gives `None` at its timeout.
-#[must_use = "dropping an operation cancels it"]
+#[must_use = "await or detach an operation, because dropping it cancels it"]
 pub struct TimedWait<T> {
     handle: Handle,
     output: PhantomData<fn() -> T>,
@@ -140,38 +149,37 @@ impl<T: Payload> Future for TimedWait<T> {
 /// A run that workflow code has started. It fails with a [`kind::WORKFLOW`] or a [`kind::START`].
 ///
 /// Dropping it cancels the child, unless its close policy is `Abandon` or the parent continues as new.
-#[must_use = "dropping a child cancels it"]
+#[must_use = "await or detach a child, because dropping it cancels it"]
 pub struct Child<T> {
     handle: Handle,
-    operation: Result<u64, Failure>,
     output: PhantomData<fn() -> T>,
 }
 
 impl<T> Child<T> {
     pub(super) fn new(handle: Handle) -> Self {
-        Self { operation: handle.operation(), handle, output: PhantomData }
+        Self { handle, output: PhantomData }
     }
 
     controls!(detach);
 
-    /// Waits until the child's start is durable.
+    /// Starts the child, and returns a future that waits until the start is durable.
     #[track_caller]
     pub fn started(&self) -> Operation {
-        self.call(self.operation.clone().map(outgoing::child_started_command))
+        self.call(self.handle.operation().map(outgoing::child_started_command))
     }
 
-    /// Sends a signal to the child, once that has started.
+    /// Starts the child, and returns a future that sends it a signal.
     #[track_caller]
     pub fn signal<V: Payload>(&self, signal: Signal<V>, value: &V) -> Operation {
         let command = outgoing::send_command(signal.name());
         self.call(
-            self.operation.clone().and_then(|child| Ok(command.child(child).value(values::encode(value)?))),
+            self.handle.operation().and_then(|child| Ok(command.child(child).value(values::encode(value)?))),
         )
     }
 
     #[track_caller]
     fn call(&self, command: Result<Fields, Failure>) -> Operation {
-        Operation::new(Ctx::<()>::of(&self.handle.execution).begin(command, None))
+        Operation::new(Ctx::<()>::of(&self.handle.execution).plan(command, None))
     }
 
     pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
@@ -194,8 +202,9 @@ impl<T: Payload> Future for Child<T> {
 
 /// A task or a shield of workflow code.
 ///
-/// A cancelled task is not dropped: its operations fail, and it can clean up. Nothing cancels a shield.
-#[must_use = "dropping a task cancels it"]
+/// A cancelled task is not dropped: its operations fail, and it can clean up. Nothing cancels a shield
+/// that has begun.
+#[must_use = "await or detach a task, because dropping it cancels it"]
 pub struct Task<T> {
     pub(super) handle: Handle,
     value: Rc<Cell<Option<T>>>,
@@ -214,7 +223,7 @@ impl<T: 'static> Task<T> {
             slot.set(Some(code.await?));
             Ok(Json::default())
         });
-        Self { handle: Handle::of_task(execution, role, code, site), value }
+        Self { handle: Handle::planned(execution, Plan::Task(role, code), site), value }
     }
 
     controls!(detach);
@@ -261,8 +270,7 @@ impl<'a> Condition<'a> {
         let begin_timer = move |own: &Self| {
             let command = outgoing::sleep_command().name("condition").duration(timeout);
             let (execution, site) = (own.handle.execution.clone(), own.handle.site);
-            (!own.holds)
-                .then(|| Handle::new(execution, "sleep", site, |state, id| _ = state.begin(id, command)))
+            (!own.holds).then(|| Handle::planned(execution, Plan::Command(command, None), site))
         };
         let mut timer = begin_timer(&self);
         std::future::poll_fn(move |cx| {
@@ -284,6 +292,7 @@ impl Future for Condition<'_> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context) -> Poll<Result<()>> {
         let cancellation = self.handle.poll_as(cx);
         if !self.handle.is_finished() && self.handle.take_grant(self.holds) && self.test() {
+            self.handle.execution.state().note_ready();
             self.handle.release();
             return Poll::Ready(Ok(()));
         }

@@ -1,19 +1,24 @@
 //! Decides the order in which a run's code goes on. Stored runs depend on it, so it must not change.
 //!
 //! Tasks run in the order in which they were woken. Within a task, `select!` may poll its branches in a
-//! random order, so only one promise is ready at a time. That is the one with the run's oldest outcome.
+//! random order, so only one promise is ready at a time. That is the one with the run's oldest outcome,
+//! unless the module `polls` prefers another.
+//!
 //! Any other promise with an outcome becomes *due*. After the poll, the scheduler *grants* the oldest due
 //! promise, and polls the task again. When no task is ready, it grants one condition after the other,
 //! oldest first, until a predicate holds.
 //!
-//! Promises form a tree: each belongs to the task that has created it or polled it last. A cancellation
+//! Promises form a tree: each belongs to the task that has begun it or polled it last. A cancellation
 //! goes down that tree, and stops at shields.
 
+use super::branches::Branches;
 use super::execution::{Code, Execution, Outcome, Site, State, current};
+use super::polls::Polls;
 use crate::diagnostics::catch;
 use crate::fields::{Fields, Json};
 use crate::session::{Notice, Session};
 use crate::{Failure, outgoing};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::iter::successors;
 use std::mem::{replace, take};
@@ -41,6 +46,8 @@ pub(super) struct Promise {
     pub waker: Option<Waker>,
     /// The counter at its first cancellation.
     pub cancelled_at: Option<u64>,
+    /// The counter when a channel last won against it, or 0.
+    pub passed_over_at: u64,
     /// It is a child with the close policy `Abandon`.
     pub is_abandoned: bool,
     /// No handle will take the outcome.
@@ -72,15 +79,14 @@ pub(super) struct Task {
     /// It has done more than wait, and so may have to clean up.
     pub has_acted: bool,
     outcome: Option<Outcome>,
-    waker: Arc<TaskWaker>,
+    pub waker: Arc<TaskWaker>,
     /// Its promises that have no outcome yet.
     pub members: BTreeSet<Id>,
     pub cancellation: Option<Failure>,
-    /// How many promises it awaited at that cancellation, less those that it has dropped.
-    pub branches: usize,
+    pub branches: Branches,
 }
 
-struct TaskWaker {
+pub(super) struct TaskWaker {
     session: Weak<Session>,
     run: u64,
     task: Id,
@@ -95,6 +101,7 @@ impl Wake for TaskWaker {
         if let Some(execution) = current().filter(is_own) {
             if execution.is_in_users_code() {
                 execution.woken.borrow_mut().insert(self.task);
+                execution.state().tasks.entry(self.task).and_modify(|task| task.branches.is_woken = true);
             } else if !self.is_queued.swap(true, Relaxed) {
                 execution.ready.borrow_mut().push_back(self.task);
             }
@@ -105,10 +112,16 @@ impl Wake for TaskWaker {
 }
 
 impl Execution {
-    /// Adds a task, which begins after those that are ready. A shield or a group begins at once.
+    /// Adds the task of the workflow or of a handler.
     pub(super) fn spawn(&self, role: Role, owner: Option<Id>, code: Code, site: Site) -> Id {
+        let id = self.state().add_promise("task", owner, site);
+        self.begin_task(id, role, code);
+        id
+    }
+
+    /// Gives a promise its task, which runs after those that are ready. A shield or a group runs at once.
+    pub(super) fn begin_task(&self, id: Id, role: Role, code: Code) {
         let mut state = self.state();
-        let id = state.add_promise("task", owner, site);
         state.promise(id).is_detached = !matches!(role, Role::Spawned | Role::Group | Role::Shield);
         let session = Arc::downgrade(&self.session);
         let waker = Arc::new(TaskWaker { session, run: self.number, task: id, is_queued: true.into() });
@@ -122,7 +135,7 @@ impl Execution {
             waker,
             members,
             cancellation: None,
-            branches: 0,
+            branches: Branches::default(),
             has_acted: false,
         };
         state.tasks.insert(id, task);
@@ -133,7 +146,6 @@ impl Execution {
         } else {
             self.ready.borrow_mut().push_back(id);
         }
-        id
     }
 
     fn must_stop(&self) -> bool {
@@ -149,7 +161,7 @@ impl Execution {
                     || self.state().end_a_task()
                     || self.drop_a_stuck_task())
             {
-                return;
+                return self.state().begin_standing_waits();
             }
         }
     }
@@ -184,6 +196,23 @@ impl Execution {
         true
     }
 
+    /// Reports whether a task that has returned `Pending` can go on. Before it waits, its plans begin.
+    fn prepare_next_poll(&self, own: &TaskWaker) -> bool {
+        let wake_next = || {
+            // The wake is only for combinators. The caller polls the task, so it must not enter the queue.
+            let (was_queued, mut state) = (own.is_queued.swap(true, Relaxed), self.state());
+            let due = state.due.pop_first().inspect(|&(_, due)| state.grant(due));
+            let goes_on = due.is_some() || state.wake_doubtful();
+            own.is_queued.store(was_queued, Relaxed);
+            goes_on
+        };
+        self.state().polls.end();
+        wake_next() || {
+            self.begin_wanted(own.task);
+            wake_next()
+        }
+    }
+
     /// Polls a task until it waits or ends.
     fn run_task(&self, id: Id) {
         let mut state = self.state();
@@ -194,6 +223,8 @@ impl Execution {
         let has_begun = replace(&mut task.has_begun, true);
         let mut outcome = task.cancellation.clone().filter(|_| !has_begun).map(Err);
         let outer = (state.current.replace(id), take(&mut state.due), state.granted);
+        let polls = Polls::new(state.counter);
+        let outer_polls = replace(&mut state.polls, polls);
         drop(state);
 
         let waker = Waker::from(own.clone());
@@ -204,19 +235,18 @@ impl Execution {
                 Ok(Poll::Pending) if id == MAIN && self.state().next.is_some() => {
                     outcome = Some(Ok(Json::default()))
                 }
-                Ok(Poll::Pending) => {
-                    let Some((_, due)) = self.state().due.pop_first() else { break };
-                    // The wake is only for combinators. This loop polls the task, so it must not enter the queue.
-                    let was_queued = own.is_queued.swap(true, Relaxed);
-                    self.state().grant(due);
-                    own.is_queued.store(was_queued, Relaxed);
-                }
+                Ok(Poll::Pending) if self.prepare_next_poll(&own) => {}
+                Ok(Poll::Pending) => break,
             }
         }
         let code = Some(code).filter(|_| outcome.is_none());
+        self.state().polls.end();
+        self.begin_wanted(id); // A future can outlive its task.
 
         let mut state = self.state();
         (state.current, state.due, state.granted) = outer;
+        state.polls = outer_polls;
+        state.task(id).branches.is_woken &= self.woken.borrow().contains(&id);
         let (task, has_ended) = (state.task(id), outcome.is_some());
         (task.code, task.outcome) = (code, outcome);
         if has_ended && id != MAIN && state.may_end(id) {
@@ -240,6 +270,7 @@ impl State {
 
     pub fn add_promise(&mut self, kind: &'static str, owner: Option<Id>, site: Site) -> Id {
         self.counter += 1;
+        self.note_call();
         let promise = Promise {
             site,
             kind,
@@ -249,6 +280,7 @@ impl State {
             outcome: None,
             waker: None,
             cancelled_at: None,
+            passed_over_at: 0,
             is_abandoned: false,
             is_detached: false,
             signal: None,
@@ -287,11 +319,6 @@ impl State {
         }
     }
 
-    /// Reports whether an outcome can be ready without a grant, because no other could be ready too.
-    pub fn is_oldest(&self, order: u64) -> bool {
-        self.untaken.first() == Some(&order) && self.granted.is_none_or(|id| !self.promises.contains_key(&id))
-    }
-
     fn grant(&mut self, id: Id) {
         self.granted = None;
         if let Some(waker) = self.promises.get(&id).and_then(|promise| promise.waker.as_ref()) {
@@ -304,7 +331,7 @@ impl State {
         self.set_owner(id, None);
         self.conditions.remove(&id);
         self.counter += 1;
-        self.untaken.insert(self.counter);
+        self.untaken.insert((Reverse(self.promises[&id].passed_over_at), self.counter));
         let (order, promise) = (self.counter, self.promise(id));
         promise.outcome = Some((order, outcome));
         if promise.is_detached {
@@ -316,7 +343,7 @@ impl State {
 
     pub fn remove(&mut self, id: Id) -> Option<Promise> {
         let promise = self.promises.remove(&id)?;
-        self.untaken.remove(&promise.outcome.as_ref()?.0);
+        self.untaken.remove(&promise.rank()?);
         Some(promise)
     }
 
@@ -398,10 +425,6 @@ impl State {
         self.settle(id, outcome);
     }
 
-    pub fn has_returned(&self) -> bool {
-        self.current != Some(MAIN) && self.tasks[&MAIN].code.is_none()
-    }
-
     /// Gives the command of an operation, and returns the host's ID for it.
     pub fn begin(&mut self, id: Id, command: Fields) -> u64 {
         self.last_operation += 1;
@@ -409,7 +432,6 @@ impl State {
         let promise = self.promise(id);
         (promise.operation, promise.command) = (operation, Some(place));
         let site = promise.site;
-        self.warn_of_branches(id);
         self.operations.insert(operation, id);
         self.give(command.id(operation), site);
         operation

@@ -1,6 +1,8 @@
 //! Cancellation, cleanup and shields.
 
 use crate::support::*;
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt, stream};
 
 cases!(
     an_error_in_a_map_waits_for_cleanup_and_begins_no_item,
@@ -20,7 +22,8 @@ cases!(
     a_task_that_waits_for_the_lock_of_another_can_still_clean_up,
     only_the_close_policy_applies_to_an_abandoned_child,
     an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run,
-    a_step_whose_branch_has_missed_the_cancellation_is_logged,
+    a_branch_that_has_missed_the_cancellation_holds_the_run,
+    branches_that_know_of_the_cancellation_can_clean_up,
     a_loser_that_has_only_waited_ends_at_once,
     a_cancelled_workflow_gets_its_lock_after_the_steps_of_a_handler
 );
@@ -88,7 +91,7 @@ async fn a_task_keeps_a_result_that_precedes_its_cancellation(engine: &TestEngin
     let script = script!(|ctx| {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         let task = ctx.spawn(async move {
-            let charge = ctx.step("charge", echo, &5);
+            let charge = ctx.step("charge", echo, &5).start();
             receiver.await?;
             Ok((charge.await?, mark(ctx, "next").await.is_ok(), mark(ctx, "undo").await.is_ok()))
         });
@@ -153,7 +156,7 @@ async fn a_dropped_shield_ends_and_a_cancellation_meanwhile_ends_the_chain(
 ) -> Result<()> {
     let script = script!(|ctx, round| {
         if round == 0 {
-            drop(ctx.shield(move || tidy(ctx)));
+            drop(ctx.shield(move || tidy(ctx)).start());
             ctx.continue_as_new(SCRIPT, &1).await?;
         }
     });
@@ -214,8 +217,8 @@ async fn a_task_that_waits_for_the_lock_of_another_can_still_clean_up(engine: &T
 async fn only_the_close_policy_applies_to_an_abandoned_child(engine: &TestEngine) -> Result<()> {
     deploy("orphan", script!(|ctx| hours(ctx, 5).await?));
     let script = script!(|ctx| {
-        let [_held, dropped] =
-            ["orphan", "orphan+2"].map(|id| ctx.child(SCRIPT, id, &0).close_policy(ClosePolicy::Abandon));
+        let [_held, dropped] = ["orphan", "orphan+2"]
+            .map(|id| ctx.child(SCRIPT, id, &0).close_policy(ClosePolicy::Abandon).start());
         drop(dropped);
         hours(ctx, 1).await?
     });
@@ -240,24 +243,68 @@ async fn an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run(
     Ok(())
 }
 
-async fn a_step_whose_branch_has_missed_the_cancellation_is_logged(engine: &TestEngine) -> Result<()> {
-    let joined =
-        script!(|ctx| join!(ctx.shield(move || hours(ctx, 1)).then(|_| mark(ctx, "ship")), hours(ctx, 2)).1?);
-    let raced = script!(
-        |ctx| select! { a = hours(ctx, 1) => a, b = hours(ctx, 2) => b }.and(mark(ctx, "undo").await)?
-    );
-    for (script, warnings) in [(joined as Script, 1), (raced, 0)] {
+async fn a_branch_that_has_missed_the_cancellation_holds_the_run(engine: &TestEngine) -> Result<()> {
+    async fn item(ctx: Ctx, index: u32) -> Result<()> {
+        if index == 0 { hours(ctx, 2).await } else { mark(ctx, "ship").await }
+    }
+    let scripts: [Script; 3] = [
+        script!(|ctx| join!(ctx.shield(move || hours(ctx, 1)).then(|_| item(ctx, 1)), item(ctx, 0)).1?),
+        script!(|ctx| stream::iter([0, 0, 1])
+            .map(|index| item(ctx, index))
+            .buffer_unordered(2)
+            .count()
+            .await),
+        script!(|ctx| {
+            let mutex = tokio::sync::Mutex::new(());
+            let locked = async |index| (mutex.lock().await, item(ctx, index).await).1;
+            join!(locked(0), locked(1)).0?
+        }),
+    ];
+    for script in scripts {
         let run = start(engine, script).await?;
         run.cancel("").await?;
-        assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
-        assert_eq!(logged(&run, "may have missed"), warnings);
+        engine.skip(HOUR * 3 / 2).await;
+        assert_has(held_text(&run).await, &["may have missed", "cancellation.rs:"]);
+        run.terminate("").await?;
+    }
+    assert_eq!(engine.calls::<()>("ship").await.len(), 0);
+    Ok(())
+}
+
+async fn branches_that_know_of_the_cancellation_can_clean_up(engine: &TestEngine) -> Result<()> {
+    let shielded = |ctx: Ctx| ctx.shield(move || hours(ctx, 1));
+    let scripts: [Script; 7] = [
+        script!(
+            |ctx| select! { a = hours(ctx, 1) => a, b = hours(ctx, 2) => b }.and(mark(ctx, "undo").await)?
+        ),
+        script!(|ctx| join!(hours(ctx, 1), hours(ctx, 2)).0.and(mark(ctx, "undo").await)?),
+        script!(|ctx| try_join_all((1..33).map(|count| hours(ctx, count)))
+            .await
+            .and(mark(ctx, "undo").await)?),
+        script!(|ctx| shielded(ctx).await.and(mark(ctx, "ship").await).and(mark(ctx, "undo").await)?),
+        script!(|ctx| join!(shielded(ctx), hours(ctx, 2))
+            .1
+            .and(ctx.shield(move || mark(ctx, "undo")).await)?),
+        script!(|ctx| {
+            let branch =
+                async { shielded(ctx).await.and(ctx.take_cancellation()).and(mark(ctx, "undo").await) };
+            join!(branch, hours(ctx, 2)).0?
+        }),
+        script!(|ctx| {
+            let undo = mark(ctx, "undo");
+            let member = async { hours(ctx, 1).await.and(undo.await) };
+            stream::iter([member]).buffer_unordered(2).next().await.transpose()?
+        }),
+    ];
+    for script in scripts {
+        assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: undo");
     }
     Ok(())
 }
 
 async fn a_loser_that_has_only_waited_ends_at_once(engine: &TestEngine) -> Result<()> {
     let script = script!(|ctx| {
-        let unrelated = ctx.shield(move || hours(ctx, 9));
+        let unrelated = ctx.shield(move || hours(ctx, 9)).start();
         ctx.race([ctx.spawn(pending()), ctx.spawn(hours(ctx, 1))]).await?;
         unrelated.is_finished()
     });

@@ -168,11 +168,9 @@ fn a_stopped_attempt_never_begins_and_a_thread_keeps_its_permit() -> Result<()> 
     runtime.block_on(async {
         let engine = Engine::open(config()).await?;
         let script = script!(|ctx| {
-            let blocker = ctx.step(
-                "blocks the runtime",
-                |step, ()| echo(step, ()).inspect(|_| HAS_GIVEN_UP.wait()),
-                &(),
-            );
+            let blocker = ctx
+                .step("blocks the runtime", |step, ()| echo(step, ()).inspect(|_| HAS_GIVEN_UP.wait()), &())
+                .start();
             ctx.step("late", count, &()).timeout(Duration::from_millis(50)).await.unwrap_err();
             ctx.sleep("", Duration::from_millis(1)).await?; // The stop has arrived before this result.
             HAS_GIVEN_UP.call_once(|| {});
@@ -187,10 +185,10 @@ fn a_stopped_attempt_never_begins_and_a_thread_keeps_its_permit() -> Result<()> 
                 .await
             };
             let limit = || Limit::new("one", 1);
-            let thread = ctx.step("thread", thread, &()).limit(limit());
+            let thread = ctx.step("thread", thread, &()).limit(limit()).start();
             ctx.step("begun", |_, ()| BEGUN.notified().map(Ok), &()).await?;
             thread.cancel();
-            let next = ctx.step("next", count, &()).limit(limit());
+            let next = ctx.step("next", count, &()).limit(limit()).start();
             fail_with(ctx, || Err("a plain error".into())).await.unwrap_err();
             let has_waited = !next.is_finished();
             MAY_END.call_once(|| {});

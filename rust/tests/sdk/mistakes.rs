@@ -17,6 +17,7 @@ async fn a_mistake_holds_its_run_with_its_line() -> Result<()> {
         ("of a client", script!(|ctx| CLIENT.get().unwrap().count(&ctx.info().id).await?)),
         ("NaN", script!(|ctx| ctx.write(Stream::new("a"), &f64::NAN))),
         ("without tasks", script!(|ctx| ctx.race::<()>([]).await?)),
+        ("has not begun", script!(|ctx| ctx.wait_for(POKE).is_finished())),
         ("limit 0", script!(|ctx| ctx.map([1], 0, async |item| Ok(item)).await?)),
         ("without awaiting", script!(|ctx| drop(ctx.continue_as_new(SCRIPT, &1)))),
         ("in a task", script!(|ctx| ctx.spawn(ctx.continue_as_new(SCRIPT, &1)).await?)),
@@ -27,7 +28,7 @@ async fn a_mistake_holds_its_run_with_its_line() -> Result<()> {
             "data of the error",
             script!(|ctx| fail_with(ctx, sold_out).await.unwrap_err().data::<u8>("SoldOut").ok()),
         ),
-        ("earlier await", script!(|ctx| (mark(ctx, "a"), mark(ctx, "b").await).0.attempts(2).await?)),
+        ("earlier await", script!(|ctx| (mark(ctx, "a").start(), mark(ctx, "b").await).0.attempts(2).await?)),
         (
             "already returned",
             script!(|ctx| {

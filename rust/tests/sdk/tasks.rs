@@ -5,6 +5,9 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 cases!(
+    a_future_that_is_never_polled_has_no_effect,
+    operations_begin_in_the_same_order_in_every_replay,
+    a_ready_channel_starves_no_branch,
     a_map_keeps_its_limit_and_the_order_of_its_items,
     select_takes_the_earliest_outcome_in_every_replay,
     combinators_with_their_own_wakers_work,
@@ -89,7 +92,7 @@ async fn a_condition_and_a_mutex_each_admit_one_branch(engine: &TestEngine) -> R
 
 async fn what_the_code_forgets_is_logged(engine: &TestEngine) -> Result<()> {
     let script = script!(|ctx| {
-        drop(mark(ctx, "dropped"));
+        drop(mark(ctx, "dropped").start());
         mark(ctx, "detached").detach();
         fail_with(ctx, sold_out).detach();
         ctx.spawn(hours(ctx, 9)).detach();
@@ -162,10 +165,12 @@ async fn dropping_a_task_spares_the_children_that_a_drop_spares(engine: &TestEng
 async fn a_watch_wakes_tasks_in_their_order(engine: &TestEngine) -> Result<()> {
     let script = script!(|ctx| {
         let ((sender, receiver), count) = (tokio::sync::watch::channel(()), Cell::new(0));
-        let places = ctx.map(vec![receiver; 6], 6, async move |mut receiver| {
-            receiver.changed().await?;
-            Ok(count.replace(count.get() + 1))
-        });
+        let places = ctx
+            .map(vec![receiver; 6], 6, async move |mut receiver| {
+                receiver.changed().await?;
+                Ok(count.replace(count.get() + 1))
+            })
+            .start();
         hours(ctx, 1).await?;
         sender.send(())?;
         places.await?
@@ -205,5 +210,73 @@ async fn a_lost_result_and_a_loop_over_a_closure_are_logged(engine: &TestEngine)
     let run = start(engine, script).await?;
     run.result().await?;
     assert_eq!([logged(&run, "loses its result"), logged(&run, "captured variables")], [2, 1]);
+    Ok(())
+}
+
+async fn a_future_that_is_never_polled_has_no_effect(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        select! {
+            _ = mark(ctx, "step"), if false => 0,
+            _ = ctx.shield(move || mark(ctx, "shield")), if false => 0,
+            _ = ctx.map(["map"], 1, move |name| mark(ctx, name)), if false => 0,
+            _ = ctx.child(SCRIPT, "never", &0).close_policy(ClosePolicy::Abandon), if false => 0,
+            _ = ctx.cancel_run("never", ""), if false => 0,
+            _ = ctx.wait_for(POKE), if false => 0,
+            got = ctx.wait_for(POKE) => got?,
+        }
+    });
+    let run = start(engine, script).await?;
+    run.signal(POKE, &7).await?;
+    assert_eq!(run.result().await?, 7);
+    assert_eq!(Vec::from_iter(run.journal().await?.into_iter().map(|one| one.name)), ["poke"]);
+    assert_eq!(logged(&run, ""), 0);
+    Ok(())
+}
+
+async fn operations_begin_in_the_same_order_in_every_replay(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let [mut a, mut b, mut d, e, f] = ["a", "b", "d", "e", "f"].map(|name| mark(ctx, name));
+        let [first, second, third] = [1; 3].map(|count| hours(ctx, count));
+        select! { _ = &mut b => a.await?, _ = &mut a => b.await? }
+        hours(ctx, 2).await?;
+        // Chance decides whether this polls the steps before it finds the finished timer.
+        select! { _ = &mut d => {}, _ = mark(ctx, "loser") => {}, _ = first => {} }
+        mark(ctx, "c").await.and(d.await)?;
+        join!(e, second).0?;
+        stream::iter([f.boxed_local(), third.boxed_local()]).buffer_unordered(2).count().await
+    });
+    let run = start(engine, script).await?;
+    assert_eq!(run.result().await?, 2);
+    assert_eq!(marks(&run).await, "a b c d e f");
+    Ok(())
+}
+
+async fn a_ready_channel_starves_no_branch(engine: &TestEngine) -> Result<()> {
+    /// Counts the jobs of two hours before an abort, while the run has an older outcome that it never takes.
+    macro_rules! jobs {
+        (|$ctx:ident| $setup:stmt, $abort:expr, $work:expr) => {
+            script!(|$ctx| {
+                let (_audit, mut done) = (mark($ctx, "audit").start(), 0);
+                $setup
+                while done < 5 && select! { biased; _ = $abort => false, _ = $work => true } {
+                    hours($ctx, 2).await?;
+                    done += 1;
+                }
+                done
+            })
+        };
+    }
+    let cases: [(Script, u32); 4] = [
+        (jobs!(|ctx| let mut abort = ctx.wait_for(POKE), &mut abort, async {}), 1),
+        (jobs!(|ctx| {}, ctx.wait_for(POKE), async {}), 1),
+        (jobs!(|ctx| {}, ctx.wait_for(POKE), ctx.condition(|| true)), 1),
+        (jobs!(|ctx| let mut deadline = hours(ctx, 1), &mut deadline, async {}), 2),
+    ];
+    for (script, done) in cases {
+        let run = start(engine, script).await?;
+        engine.skip(HOUR).await;
+        run.signal(POKE, &1).await?;
+        assert_eq!(run.result().await?, done);
+    }
     Ok(())
 }
