@@ -17,7 +17,7 @@ impl Payments {
 }
 
 /// The amount to charge for an order.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Payment {
     pub order: String,
     pub cents: u64,

@@ -8,7 +8,7 @@ use serde_json::{Error, Result};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 pub(super) fn fingerprint<T: Serialize>(value: &T) -> Result<u64> {
-    // serde does not name an untagged variant. A nested value is not `Sized`, and so has no discriminant here.
+    // serde does not name an untagged variant. The module `variants` checks the nested ones.
     Ok(hash((std::mem::discriminant(value), value.serialize(Printer)?)))
 }
 

@@ -3,6 +3,7 @@
 mod fingerprint;
 mod portable;
 mod sorted;
+mod variants;
 
 pub use portable::{Bytes, IsoDuration, Timestamp};
 
@@ -15,16 +16,19 @@ use serde_json::Value;
 use sorted::Sorted;
 use std::any::{TypeId, type_name};
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::mem::discriminant;
 
 const DEPTH_MAX: usize = 60;
 /// An object with more new keys is a map whose keys have another spelling, and no struct.
 const GAINED_MAX: usize = 100;
 
-/// A type that the engine can store as JSON. Derive `Serialize` and `Deserialize` to get it.
-pub trait Payload: Serialize + DeserializeOwned + 'static {}
+/// A type that the engine can store as JSON. Derive `Debug`, `Serialize` and `Deserialize` to get it.
+///
+/// The SDK uses `Debug` to check that each enum comes back as the same variant. It does not log the value.
+pub trait Payload: Serialize + DeserializeOwned + Debug + 'static {}
 
-impl<T: Serialize + DeserializeOwned + 'static> Payload for T {}
+impl<T: Serialize + DeserializeOwned + Debug + 'static> Payload for T {}
 
 /// A function that fails unless a value has some type.
 pub(crate) type Check = fn(&Json) -> Result<(), Failure>;
@@ -48,7 +52,11 @@ pub(crate) fn check_of<T: Payload>() -> Option<Check> {
 
 pub(crate) fn encode<T: Payload>(value: &T) -> Result<Json, Failure> {
     let written = fingerprint(value).and_then(|print| Ok((serde_json::to_string(&Sorted(value))?, print)));
-    verify_written(written, reread::<T>).map_err(|why| {
+    let reread = |text: &str| {
+        let copy: T = serde_json::from_str(text)?;
+        Ok((fingerprint(&copy)?, variants::differ(value, &copy)))
+    };
+    verify_written(written, &reread).map_err(|why| {
         Failure::new(kind::ENCODE, format!("cannot store this {}: {why}", type_name::<T>())).non_retryable()
     })
 }
@@ -67,14 +75,25 @@ pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
     Err(Failure::new(kind::PAYLOAD_TOO_LARGE, text).non_retryable())
 }
 
-fn verify_written(written: serde_json::Result<(String, u64)>, reread: Reread) -> Result<Json, String> {
+/// `reread` returns the fingerprint of a text's value, and whether a variant has changed.
+fn verify_written(
+    written: serde_json::Result<(String, u64)>,
+    reread: &dyn Fn(&str) -> serde_json::Result<(u64, bool)>,
+) -> Result<Json, String> {
     let (text, original) = written.map_err(|error| error.to_string())?;
     if is_too_deep(&text) {
         return Err(format!("it has more than {DEPTH_MAX} levels"));
     }
-    if reread(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))? != original {
+    let (print, has_other_variant) =
+        reread(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
+    if print != original {
         return Err("it would come back as another value, because JSON cannot tell `Some` of a null from \
                     `None`, nor similar variants of an untagged enum from each other"
+            .into());
+    }
+    if has_other_variant {
+        return Err("an enum in it would come back as another variant; remove #[serde(untagged)] from that \
+                    enum, or #[serde(skip)] from its field"
             .into());
     }
     // A `RawValue` may have half a surrogate pair or a line break, and either would end the host.

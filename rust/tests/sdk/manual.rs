@@ -4,7 +4,7 @@ use fusee::{Config, Ctx, Engine, Result, Step, Workflow};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct Order {
     item: String,
     cents: i64,

@@ -18,13 +18,13 @@ fn read<T: Payload>(json: Value) -> Result<T, Failure> {
 
 #[test]
 fn a_value_that_would_change_is_refused() {
-    #[derive(Serialize, Deserialize)]
+    #[derive(Debug, Serialize, Deserialize)]
     #[serde(untagged)]
     enum Amount {
         Cents(u64),
         Euros(u64),
     }
-    #[derive(Serialize, Deserialize)]
+    #[derive(Debug, Serialize, Deserialize)]
     struct OneWay(#[serde(deserialize_with = "hundredfold")] u64);
     fn hundredfold<'de, D: serde::Deserializer<'de>>(given: D) -> Result<u64, D::Error> {
         Ok(u64::deserialize(given)? * 100)
@@ -39,6 +39,36 @@ fn a_value_that_would_change_is_refused() {
     assert_has(refusal((0..61).fold(json!(0), |inner, _| json!([inner]))), &["60 levels"]);
     assert_has(refusal(RawValue::from_string(r#""\ud800""#.into()).unwrap()), &["escape"]);
     assert_eq!(refusal((Amount::Cents(5), (0..50).collect::<HashSet<_>>(), "\"[".repeat(200), 0.1_f32)), "");
+}
+
+#[test]
+fn a_nested_variant_that_would_change_is_refused() {
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Entry {
+        Charge { cents: u64 },
+        Refund { cents: u64 },
+        Email(String),
+        Phone(String),
+        Yes,
+        No,
+    }
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Book {
+        entries: HashMap<String, Entry>,
+        #[serde(skip)]
+        _cache: Option<Entry>,
+    }
+    use Entry::*;
+
+    let book = |last| {
+        let entries = [Charge { cents: 1 }, Email("\"Phone".into()), Yes, last];
+        ('"', Book { entries: entries.map(|entry| (new_id(), entry)).into(), _cache: Some(No) })
+    };
+    for changed in [Refund { cents: 5 }, Phone("1".into()), No] {
+        assert_has(refusal(book(changed)), &["Book", "another variant"]);
+    }
+    assert_eq!(refusal(book(Yes)), "");
 }
 
 #[test]
