@@ -1,6 +1,6 @@
 //! The thread that reads the host's messages, and takes the turns.
 
-use super::host::{BUFFER_BYTES, OUTPUT};
+use super::host::{BUFFER_BYTES, Output};
 use super::{Notice, Phase, Session, stopped};
 use crate::diagnostics::{catch, lock};
 use crate::fields::{Fields, Json};
@@ -8,7 +8,6 @@ use crate::incoming::{Event, HostMessage};
 use crate::step::Attempt;
 use crate::workflow::Execution;
 use crate::{Failure, kind, outgoing};
-use mio::unix::pipe::Receiver;
 use mio::{Events, Poll};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind};
@@ -34,7 +33,7 @@ pub(super) struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    pub fn run(session: &'a Arc<Session>, poll: Poll, output: Receiver) {
+    pub fn run(session: &'a Arc<Session>, poll: Poll, output: Output) {
         let mut driver =
             Self { session, runs: BTreeMap::new(), timers: BTreeMap::new(), idle: None, end: None };
         let read = catch(|| {
@@ -57,18 +56,20 @@ impl<'a> Driver<'a> {
     }
 
     /// Handles messages, notices and timers until the host's output ends.
-    fn read(&mut self, mut poll: Poll, output: Receiver) -> io::Result<()> {
+    fn read(&mut self, mut poll: Poll, output: Output) -> io::Result<()> {
         let (mut events, mut line) = (Events::with_capacity(4), Vec::new());
-        let (mut output, mut has_output) = (BufReader::with_capacity(BUFFER_BYTES, output), true);
+        let mut output = BufReader::with_capacity(BUFFER_BYTES, output);
         while !self.session.is_stopped() {
             self.take_notices();
             if output.buffer().is_empty() {
                 let timeout = self.fire_timers();
                 self.session.host.flush();
-                if !has_output {
+                if output.get_ref().is_drained {
+                    let timeout =
+                        if self.session.may_driver_sleep() { timeout } else { Some(Duration::ZERO) };
                     match poll.poll(&mut events, timeout) {
                         Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),
-                        _ => has_output = events.iter().any(|event| event.token() == OUTPUT),
+                        _ => output.get_mut().note(&events),
                     }
                     continue;
                 }
@@ -76,7 +77,7 @@ impl<'a> Driver<'a> {
             match output.read_until(b'\n', &mut line) {
                 Ok(_) if line.ends_with(b"\n") => self.receive(serde_json::from_slice(&take(&mut line))?),
                 Ok(_) => break,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => has_output = false,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
         }
@@ -173,7 +174,7 @@ impl<'a> Driver<'a> {
     }
 
     fn take_notices(&mut self) {
-        let notices = take(&mut *lock(&self.session.notices));
+        let notices = take(&mut *lock(&self.session.notices)).list;
         for notice in notices {
             match notice {
                 Notice::EarlyTurn(attempt, value, now) => self.take_early(&attempt, value, now),

@@ -4,9 +4,9 @@ use crate::diagnostics::lock;
 use crate::fields::Fields;
 use crate::{Failure, kind};
 use mio::unix::pipe::{Receiver, Sender};
-use mio::{Interest, Poll, Token, Waker};
+use mio::{Events, Interest, Poll, Token, Waker};
 use std::ffi::OsString;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
@@ -16,7 +16,7 @@ use std::{env, thread};
 const LINE_BYTES_MAX: usize = (64 << 20) - 1;
 pub(super) const BUFFER_BYTES: usize = 64 << 10;
 /// The event of the host's output. Any other event only wakes the driver.
-pub(super) const OUTPUT: Token = Token(0);
+const OUTPUT: Token = Token(0);
 
 pub(crate) struct Host {
     pub pid: u32,
@@ -30,6 +30,34 @@ struct Outbox {
     /// Each sender answers the host, waits for its answer or has a rate limit, which bounds this.
     lines: Vec<u8>,
     written: usize,
+}
+
+/// The pipe from the host. A short read shows that it is empty, which saves a second read that would fail.
+pub(super) struct Output {
+    pipe: Receiver,
+    pub is_drained: bool,
+    /// No further event will come, so the driver must read until the end.
+    is_closed: bool,
+}
+
+impl Output {
+    pub fn note(&mut self, events: &Events) {
+        for event in events.iter().filter(|event| event.token() == OUTPUT) {
+            self.is_drained = false;
+            self.is_closed |= event.is_read_closed();
+        }
+    }
+}
+
+impl Read for Output {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = if self.is_drained { Err(ErrorKind::WouldBlock.into()) } else { self.pipe.read(buffer) };
+        self.is_drained = match &count {
+            Ok(count) => *count < buffer.len() && !self.is_closed,
+            Err(error) => error.kind() == ErrorKind::WouldBlock,
+        };
+        count
+    }
 }
 
 /// Returns the first of: `FUSEE_COMMAND`, the bundle beside the program, and the `PATH`.
@@ -47,7 +75,7 @@ fn default_program() -> OsString {
 }
 
 impl Host {
-    pub(super) fn start(command: Option<Command>) -> Result<(Self, Poll, Receiver), Failure> {
+    pub(super) fn start(command: Option<Command>) -> Result<(Self, Poll, Output), Failure> {
         let mut command = command.unwrap_or_else(|| Command::new(default_program()));
         Self::spawn(&mut command).map_err(|error| {
             let text = format!(
@@ -61,7 +89,7 @@ impl Host {
         })
     }
 
-    fn spawn(command: &mut Command) -> io::Result<(Self, Poll, Receiver)> {
+    fn spawn(command: &mut Command) -> io::Result<(Self, Poll, Output)> {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), Token(1))?;
         let mut process = command.arg("host").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -72,6 +100,7 @@ impl Host {
         poll.registry().register(&mut input, Token(2), Interest::WRITABLE)?;
         poll.registry().register(&mut output, OUTPUT, Interest::READABLE)?;
         let outbox = Mutex::new(Outbox { pipe: Some(input), lines: Vec::new(), written: 0 });
+        let output = Output { pipe: output, is_drained: false, is_closed: false };
         Ok((Self { pid: process.id(), process: Mutex::new(process), outbox, waker }, poll, output))
     }
 

@@ -83,12 +83,19 @@ pub(crate) struct Session {
     pub attempts: Mutex<BTreeMap<u64, Arc<Attempt>>>,
     pub replayed: OnceLock<HostMessage>,
     began: Instant,
-    /// The host bounds the number of attempts and of loaded runs, and so the number of notices.
-    notices: Mutex<Vec<Notice>>,
+    notices: Mutex<Notices>,
     calls: Mutex<Calls>,
     phase: watch::Sender<Phase>,
     /// Whether the host has closed or died.
     end: OnceLock<Result<(), Failure>>,
+}
+
+#[derive(Default)]
+struct Notices {
+    /// The host bounds the number of attempts and of loaded runs, and so the number of notices.
+    list: Vec<Notice>,
+    /// The next notice must wake the driver. A driver that is awake finds it without a system call.
+    is_driver_asleep: bool,
 }
 
 #[derive(Default)]
@@ -166,7 +173,7 @@ impl Session {
         self.host.kill();
         self.host.wake_driver();
         lock(&self.calls).open.clear();
-        lock(&self.notices).clear();
+        lock(&self.notices).list.clear();
         lock(&self.attempts).values().for_each(|attempt| attempt.abandon());
     }
 
@@ -191,12 +198,19 @@ impl Session {
     pub fn notify(&self, notice: Notice) {
         let mut notices = lock(&self.notices);
         if !self.is_stopped() {
-            notices.push(notice);
+            notices.list.push(notice);
         }
-        if notices.len() == 1 {
+        if std::mem::take(&mut notices.is_driver_asleep) {
             drop(notices);
             self.host.wake_driver();
         }
+    }
+
+    /// Reports whether there is no notice, and then has the next one wake the driver.
+    fn may_driver_sleep(&self) -> bool {
+        let mut notices = lock(&self.notices);
+        notices.is_driver_asleep = notices.list.is_empty();
+        notices.is_driver_asleep
     }
 
     /// Waits for a time, or until the session has stopped.
