@@ -29,7 +29,7 @@
 //! | feature | what it adds |
 //! |---|---|
 //! | `http` | `Client::connect`, a client of the HTTP API that needs no host |
-//! | `rustls`, `native-tls` | the same with TLS |
+//! | `native-tls` | the same with TLS; for another TLS library, turn on its feature in reqwest 0.13 |
 //! | `opentelemetry` | the caller's trace in each step, through the global propagator |
 
 #![forbid(unsafe_code)]

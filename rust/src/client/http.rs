@@ -68,13 +68,10 @@ impl Client {
     /// If it gives up on a call that may have arrived, the error is a [`kind::OUTCOME_UNKNOWN`].
     pub fn connect(config: HttpConfig) -> Result<Self, Failure> {
         let HttpConfig { urls, token, retry_for, builder } = config;
-        let has_tls = cfg!(any(feature = "rustls", feature = "native-tls"));
-        let is_usable = |url: Url| {
-            (url.scheme() == "http" || url.scheme() == "https" && has_tls)
-                && url.query().or(url.fragment()).is_none()
-        };
+        let is_usable =
+            |url: Url| matches!(url.scheme(), "http" | "https") && url.query().or(url.fragment()).is_none();
         if urls.is_empty() || !urls.iter().all(|text| Url::parse(text).is_ok_and(is_usable)) {
-            let text = "the client needs addresses such as http://127.0.0.1:7118, and for https the feature `rustls` or `native-tls`";
+            let text = "the client needs addresses such as http://127.0.0.1:7118";
             return Err(Failure::new(kind::CONFIG, text));
         }
         if !token.as_deref().is_none_or(is_header_value) {
@@ -123,7 +120,13 @@ impl From<reqwest::Error> for Miss {
             _ if error.is_connect() => Self::Refused,
             _ => Self::Lost,
         };
-        miss(failure_of(kind::ENGINE, error))
+        let failure = failure_of(kind::ENGINE, error);
+        // Only this error shows that reqwest was built without TLS.
+        if failure.to_string().contains("scheme is not http") {
+            let text = "https needs the feature `native-tls` of fusee, or a TLS feature of reqwest 0.13";
+            return Self::Final(Failure::new(kind::CONFIG, text));
+        }
+        miss(failure)
     }
 }
 

@@ -78,7 +78,15 @@ async fn the_answer_of_another_server_is_an_error() -> Result<()> {
     Ok(())
 }
 
-#[cfg(any(feature = "native-tls", feature = "rustls"))]
+#[cfg(not(feature = "native-tls"))]
+#[tokio::test]
+async fn https_without_tls_names_the_feature() -> Result<()> {
+    let client = connect(HttpConfig::new([format!("https://{}", free_address())]))?;
+    assert_has(client.count("").await.unwrap_err(), &["native-tls"]);
+    Ok(())
+}
+
+#[cfg(feature = "native-tls")]
 #[tokio::test]
 async fn the_client_checks_the_certificate_and_sends_its_token() -> Result<()> {
     let (dir, address, token) = (TempDir::new(), free_address(), "0123456789abcdef".repeat(2));
