@@ -1,6 +1,7 @@
 //! The module `testing` finds what it promises to find.
 
 use crate::support::*;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::HashSet;
 use std::panic::AssertUnwindSafe;
 
@@ -13,7 +14,15 @@ async fn it_finds_mistakes() {
     let test = testing::run(config(), async |engine| {
         engine.stub("mistyped", echo::<bool>);
         engine.stub("asserting", async |_, ()| Ok(sold_out::<u8>().unwrap()));
-        let scripts: [Script; 4] = [
+        let scripts: [Script; 5] = [
+            script!(|ctx| {
+                let gate = &tokio::sync::watch::Sender::new(());
+                let members = FuturesUnordered::from_iter((0..8).map(async |to| {
+                    gate.subscribe().changed().await?;
+                    ctx.step("watched", echo, &to).await
+                }));
+                join!(members.count(), hours(ctx, 1).map(|_| gate.send_replace(()))).0
+            }),
             script!(|ctx| ctx
                 .map((0..16).collect::<HashSet<_>>(), 1, move |to| ctx.step("pay", echo, &to))
                 .await?
@@ -31,7 +40,7 @@ async fn it_finds_mistakes() {
     let text = panic_of(test).await;
     assert_has(
         text.split("\n\n").next().unwrap(),
-        &["pay", "stamp", "far", "mistyped", "asserting", "is held"],
+        &["watched", "pay", "stamp", "far", "mistyped", "asserting", "is held"],
     );
 }
 
