@@ -413,7 +413,6 @@ RUST_HOST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee"
 IN_RUST := cd rust && MAKEFLAGS= $(RUST_HOST)
 RUST_CHECK := $(RUST_HOST) $(BIN)/python -m conformance check
 RUST_INTERPRETER := rust/target/debug/examples/conformance
-# The feature rustls differs from native-tls only within reqwest, and compiles minutes of C.
 RUST_FEATURES := --features native-tls,opentelemetry
 
 test-rust: $(DEV) ## lint and test the Rust SDK against the real host, with the conformance scenarios; needs Rust 1.95
