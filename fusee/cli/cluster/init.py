@@ -19,7 +19,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.base.format_levels import INITIAL_LEVEL
-from fusee.cli.cluster.starting import wait_until_listening
+from fusee.cli.cluster.startup import wait_until_listening
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json

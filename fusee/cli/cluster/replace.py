@@ -20,7 +20,7 @@ from fusee.cli.cluster.learners import (
     wait_for_primary,
     wait_until_members,
 )
-from fusee.cli.cluster.starting import wait_until_listening
+from fusee.cli.cluster.startup import wait_until_listening
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
