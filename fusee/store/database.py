@@ -20,7 +20,7 @@ from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause,
 from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, Expired, forget
 from fusee.log.batch import BatchKind
 from fusee.store.compression import ChunkCompressor
-from fusee.store.derived import DERIVED, note_applied
+from fusee.store.derived import DERIVED, NO_OP, note_applied
 from fusee.store.failures import is_flush_failure
 from fusee.store.location import sync_directory_of
 from fusee.store.rows import (
@@ -61,6 +61,8 @@ class Database:
         self.compressor: ChunkCompressor | None = ChunkCompressor()
         self.copied_frames = 0
         """How many frames of the WAL a partial copy has put into the main file without a flush."""
+        self.needs_rebuild = False
+        """Set it, from any thread, to have the next open rebuild the derived tables (RU-4)."""
         self._file_op = file_op
         """The last op that the main file holds without its WAL."""
         self._hot: dict[RunKey, tuple[RunRow, int]] = {}
@@ -79,7 +81,7 @@ class Database:
         execute("BEGIN IMMEDIATE")
         try:
             state = self._take(batches)
-            note_applied(self.connection, state.applied_op)
+            note_applied(self.connection, NO_OP if self.needs_rebuild else state.applied_op)
             if is_savepoint:
                 sync_directory_of(self.connection)
             execute(_WRITE_STATE, (_encode(state), checksum_of(digest_of(state)), self._file_op))

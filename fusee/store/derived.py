@@ -59,6 +59,8 @@ DERIVED = (
 
 REVISION = 2
 """Raise it when the same journals must give other rows in tables whose schema stays the same."""
+NO_OP = -1
+"""No store ends with this batch, so tables that have followed it are rebuilt."""
 _VERSION = crc32(repr((REVISION, [table.schema for table in DERIVED])).encode())
 _CREATE = f"CREATE TABLE derived (version INTEGER NOT NULL, op INTEGER NOT NULL) {STRICT}"
 

@@ -36,7 +36,7 @@ FILL_RUNS = 10_000
 """How many runs `fill` counts at a time."""
 _COMPLETED = int(Status.COMPLETED)
 _MINUTE_US = 60_000_000
-_INTERVALS_KEPT = 2 * max(period.intervals for period in PERIODS.values())
+INTERVALS_KEPT = 2 * max(period.intervals for period in PERIODS.values())
 """Counted back from the newest, which a worker whose clock is ahead may have written."""
 
 _GROUP = "state, workflow, step, error_type"
@@ -67,7 +67,21 @@ def _trigger(name: str, event: str, row: str, condition: str, body: str) -> str:
     return text.format(row=row, sign=1 if row == "new" else -1)
 
 
-NAMES = ("totals", "activity", "state_counts", "problems")
+RARE_STATES = f"""(
+    SELECT one.number AS number, runs.workflow AS workflow, version, state
+    FROM summaries AS one CROSS JOIN runs USING (number) WHERE {_HAS_RARE_STATE.format(row="one")}
+)"""
+PROBLEM_RUNS = f"(SELECT * FROM summaries NOT INDEXED WHERE {_IS_PROBLEM.format(row='summaries')})"
+PROBLEM_COLUMNS = f"{_OF_PROBLEM.format(row='one')}, error_pattern, error_text"
+"""These three select what the triggers count, for `rollup_check`."""
+
+KEYS = {
+    "totals": "workflow, version, status",
+    "activity": "interval_s, interval, workflow, status, bin",
+    "state_counts": "workflow, version, state",
+    "problems": _PROBLEM_KEY,
+}
+NAMES = tuple(KEYS)
 SCHEMA = (
     f"""CREATE TABLE totals (
     workflow TEXT NOT NULL,
@@ -87,7 +101,7 @@ SCHEMA = (
 ) {STRICT_WITHOUT_ROWID}""",
     f"""CREATE TRIGGER drop_old_activity AFTER INSERT ON activity BEGIN
     DELETE FROM activity
-    WHERE interval_s = new.interval_s AND interval < new.interval - {_INTERVALS_KEPT};
+    WHERE interval_s = new.interval_s AND interval < new.interval - {INTERVALS_KEPT};
 END""",
     f"""CREATE TABLE state_counts (
     workflow TEXT NOT NULL,
@@ -155,6 +169,7 @@ class _Run(msgspec.Struct, array_like=True, gc=False):
 _Kind = tuple[str, str, int, bool]
 """What is counted of some runs: their workflow, version and status, and whether their start is."""
 _ByKind = defaultdict[_Kind, list["RunRow | _Run"]]
+_Counts = defaultdict[tuple[Value, ...], int]
 
 _READ_NEXT = (
     f"SELECT json_group_array(json_array({', '.join(_Run.__struct_fields__)}))"
@@ -172,27 +187,33 @@ def write(
         run = change.row
         if not change.start or (run.status and change.journal):
             kinds[run.workflow, run.version, run.status, not change.start].append(run)
-    _count(connection, kinds, 1, pause)
+    _add(connection, _count(kinds, 1), pause)
 
 
 def delete(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> None:
     """Subtract runs that are being deleted."""
-    _count(connection, _by_kind(runs), -1)
+    _add(connection, _count(_by_kind(runs), -1))
 
 
 def fill(connection: sqlite3.Connection, on_damage: Callable[[], object]) -> None:
     """Count all stored runs. In a damaged store, counting ends at the first unreadable row."""
-    after = 0
     try:
-        while runs := decoded(
-            _decode_runs, connection.execute(_READ_NEXT, (after, FILL_RUNS)).fetchone()
-        ):
-            _count(connection, _by_kind(runs), 1)
-            after = max(after + 1, runs[-1].number)
+        for counts in recount(connection, FILL_RUNS):
+            _add(connection, counts)
     except (RunStoreDamaged, sqlite3.Error) as error:
         if not is_damage(error):
             raise
         on_damage()
+
+
+def recount(connection: sqlite3.Connection, at_once: int) -> Iterator[tuple[_Counts, _Counts]]:
+    """Yield what each page of the stored runs adds to `totals` and to `activity`."""
+    after = 0
+    while runs := decoded(
+        _decode_runs, connection.execute(_READ_NEXT, (after, at_once)).fetchone()
+    ):
+        yield _count(_by_kind(runs), 1)
+        after = max(after + 1, runs[-1].number)
 
 
 def _by_kind(runs: Sequence[RunRow | _Run]) -> _ByKind:
@@ -202,12 +223,10 @@ def _by_kind(runs: Sequence[RunRow | _Run]) -> _ByKind:
     return kinds
 
 
-def _count(
-    connection: sqlite3.Connection, kinds: _ByKind, sign: int, pause: Callable[[], None] = no_pause
-) -> None:
-    """Add or subtract the starts and the ends of runs."""
-    totals: defaultdict[tuple[Value, ...], int] = defaultdict(int)
-    activity: defaultdict[tuple[Value, ...], int] = defaultdict(int)
+def _count(kinds: _ByKind, sign: int) -> tuple[_Counts, _Counts]:
+    """Count the starts and the ends of runs, for `totals` and for `activity`."""
+    totals: _Counts = defaultdict(int)
+    activity: _Counts = defaultdict(int)
     for (workflow, version, end, has_start), runs in kinds.items():
         for status, minute, duration, count in _events(runs, end, has_start=has_start):
             totals[workflow, version, status] += sign * count
@@ -215,6 +234,15 @@ def _count(
                 activity[seconds, minute * 60 // seconds, workflow, status, duration] += (
                     sign * count
                 )
+    return totals, activity
+
+
+def _add(
+    connection: sqlite3.Connection,
+    added: tuple[_Counts, _Counts],
+    pause: Callable[[], None] = no_pause,
+) -> None:
+    totals, activity = added
     for packer, counts in ((_ADD_TOTALS, totals), (_ADD_ACTIVITY, activity)):
         packer.execute(connection, [v for key, n in counts.items() for v in (*key, n)], pause)
 

@@ -45,12 +45,14 @@ class StoreScrubber:
         clock: Clock,
         pause: Callable[[], None],
         on_damage: Callable[[Exception], object],
+        check_rollups: Callable[[], None] = lambda: None,
     ) -> None:
-        """`on_damage` is called at most once, on the same thread."""
+        """`on_damage` is called at most once, on the same thread. `check_rollups` ends a pass."""
         self._connection = connection
         self._monotonic_ns = clock.monotonic_ns
         self._pause = pause
         self._on_damage = on_damage
+        self._check_rollups = check_rollups
         self._due_ns = 0
         self._number = 0
         """The number of the last run that was checked."""
@@ -114,4 +116,5 @@ class StoreScrubber:
             self._id_hash = gone[-1][0].id_hash
             return False
         self._number, self._id_hash = 0, None
+        self._check_rollups()
         return True

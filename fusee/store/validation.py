@@ -148,14 +148,17 @@ def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Da
 def _migrate(
     place: DatabaseLocation, connection: sqlite3.Connection, state: StoreState, base_op: int
 ) -> None:
-    """Rebuild the derived tables of a store that another release has written (RS-34)."""
+    """Rebuild the derived tables if another release wrote them (RS-34), or they are wrong."""
 
     def on_damage() -> None:
         if base_op == 0:
             raise _InvalidDatabase(CONDEMNED)
         place.mark_damaged()
 
-    LOGGER.info("%s was written by another release, so its runs are indexed again", place.name)
+    LOGGER.info(
+        "%s was written by another release or has wrong counts, so its runs are indexed again",
+        place.name,
+    )
     derived.rebuild(connection, state.applied_op, on_damage)
 
 

@@ -22,6 +22,7 @@ from fusee.runtime.store_sync.eviction import EvictionScanner
 from fusee.runtime.store_sync.marks import MarkScheduler
 from fusee.runtime.store_sync.retention_guard import RetentionGuard
 from fusee.store.applier import BatchApplier
+from fusee.store.rollup_check import RollupCheck
 from fusee.store.scrubber import StoreScrubber
 
 if TYPE_CHECKING:
@@ -151,6 +152,7 @@ class StoreFeeder:
             node, stored.index, self.retention, loop, link.mark_bytes, link.is_mark_wanted
         )
         self._start_short_job = run_inline if stored.is_in_memory else environment.start_short_job
+        scrubber, self._rollup_check = _checks(stored, environment, wake)
         self.store = store = BatchApplier(
             stored.database,
             stored.index,
@@ -164,7 +166,7 @@ class StoreFeeder:
             at_mark=link.on_mark,
             pacer=None if stored.is_in_memory else environment.pacer,
             place=stored.place,
-            scrub=no_pause if stored.is_in_memory else _scrubber(stored, environment, wake).step,
+            scrub=no_pause if stored.is_in_memory else scrubber.step,
         )
         self.search = SearchService(
             core,
@@ -250,18 +252,22 @@ class StoreFeeder:
         else:
             self.backpressure.update(False)  # This store's lag no longer matters.
         self.search.interrupt()
+        self._rollup_check.close()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():
             self._prefetcher.close()
             self.search.close()
 
 
-def _scrubber(stored: OpenedStore, environment: Environment, wake: Wake) -> StoreScrubber:
-    """Return a scrubber that reports corruption as if the store's reader had found it (RS-13)."""
+def _checks(
+    stored: OpenedStore, environment: Environment, wake: Wake
+) -> tuple[StoreScrubber, RollupCheck]:
+    """Return checks that report corruption as if the store's reader had found it (RS-13)."""
 
     def report(error: Exception) -> None:
         wake(lambda: stored.index.note(error))
 
-    return StoreScrubber(
-        stored.database.connection, environment.clock, environment.pacer.pause, report
-    )
+    database, pause = stored.database, environment.pacer.pause
+    rollups = RollupCheck(database, stored.place, environment.start_long_job, pause, report)
+    scrubber = StoreScrubber(database.connection, environment.clock, pause, report, rollups.start)
+    return scrubber, rollups
