@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from fusee.archive.buffer import BatchBuffer
     from fusee.archive.client_settings import StoreAddress
+    from fusee.archive.marker import ArchiveMarker
     from fusee.base.measurements import ArchiveMeasurements
     from fusee.io.host.environment import Environment
     from fusee.log.archive_hold import ArchiveHold
@@ -109,6 +110,7 @@ class Archiver:
         hold: ArchiveHold,
         measurements: ArchiveMeasurements,
         environment: Environment,
+        marker: ArchiveMarker | None = None,
     ) -> None:
         self.head: Head | None = None
         """The newest head that was read or written, with the later segments if this is a writer."""
@@ -123,6 +125,7 @@ class Archiver:
         self._source = source
         self._buffer = buffer
         self._hold = hold
+        self._marker = marker
         self._measurements = measurements
         self._pause = environment.pacer.pause
         self._start_job = environment.start_long_job
@@ -277,6 +280,8 @@ class Archiver:
                     " replaced by another backup of this group. The primary continues that one"
                 )
             known, knows_end, self._broken_segment = None, False, 0
+        if stored is None and self._marker is not None and self._marker.is_set:
+            self._report_lost_history(archive, "This replica saw it before its restart")
         head = stored
         if stored is not None and is_writer:
             head = self._find_end(archive, known, stored, knows_end)
@@ -340,6 +345,8 @@ class Archiver:
             self._hold.op = head.end.op
             self._source.request_batches()
             self._has_reported_loss = False
+            if self._marker is not None and not self._is_aborted:
+                self._marker.set()
         self.head = head
         return head
 

@@ -13,6 +13,7 @@ from fusee.api.requests import BackupRequest
 from fusee.archive.archiver import ArchivePolicy, Archiver, EngineView
 from fusee.archive.buffer import BatchBuffer
 from fusee.archive.client_settings import StoreAddress
+from fusee.archive.marker import ArchiveMarker
 from fusee.archive.objects import check_installed
 from fusee.base.durations import seconds
 from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
@@ -83,6 +84,7 @@ class ArchiveService(Service):
         check_installed()
         self._node = backend.node
         self._hold = backend.archive_hold
+        self._directory = backend.directory
         self._controller = controller
         self._store = store
         self._loop = loop
@@ -126,6 +128,7 @@ class ArchiveService(Service):
             hold,
             self.measurements,
             self._environment,
+            self._directory and ArchiveMarker(self._directory.path, self._address, state.group_id),
         )
         self._publish_view()
         self._archiver.start()

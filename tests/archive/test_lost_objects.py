@@ -1,8 +1,10 @@
-"""What is left when a store loses the head or the last segments, and who reports it."""
+"""What is left when a store loses the head, the last segments or everything, and who reports it."""
 
 from __future__ import annotations
 
 import shutil
+
+import pytest
 
 from fusee.archive import archiver
 from tests.archive.helpers import archived, beside, document, fusee, new_base, open_engine
@@ -60,3 +62,22 @@ async def test_verify_learns_from_the_engine_that_the_last_segments_are_lost(url
         result = await beside(fusee, *verify, url)
 
     assert (result.exit_code, "has lost its last segments" in result.stderr) == (1, True)
+
+
+@pytest.mark.parametrize("change", ["deletion", "nothing", "url", "group"])
+@in_loop
+async def test_only_a_deletion_is_reported_after_a_restart(url, caplog, change):
+    async with open_engine("data", url) as engine:
+        await archived(engine)
+    if change == "deletion":
+        shutil.rmtree(next(url.glob("*/head")).parent)
+    elif change == "group":
+        shutil.move("data", "old")
+        assert (await beside(fusee, "cluster", "new-id", "old", "--to", "data")).exit_code == 0
+        shutil.copy("old/backup-seen", "data")
+
+    for _ in range(2):
+        async with open_engine("data", "other" if change == "url" else url) as engine:
+            await archived(engine)
+
+    assert caplog.text.count("the history of the backup") == (change == "deletion")
