@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.errors import DecodeError
 from fusee.base.format_levels import call_at_level
-from fusee.engine.core import WARNING
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.history import is_handled_signal
 from fusee.journal.texts import without_handler
@@ -33,17 +32,23 @@ from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.untyped_inputs import check_input
+from fusee.sdk.run_log import LOGGER
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.kinds import SignalReceived
-    from fusee.sdk.activation import Activation
+    from fusee.sdk.activation import Activation, RunServices
     from fusee.sdk.messages import Signal
 
 T = TypeVar("T")
 R = TypeVar("R")
+FAILURES_MAX = 10_000
+_FAILURES: weakref.WeakKeyDictionary[RunServices, dict[tuple[str, str], None]] = (
+    weakref.WeakKeyDictionary()
+)
+"""For each engine, the runs and handlers whose failure it has logged, oldest first."""
 
 
 class SignalDecorator(Generic[T]):
@@ -106,7 +111,7 @@ class SignalHandlers:
         self.by_name: dict[str, SignalHandler] = {}
         self.running: dict[WorkflowTask[object], bool] = {}
         """The tasks of the handlers that have not ended, and whether Fusee has cancelled each."""
-        self._is_registering = self._has_warned = False
+        self._is_registering = False
         self.number = 0
         """The number of the signal that a handler has got last."""
 
@@ -274,13 +279,15 @@ class SignalHandlers:
     def _log_failure(self, name: str, error: BaseException) -> None:
         activation, run = self._activation, self._activation.run_state
         # The journal has no outcome of a handler, so a replay cannot tell whether the error is new.
-        if activation.machine.replaying and not (self._has_warned or run.viewing):
-            self._has_warned = True
-            activation.say(
-                WARNING,
-                f"{run.key} replays with an error in the handler of {name}. If the log had no such"
+        is_first = not run.viewing and _note_failure(activation.services, run.key, name)
+        if is_first and activation.machine.replaying:
+            # Not `say`, whose line would be lost if the run left memory without another turn.
+            LOGGER.warning(
+                "%s replays with an error in the handler of %s. If the log had no such"
                 " error when that signal arrived, changed code has lost the signal's effect: fix"
                 " the handler, and reset the run if it has gone on",
+                run.key,
+                name,
             )
         activation.loop.call_exception_handler(
             {"message": f"the handler of {name} failed, and the run goes on", "exception": error}
@@ -302,6 +309,16 @@ def deliver_to_handler(activation: Activation, arrival: OpResult) -> bool:
     if machine.mismatch is None:
         activation.run_turn()
     return True
+
+
+def _note_failure(engine: RunServices, run_key: str, handler: str) -> bool:
+    """Remember that a handler of a run has failed. Return whether that is new to the engine."""
+    failures = _FAILURES.setdefault(engine, {})
+    is_new = (run_key, handler) not in failures
+    failures[run_key, handler] = None
+    if len(failures) > FAILURES_MAX:
+        del failures[next(iter(failures))]
+    return is_new
 
 
 def _accepts(function: Callable[..., object], *arguments: object) -> bool:

@@ -270,6 +270,33 @@ async def test_a_handler_that_a_deploy_has_broken_is_reported(tmp_path, caplog, 
     assert (result, is_reported) == ((5, False) if deployed else (0, True))
 
 
+def test_an_engine_reports_a_failed_handler_once_for_each_run():
+    loads = []
+
+    @workflow
+    async def ratio(ctx: Context) -> None:
+        loads.append(ctx.info.id)
+        ctx.on_signal(add)(lambda number: 1 // number)
+        await ctx.wait_for("close")
+
+    async def warnings_after(sim: Simulator, *numbers: int) -> int:
+        for number in numbers:
+            for name in "ab":
+                await sim.engine.get(ratio, name).signal(add, number)
+            await sim.advance("1d")
+        return sum("replays with an error" in line for line in sim.world.log)
+
+    async def scenario(sim: Simulator) -> None:
+        for name in "ab":
+            await sim.engine.start(ratio, name)
+        assert await warnings_after(sim, 0, 1, 1) == 0
+        await sim.crash()
+        assert await warnings_after(sim, 1, 1, 1) == 2
+        assert loads.count("a") >= 6
+
+    Simulator([ratio]).run(scenario)
+
+
 @workflow
 async def books(ctx: Context) -> None:
     is_confirmed = False
