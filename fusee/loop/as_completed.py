@@ -26,7 +26,7 @@ class AsCompleted:
         self._unstarted: Iterable[Any] | None = awaitables
         self._timeout = timeout
         self._timer: TimerHandle | None = None
-        self._running: set[asyncio.Future[Any]] = set()
+        self.running: set[asyncio.Future[Any]] = set()
         self._finished: asyncio.Queue[asyncio.Future[Any] | None] = asyncio.Queue()
         """Futures in the order in which they finished. None stands for one that timed out."""
         self._items_left = 0
@@ -56,11 +56,11 @@ class AsCompleted:
         if inspect.isawaitable(awaitables):
             raise TypeError(f"as_completed takes an iterable, not a {type(awaitables).__name__}")
         # A builtin set, as in asyncio: journals depend on its order, which is by creation number.
-        self._running = {asyncio.ensure_future(one) for one in dict.fromkeys(awaitables)}
-        self._items_left = len(self._running)
-        for future in self._running:
+        self.running = {asyncio.ensure_future(one) for one in dict.fromkeys(awaitables)}
+        self._items_left = len(self.running)
+        for future in self.running:
             future.add_done_callback(self._on_finished)
-        if self._running and self._timeout is not None:
+        if self.running and self._timeout is not None:
             self._timer = self._loop.call_later(self._timeout, self._on_timeout)
 
     def _take_item(self) -> bool:
@@ -71,14 +71,14 @@ class AsCompleted:
         return True
 
     def _on_finished(self, future: asyncio.Future[Any]) -> None:
-        if future in self._running:
-            self._running.remove(future)
+        if future in self.running:
+            self.running.remove(future)
             self._finished.put_nowait(future)
-            if not self._running and self._timer is not None:
+            if not self.running and self._timer is not None:
                 self._timer.cancel()
 
     def _on_timeout(self) -> None:
-        late, self._running = self._running, set()
+        late, self.running = self.running, set()
         for future in late:
             future.remove_done_callback(self._on_finished)
             self._finished.put_nowait(None)

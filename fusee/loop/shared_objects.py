@@ -14,6 +14,7 @@ from functools import wraps
 from types import AsyncGeneratorType, CoroutineType
 from typing import TYPE_CHECKING, Any, cast
 
+from fusee.loop.as_completed import AsCompleted
 from fusee.loop.escapes import has_escaped
 from fusee.loop.ordered_set import OrderedSet
 from fusee.loop.shield import shielded_by
@@ -134,7 +135,7 @@ def _waits_in_application(
 def _wrapped_futures(
     task: WorkflowTask[Any], is_application: Callable[[FrameType], bool]
 ) -> list[int]:
-    """Return the IDs of the plain futures behind a task's `gather`, `wait` or `shield`."""
+    """Return the IDs of the plain futures behind `gather`, `wait`, `shield` or `as_completed`."""
     if isinstance(leaf := _leaf(task), OperationFuture | None):
         return []
     left = _inner_futures(leaf)
@@ -143,6 +144,10 @@ def _wrapped_futures(
             for variable in gc.get_referents(coroutine):
                 if type(variable) is OrderedSet:
                     left += cast("OrderedSet[object]", variable)
+        elif frame.f_globals.get("__name__") == AsCompleted.__module__:
+            for variable in gc.get_referents(coroutine):
+                if type(variable) is AsCompleted:
+                    left += variable.running
     found: list[int] = []
     while left:
         future: Any = left.pop()

@@ -295,6 +295,7 @@ OWN = {name: WAITS[name] for name in ("Event", "anyio.Event", "Queue")} | {
     "wait": (own_future, lambda future: asyncio.wait([future]), finish),
     "shield": (own_future, asyncio.shield, finish),
     "gather": (own_future, asyncio.gather, finish),
+    "as_completed": (own_future, lambda future: next(asyncio.as_completed([future])), finish),
     "nested": (own_future, lambda future: asyncio.gather(asyncio.shield(future)), finish),
 }
 
