@@ -9,6 +9,8 @@ from __future__ import annotations
 import inspect
 import logging
 import re
+from contextlib import suppress
+from functools import lru_cache
 from importlib import import_module, metadata
 
 import fusee
@@ -23,6 +25,7 @@ MODEL_RETRY = fusee.Retry(6, initial="1s", max="1m")
 """The default policy of a model request."""
 
 RETRY_AFTER_SECONDS_MAX = 3600.0
+_WARNINGS_MAX = 1024
 
 _log = logging.getLogger("fusee")
 
@@ -116,3 +119,15 @@ def own_error(error: BaseException) -> BaseException:
     if isinstance(error, fusee.RetryAfter) and error.__cause__ is not None:
         error = error.__cause__
     return error
+
+
+@lru_cache(maxsize=_WARNINGS_MAX)
+def warn_of_lost_usage(step: str, reason: str) -> None:
+    """Log once that an attempt of a tool is missing from the usage. The program is not at fault."""
+    with suppress(Exception):  # A log handler that raises must not fail a tool after its effect.
+        _log.warning(
+            "the agent's usage lacks whatever step %r used before %s; to record every request, "
+            "run the nested agent in workflow code",
+            step,
+            reason,
+        )

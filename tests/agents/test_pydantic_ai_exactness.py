@@ -25,8 +25,10 @@ from pydantic_ai import (
 from pydantic_ai.capabilities import Hooks, ModelFallback, ProcessHistory
 from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter
 from pydantic_ai.models.function import FunctionModel
+from pydantic_ai.toolsets import DynamicToolset
 
 import fusee
+from fusee.integrations.frameworks import warn_of_lost_usage
 from fusee.integrations.pydantic_ai import FuseeDurability
 from fusee.integrations.pydantic_ai.changes import warn_once
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED, describe
@@ -255,6 +257,53 @@ async def test_a_difference_gets_a_warning_or_an_error(kind, report, is_strict, 
     assert isinstance(outcome, UserError) if is_strict else outcome is None
     assert report in (str(outcome) if is_strict else caplog.text)
     caplog.clear()
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize("numbers", [[1, 2], [2, 1]])
+@in_loop
+async def test_a_validator_of_a_dynamic_toolset_is_reported_if_it_changes_an_argument(
+    numbers, is_strict, caplog
+):
+    async def act(numbers: list[int]) -> list[int]:
+        return numbers
+
+    warn_once.cache_clear()
+    tools = FunctionToolset([Tool(act, args_validator=lambda ctx, numbers: numbers.sort())])
+    agent = durable(
+        scripted([("act", {"numbers": numbers})]),
+        toolsets=[DynamicToolset(lambda ctx: tools, id="dynamic")],
+        options={"strict_context": is_strict},
+    )
+
+    outcome, _ = await outcome_of(agent)
+
+    report = str(outcome) if is_strict else caplog.text
+    assert ("changed the argument 'numbers'" in report) == (numbers == [2, 1])
+    caplog.clear()
+
+
+@pytest.mark.parametrize(("delay", "tokens"), [("1ms", 20), ("2h", 10)])
+def test_the_usage_of_an_earlier_attempt_is_counted_or_reported(delay, tokens):
+    @fusee.step(retry=fusee.Retry(2, initial=delay, max=delay))
+    async def act(ctx: RunContext) -> None:
+        ctx.usage.incr(RunUsage(cache_read_tokens=10))
+        if fusee.current_step().attempt == 1:
+            raise ConnectionError
+
+    async def converse(ctx):
+        await agent.run("go", usage=(usage := RunUsage()))
+        return usage.cache_read_tokens
+
+    async def scenario(sim):
+        return await (await sim.engine.start(chat, "chat")).result()
+
+    warn_of_lost_usage.cache_clear()
+    agent = durable(scripted(ACT), tools=[act])
+    sim = Simulator([chat := workflow_of(converse)])
+
+    assert sim.run(scenario) == tokens
+    assert sum("usage lacks" in line for line in sim.world.log) == (tokens == 10)
 
 
 def simulated(converse, *, tokens=None):

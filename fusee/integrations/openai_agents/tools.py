@@ -32,7 +32,7 @@ from fusee.integrations.fingerprints import (
     first_change,
     warn_unrecorded,
 )
-from fusee.integrations.frameworks import own_error
+from fusee.integrations.frameworks import own_error, warn_of_lost_usage
 from fusee.integrations.openai_agents.objects import Copies
 from fusee.integrations.openai_agents.order import workflow_context
 from fusee.integrations.openai_agents.scope import (
@@ -187,8 +187,15 @@ class _Call:
     context: RunContextWrapper[Any]
     usage: Usage
     state: ContextState
-    added: list[Any] = dataclasses.field(default_factory=list[Any])
-    """The records of the usage that its attempts in this process have added."""
+    attempts: list[UsageOfAttempt] = dataclasses.field(default_factory=list[UsageOfAttempt])
+    """The usage of each attempt since the run was loaded."""
+
+    def usage_records(self) -> list[Any]:
+        """Return what the attempts have added. Call it in the step."""
+        records = [record for usage in self.attempts for record in usage.records()]
+        if records and (step := fusee.current_step()).attempt > len(self.attempts):
+            warn_of_lost_usage(step.name, "its run left memory")
+        return records
 
 
 _CALL: ContextVar[_Call] = ContextVar("fusee_openai_agents_call")
@@ -261,7 +268,7 @@ class _ToolStep:
             context.context if self._takes_context else None, name, is_legacy=scope.order.is_legacy
         )
         usage = copy_usage(context.usage, Usage) if self._takes_context else context.usage
-        token = _CALL.set(_Call(self, context, usage, state))
+        token = _CALL.set(call := _Call(self, context, usage, state))
         try:
             operation = ctx.step(step, self._step, arguments, state.recorded)
         except fusee.PayloadTooLarge as error:
@@ -279,7 +286,9 @@ class _ToolStep:
                 record = await operation
             except Exception as error:
                 last = error.last if isinstance(error, fusee.RetriesExhausted) else error
-                add_usage(context.usage, attached(last, _USAGE) or ())
+                add_usage(context.usage, used := attached(last, _USAGE) or ())
+                if not used and any(attempt.added for attempt in call.attempts):
+                    warn_of_lost_usage(step, "it timed out or failed")
                 with _fitting_types(name):
                     state.apply(attached(last, _CHANGES) or {})
                 if isinstance(error, fusee.PayloadTooLarge) and "_run_tool" in error.where:
@@ -310,14 +319,14 @@ class _ToolStep:
         context.approve_tool = context.reject_tool = self._refuse_decision
         fields = call.state.reconcile(fields)
         context.context = call.state.copy(fields, copies := Copies())
-        usage = context.usage = copy_usage(call.usage, UsageOfAttempt)
+        context.usage = copy_usage(call.usage, UsageOfAttempt)
+        call.attempts.append(context.usage)
         try:
             with self._watching_agent(agent), self._watching(call, context, copies):
                 output = await self._invoke(context, arguments)
         except Exception as error:
-            call.added += usage.records()
             if not scope.order.is_legacy:
-                attach(error, _USAGE, call.added)
+                attach(error, _USAGE, call.usage_records())
             if not isinstance(error, DurabilityError):
                 self._report(_attach_changes(error, call.state, context.context, fields, copies))
             raise
@@ -325,7 +334,7 @@ class _ToolStep:
         changes, lost = call.state.changes(context.context, fields, copies)
         self._report(lost)
         record = self._dump(output, context, agent) | changes
-        if added := call.added + usage.records():
+        if added := call.usage_records():
             record["usage"] = added
         if custom_data := getattr(context, "_custom_data", None):
             record["custom_data"] = custom_data

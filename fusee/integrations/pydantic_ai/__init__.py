@@ -18,6 +18,7 @@ check_private_names(
     "pydantic_ai.durable_exec:BaseDurabilityCapability._records_wrapper_toolset_leaves",
     "pydantic_ai.durable_exec:DurabilityEngineSpec._records_unit_failures",
     "pydantic_ai.durable_exec._toolset:guard_run_context",
+    "pydantic_ai.durable_exec._toolset:run_args_validator",
     "pydantic_ai.external_events:_OperationAsk.inline",
     "pydantic_ai.external_events:_wait_for_external_event",
     "pydantic_ai.models:Model._refresh_http_client",

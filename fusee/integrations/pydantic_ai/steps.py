@@ -22,8 +22,8 @@ from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
-from fusee.integrations.frameworks import own_error
-from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models
+from fusee.integrations.frameworks import own_error, warn_of_lost_usage
+from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models, validators
 from fusee.integrations.pydantic_ai.aliases import note_aliases
 from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
 from fusee.integrations.pydantic_ai.deps import Unrecordable, describe
@@ -126,6 +126,8 @@ class Call:
 
     _usage: StepUsage
     _deps_at_call: Any
+    _attempts = 0
+    """The number of attempts since the run was loaded."""
 
     def __init__(self, backend: Backend, operation: Operation, params: Any) -> None:
         self._backend, self._operation, self._rules = backend, operation, backend.rules
@@ -241,12 +243,20 @@ class Call:
         """Run the operation on its recorded input, and return what the journal gets."""
         # Otherwise an event would go from this step straight into the workflow's loop.
         _UNIT_BODIES_RUN_HERE.set(None)
+        self._attempts += 1
         try:
             result = await self._record(recorded, context)
         except Exception as error:
             if not self._is_legacy:
                 self._usage.note_in(error)
             raise
+        finally:
+            if (
+                self._is_call
+                and fusee.current_step().attempt > self._attempts
+                and self._usage.dump()
+            ):
+                warn_of_lost_usage(self._name, "its run left memory")
         # A capability's result has its usage too. Pydantic AI adds that only to an unchanged total.
         usage = self._usage.dump()
         return result if usage is None else result | {"usage": usage}
@@ -258,6 +268,10 @@ class Call:
         args: dict[str, Any] = params.tool_args if is_validator else {}
         before = deep_fingerprints(args)
         tools = function_tools(self._context.agent) if self._is_call else None
+        if self._function is None and isinstance(
+            self._operation.operation_id, durable_exec.ToolsetValidateToolArgumentsId
+        ):
+            validators.ON_CHANGE.set(self._report_lost_change)
         value = await self._call_on_copy(params, context)
         result: dict[str, Any] = {"value": self._operation.result_codec.dump(value)}
         if tools is not None and tools != function_tools(self._context.agent):
@@ -277,12 +291,15 @@ class Call:
                 result["arguments"] = to_data(args)
                 restore_arguments({**trial}, result["arguments"], self._function)
             if name := first_change(after, deep_fingerprints(trial)):
-                self._rules.report_difference(
-                    self._name,
-                    f"changed the argument {name!r} in a way that the tool does not get. Make the "
-                    "change in the tool, or in a validator of the argument's type",
-                )
+                self._report_lost_change(name)
         return result
+
+    def _report_lost_change(self, argument: str) -> None:
+        self._rules.report_difference(
+            self._name,
+            f"changed the argument {argument!r} in a way that the tool does not get. Make the "
+            "change in the tool, or in a validator of the argument's type",
+        )
 
     def _report_missed(self, paths: list[str]) -> None:
         if paths:

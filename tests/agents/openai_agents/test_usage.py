@@ -1,6 +1,7 @@
 """A durable agent reports the usage and the errors of the plain one."""
 
 import asyncio
+import re
 
 import pytest
 from agents import (
@@ -16,7 +17,9 @@ from agents import (
 )
 
 import fusee
+from fusee.integrations.frameworks import warn_of_lost_usage
 from fusee.integrations.openai_agents import durable
+from fusee.testing import Simulator
 from tests.agents.model_server import ModelServer, Refusal, Reply
 from tests.agents.openai_agents.support import (
     APIS,
@@ -87,6 +90,36 @@ def test_the_usage_of_every_attempt_of_a_tool_is_counted(failures):
     agent = durable(assistant(call("research"), "Done.", tools=[research]), tool_retry=AT_ONCE)
 
     assert converse(lambda: outcome(agent)).result == ["Done.", 32, 0]
+
+
+@pytest.mark.parametrize(
+    ("attempts", "delay", "requests", "reasons"),
+    [
+        (2, "1ms", 22, []),
+        (1, "1ms", 2, ["it timed out or failed"]),
+        (2, "2h", 12, ["its run left memory"]),
+    ],
+)
+def test_the_usage_before_a_timeout_is_counted_or_reported(attempts, delay, requests, reasons):
+    @function_tool
+    @fusee.step(timeout=1, retry=fusee.Retry(attempts, initial=delay, max=delay))
+    async def research(wrapper: RunContextWrapper) -> None:
+        wrapper.usage.add(Usage(requests=10))
+        if fusee.current_step().attempt == 1:
+            await asyncio.Future()
+
+    @fusee.workflow
+    async def chat(ctx: fusee.Context) -> int:
+        return (await outcome(agent))[1]
+
+    async def scenario(sim):
+        return await (await sim.engine.start(chat, "chat")).result()
+
+    warn_of_lost_usage.cache_clear()
+    agent = assistant(call("research"), "Done.", tools=[research])
+
+    assert (sim := Simulator([chat])).run(scenario) == requests
+    assert re.findall("usage lacks .* before (.*);", "\n".join(sim.world.log)) == reasons
 
 
 def test_the_time_limit_of_the_model_settings_ends_a_request():
