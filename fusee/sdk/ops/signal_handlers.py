@@ -39,13 +39,13 @@ if TYPE_CHECKING:
 
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.kinds import SignalReceived
-    from fusee.sdk.activation import Activation, RunServices
+    from fusee.sdk.activation import Activation
     from fusee.sdk.messages import Signal
 
 T = TypeVar("T")
 R = TypeVar("R")
 FAILURES_MAX = 10_000
-_FAILURES: weakref.WeakKeyDictionary[RunServices, dict[tuple[str, str], None]] = (
+_FAILURES: weakref.WeakKeyDictionary[object, dict[tuple[str, str], None]] = (
     weakref.WeakKeyDictionary()
 )
 """For each engine, the runs and handlers whose failure it has logged, oldest first."""
@@ -311,7 +311,7 @@ def deliver_to_handler(activation: Activation, arrival: OpResult) -> bool:
     return True
 
 
-def _note_failure(engine: RunServices, run_key: str, handler: str) -> bool:
+def _note_failure(engine: object, run_key: str, handler: str) -> bool:
     """Remember that a handler of a run has failed. Return whether that is new to the engine."""
     failures = _FAILURES.setdefault(engine, {})
     is_new = (run_key, handler) not in failures
