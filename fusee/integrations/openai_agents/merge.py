@@ -15,6 +15,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from fusee.integrations.fingerprints import warn_once
 from fusee.integrations.openai_agents.identities import digest_of
 from fusee.integrations.openai_agents.objects import (
     MISSING,
@@ -28,10 +29,7 @@ from fusee.integrations.openai_agents.objects import (
     reachable,
     set_field,
 )
-from fusee.integrations.openai_agents.order import workflow_context
-from fusee.integrations.openai_agents.scope import DurabilityError
-
-_CONFLICT_PATCH = "fusee.context-conflicts"
+from fusee.integrations.openai_agents.scope import DurabilityError, warn_or_refuse
 
 
 class MergeByValue:
@@ -50,14 +48,14 @@ class MergeByValue:
                 return self._combine_fields(path, current, before, after)
             if isinstance(current, set):
                 if (before ^ after) & (before ^ current):
-                    self._refuse_same_member(path)
+                    self._report_same_member(path)
                 current -= before - after
                 current |= after - before
                 return current
             if isinstance(current, list) and after[: len(before)] == before:
                 added = after[len(before) :]
                 if current != before and any(current.count(x) > before.count(x) for x in added):
-                    self._refuse_same_member(path)
+                    self._report_same_member(path)
                 current.extend(self._install(path, item) for item in added)
                 return current
         if current != before:
@@ -92,10 +90,16 @@ class MergeByValue:
     def _install(self, _path: str, after: Any, /) -> Any:
         return after
 
-    def _refuse_same_member(self, path: str) -> None:
+    def _report_same_member(self, path: str) -> None:
         # A legacy run has merged such changes, and its replay must do so again.
-        if workflow_context().patched(_CONFLICT_PATCH):
-            raise self._conflict(path)
+        warn_once(self._same_member_text(path))
+
+    def _same_member_text(self, path: str) -> str:
+        return (
+            f"tool '{self._tool}' and other code have made the same change to the context's field "
+            f"'{path}' in parallel. If the tool depends on that field, "
+            "it has seen a stale value; use durable(agent, sequential_tools=True)"
+        )
 
     def _conflict(self, path: str) -> DurabilityError:
         return DurabilityError(
@@ -111,11 +115,15 @@ class MergeByIdentity(MergeByValue):
     It combines values only where other code has changed them too.
     """
 
-    def __init__(self, tool: str, snapshot: Copies, origins: Copies, touched: list[str]) -> None:
+    def __init__(
+        self, tool: str, snapshot: Copies, origins: Copies, touched: list[str], blind: list[str]
+    ) -> None:
         """`origins` leads from `after` to `before`, and `snapshot` from there to `current`."""
         super().__init__(tool)
         self._snapshot, self._origins, self._touched = snapshot, origins, set(touched)
         self._stale = {id(x) for x in snapshot if not snapshot.match(x, snapshot.original(x))}
+        self._blind = blind
+        """The names of the containers that the tool changes without reading them."""
         self._installed: dict[int, Any] = {}
 
     def merge(self, path: str, current: Any, before: Any, after: Any) -> Any:
@@ -185,8 +193,10 @@ class MergeByIdentity(MergeByValue):
             return self._fill(path, current, after)
         return self._install(path, after)
 
-    def _refuse_same_member(self, path: str) -> None:
-        raise self._conflict(path)
+    def _report_same_member(self, path: str) -> None:
+        if path.rpartition(".")[2] not in self._blind:
+            raise self._conflict(path)
+        warn_or_refuse(self._same_member_text(path))
 
 
 def touched_names(fields: dict[str, Any], copies: Copies) -> list[str]:

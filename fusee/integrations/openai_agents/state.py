@@ -236,8 +236,8 @@ class ContextState:
         notes = None
         if "notes" in record:
             before, (after, notes) = self._before, self._read(record)
-            touched = record.get("touched", [])
-            merge = MergeByIdentity(self.tool, self._snapshot, notes.origins, touched).merge
+            touched, blind = record.get("touched", []), record.get("blind", [])
+            merge = MergeByIdentity(self.tool, self._snapshot, notes.origins, touched, blind).merge
         else:
             changes = record.get("context", {})
             before = {n: self._load(n, self.recorded[n]) for n in changes if n in self.recorded}

@@ -20,8 +20,17 @@ class Desk:
     seats: set[int] = field(default_factory=lambda: {1, 2, 3})
     refunds: list[str] = field(default_factory=list)
 
+    def note(self):
+        self.refunds.append("asked")
+
+    @property
+    def is_refunded(self):
+        return bool(self.refunds)
+
 
 CONFLICTS = [
+    lambda w, _: w.context.is_refunded or w.context.note(),
+    lambda w, _: 4 in w.context.seats or w.context.seats.add(4),
     lambda w, _: w.context.seats.add(max(w.context.seats) + 1),
     lambda w, _: w.context.seats.pop(),
     lambda w, _: w.context.refunds.append(f"refund {len(w.context.refunds)}"),
@@ -32,6 +41,23 @@ CONFLICTS = [
 def test_parallel_tools_that_add_or_remove_the_same_member_are_refused(change):
     with pytest.raises(DurabilityError, match="stale value.*sequential_tools=True"):
         changing(change, Desk, calls=2)
+
+
+@pytest.mark.parametrize(
+    ("change", "make", "expected"),
+    [
+        (lambda w, _: w.context.seats.add(4), Desk, Desk(seats={1, 2, 3, 4})),
+        (lambda w, _: w.context.note(), Desk, Desk(refunds=["asked", "asked"])),
+        (lambda w, _: w.context["used"].append(1), lambda: {"used": []}, {"used": [1, 1]}),
+    ],
+)
+def test_equal_changes_merge_if_the_tool_does_not_read_the_field(change, make, expected, caplog):
+    warn_once.cache_clear()
+
+    assert changing(change, make, calls=2).result == repr(expected)
+    assert "have made the same change" in caplog.text
+    with pytest.raises(DurabilityError, match="stale value"):
+        changing(change, make, calls=2, strict_context=True)
 
 
 @pytest.mark.parametrize("change", CONFLICTS)
