@@ -1,5 +1,6 @@
 """Private attributes and excluded fields of `deps` reach the tools, and never the journal."""
 
+import asyncio
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import count
@@ -11,9 +12,10 @@ import pytest
 from pydantic import BaseModel, Field
 from pydantic_ai import RunContext
 
+from fusee.integrations.pydantic_ai import workflow
 from fusee.integrations.pydantic_ai.changes import warn_once
 from fusee.record.kinds import Scheduled
-from tests.agents.pydantic_ai_worlds import durable, scripted, started, workflow_of
+from tests.agents.pydantic_ai_worlds import durable, outcome_of, scripted, started, workflow_of
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened, records_in
 
@@ -98,3 +100,28 @@ async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(m
     stored = b"".join(group for batch in later.log for group in batch)
     assert b"user-0" in stored
     assert b"canary" not in stored
+
+
+@pytest.mark.parametrize(
+    ("deps", "recorded"),
+    [
+        ({"shop": 1, "account": Private("u", "canary")}, '"deps":{"shop":1}'),
+        ([Private("u", "canary")], '"deps":{}'),
+    ],
+)
+@in_loop
+async def test_a_legacy_run_records_no_member_that_0_3_0_would_fill_with_defaults(deps, recorded):
+    async def act(ctx: RunContext) -> bool:
+        return ctx.deps == deps
+
+    agent = durable(scripted([("act", {})]), tools=[act])
+
+    async def converse(ctx):
+        workflow._ANSWERS[asyncio.get_running_loop()] = {workflow.RUNS_PATCH: True}
+        return (await agent.run("go", deps=deps)).output
+
+    result, steps = await outcome_of(converse)
+
+    assert result == "got [True]"
+    assert recorded in steps[1].input
+    assert "canary" not in steps[1].input

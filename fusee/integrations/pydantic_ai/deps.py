@@ -162,6 +162,19 @@ def describe(
         raise refusal from inner
 
 
+def whole_members(deps: Any, recorded: Any, shared: Classes) -> Any:
+    """Return the record of `deps` without the members that it holds only in part.
+
+    Release 0.3.0 would rebuild such a member with defaults for its hidden fields. It leaves alone a
+    member that the record lacks, and a list whose record is a dict.
+    """
+    full = describe(deps, "deps", shared, {})
+    if full == recorded:
+        return recorded
+    members = cast("dict[str, Any]", recorded) if isinstance(recorded, dict) else {}
+    return {name: data for name, data in members.items() if data == full[name]}
+
+
 def check_unchanged(step: str, path: str, before: Any, after: Any) -> None:
     """Raise `Unrecordable`, with the path of the first difference, if two descriptions differ."""
     if before == after:

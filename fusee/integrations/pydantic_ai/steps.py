@@ -26,7 +26,7 @@ from fusee.integrations.frameworks import own_error, warn_of_lost_usage
 from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models, validators
 from fusee.integrations.pydantic_ai.aliases import note_aliases
 from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
-from fusee.integrations.pydantic_ai.deps import Unrecordable, describe
+from fusee.integrations.pydantic_ai.deps import Unrecordable, describe, whole_members
 from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input, restore_arguments, to_data
 from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, slot_of
@@ -170,6 +170,10 @@ class Call:
         ctx, live = workflow_context(), self._context
         found: dict[int, Any] = {}
         context = {"deps": describe(live.deps, "deps", self._rules.shared, found, for_journal=True)}
+        if self._is_legacy:  # A replica of the earlier release may resume the step.
+            whole = whole_members(live.deps, context["deps"], self._rules.shared)
+            if whole != context["deps"]:
+                context = {"deps": whole, "public_deps": context["deps"]}
         self._deps_at_call = copy.deepcopy(live.deps, found)
         if live.tool_call_id is not None:
             context["tool_call_id"] = live.tool_call_id
@@ -315,7 +319,7 @@ class Call:
         copied = ContextCopy(
             self._context,
             deps_at_call=self._deps_at_call,
-            recorded_deps=context["deps"],
+            recorded_deps=context.get("public_deps", context["deps"]),
             shared=rules.shared,
             messages=self._messages,
             usage=usage,
