@@ -16,6 +16,7 @@ from pydantic_ai import (
     Agent,
     ApprovalRequired,
     DeferredToolRequests,
+    DeferredToolResults,
     FunctionToolset,
     RunContext,
     RunUsage,
@@ -165,6 +166,17 @@ async def test_a_result_has_names_for_code_and_aliases_for_the_model():
         return results_in(await ctx.step(store, result.all_messages())), result.output
 
     assert await result_after_every_crash(converse) == ([[{"user_id": 1}]], "got [[{'userId': 1}]]")
+
+
+@in_loop
+async def test_stored_results_of_deferred_calls_have_the_names_of_their_fields():
+    async def decide() -> DeferredToolResults:
+        return DeferredToolResults(calls={"1": User()})
+
+    async def converse(ctx):
+        return (await ctx.step(decide)).calls
+
+    assert await result_after_every_crash(converse) == {"1": {"user_id": 1}}
 
 
 @pytest.mark.parametrize(("is_reloaded", "key"), [(False, "userId"), (True, "user_id")])

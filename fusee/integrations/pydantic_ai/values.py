@@ -53,7 +53,7 @@ def _tool_results_in(tp: Any, value: Any) -> list[tuple[Any, ...]]:
         ]
     if tp is CallToolResult and not isinstance(getattr(value, "result", ""), str):
         return [("result", "return_value") if isinstance(value.result, ToolReturn) else ("result",)]
-    return [("calls",)] if tp is DeferredToolResults else []
+    return []
 
 
 def _child(value: Any, key: int | str) -> Any:
