@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"reflect"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -36,7 +33,7 @@ func decodeInto(data []byte, target any) error {
 	defer fixZones(v)
 	if len(data) == 0 || string(data) == "null" {
 		data = []byte("null")
-		if !isNullable(t) && (!shapeOf(t).isOpaque || t == timeType) {
+		if !takesNull(t) {
 			return fmt.Errorf("the value is missing or null, but must have the type %v", t)
 		}
 	}
@@ -45,18 +42,19 @@ func decodeInto(data []byte, target any) error {
 	}
 	strict := decoderOf(data)
 	strict.DisallowUnknownFields()
-	if strict.Decode(target) == nil {
-		return nil
-	}
-	v.SetZero()
-	if err := Unmarshal(data, target); err != nil {
-		return err
+	if strict.Decode(target) != nil {
+		v.SetZero()
+		if err := Unmarshal(data, target); err != nil {
+			return err
+		}
+	} else if t.Kind() == reflect.Interface || shapeOf(t).readsItself || !hasArray(t) && !bytes.Contains(data, []byte("null")) {
+		return nil // checkFit could find nothing, so the second parse is needless.
 	}
 	var plain any
 	if err := Unmarshal(data, &plain); err != nil {
 		return err
 	}
-	return checkRenamed(t, plain)
+	return checkFit(t, plain)
 }
 
 // fixZones replaces the zone time.Local, which a decoded time gets if its offset happens to match.
@@ -102,52 +100,4 @@ func decoderOf(data []byte) *json.Decoder {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
 	return decoder
-}
-
-func isNullable(t reflect.Type) bool {
-	kind := t.Kind()
-	return kind == reflect.Pointer || kind == reflect.Interface || kind == reflect.Slice || kind == reflect.Map
-}
-
-// checkRenamed refuses an object that both lacks a field and has an unknown key. Either alone is
-// an added or a removed field. Together they suggest a new name, which would turn an amount into 0.
-func checkRenamed(t reflect.Type, plain any) error {
-	s := shapeOf(t)
-	object, _ := plain.(map[string]any)
-	keys := slices.Sorted(maps.Keys(object))
-	switch kind := t.Kind(); {
-	case s.isOpaque:
-	case kind == reflect.Pointer:
-		return checkRenamed(t.Elem(), plain)
-	case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
-		items, _ := plain.([]any)
-		for _, key := range keys {
-			items = append(items, object[key])
-		}
-		for _, item := range items {
-			if err := checkRenamed(t.Elem(), item); err != nil {
-				return err
-			}
-		}
-	case kind == reflect.Struct:
-		missing := ""
-		for _, f := range s.fields {
-			i := slices.IndexFunc(keys, func(key string) bool { return strings.EqualFold(key, f.key) })
-			if i < 0 {
-				if !f.isOptional {
-					missing = f.key
-				}
-				continue
-			}
-			if err := checkRenamed(f.Type, object[keys[i]]); err != nil {
-				return err
-			}
-			keys = slices.Delete(keys, i, i+1)
-		}
-		if missing != "" && len(keys) > 0 {
-			return fmt.Errorf("the value lacks the key %q of %v, and has the unknown key %q; give a renamed"+
-				" field its old key as a tag, or tag an optional one omitzero", missing, t, keys[0])
-		}
-	}
-	return nil
 }

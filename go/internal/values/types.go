@@ -15,6 +15,8 @@ type shape struct {
 	isOpaque     bool // The type writes and reads itself.
 	needsAddress bool // Only its pointer writes it.
 	isOneWay     bool // It only writes or only reads itself, so the two may not fit.
+	readsItself  bool
+	isLenient    bool // The struct has the tag that exempts it and its parts from checkFit.
 	fields       []field
 	err          error // Why the type itself cannot be stored, whatever its parts are.
 }
@@ -39,7 +41,7 @@ func shapeOf(t reflect.Type) *shape {
 	}
 	s, pointer := &shape{}, reflect.PointerTo(t)
 	reads := implements[json.Unmarshaler](pointer) || implements[encoding.TextUnmarshaler](pointer)
-	s.isOneWay = reads != writesItself(pointer)
+	s.readsItself, s.isOneWay = reads, reads != writesItself(pointer)
 	switch kind := t.Kind(); {
 	case t == reflect.TypeFor[big.Float]():
 		s.err = fmt.Errorf("JSON would round a %v to 64 bits; use a big.Rat or a string", t)
@@ -83,6 +85,7 @@ func (s *shape) addFields(t reflect.Type, path []int) error {
 		}
 		switch {
 		case tag == "-" || f.Name == "_":
+			s.isLenient = s.isLenient || path == nil && f.Tag.Get("fusee") == "lenient"
 			continue
 		case f.Anonymous && key == "" && inner.Kind() == reflect.Struct:
 			if err := s.addFields(inner, f.Index); err != nil {
