@@ -141,6 +141,9 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 		err = NonRetryable(errorf(ErrCode, "the step has returned a nil %T as its error; return a plain nil", err))
 	}
 	finish := &wire.FinishMessage{Error: failureOf(err)}
+	if a.run != nil {
+		a.run.keepOriginal(a.message.ID, err)
+	}
 	var v *verdict
 	finish.NonRetryable = errors.Is(err, errFinal)
 	if !finish.NonRetryable && errors.As(err, &v) {

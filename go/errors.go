@@ -40,7 +40,8 @@ type Error struct {
 	Data    json.RawMessage // The fields of the error.
 	Cause   error
 
-	run *execution // The run whose code has got this copy, if any.
+	run      *execution // The run whose code has got this copy, if any.
+	original error      // What the step has returned. A replay does not have it.
 }
 
 func errorf(kind ErrorKind, format string, args ...any) *Error {
@@ -62,8 +63,9 @@ func (e *Error) Is(target error) bool {
 		}
 		return kind != ""
 	}
+	e.compareIs(target)
 	var own interface{ Is(error) bool } // A registered type may have this method too.
-	if e.As(&own) && own.Is(target) || e.Kind == ErrCancelled && target == context.Canceled {
+	if e.as(&own) && own.Is(target) || e.Kind == ErrCancelled && target == context.Canceled {
 		return true
 	}
 	if name, ok := registeredName(target); ok {
@@ -71,7 +73,7 @@ func (e *Error) Is(target error) bool {
 	}
 	if name, ok := registeredName(reflect.TypeOf(target)); ok {
 		restored := reflect.New(reflect.TypeOf(target))
-		return name == e.Kind && e.As(restored.Interface()) && reflect.DeepEqual(restored.Elem().Interface(), target)
+		return name == e.Kind && e.as(restored.Interface()) && reflect.DeepEqual(restored.Elem().Interface(), target)
 	}
 	return e.Kind == kindOf(target) && e.Message == textOf(target)
 }
@@ -79,6 +81,11 @@ func (e *Error) Is(target error) bool {
 // As restores an error of a registered type. If workflow code asks for the type of this error and
 // that is not registered, As holds the run, which would else take the wrong branch.
 func (e *Error) As(target any) bool {
+	e.compareAs(reflect.TypeOf(target).Elem())
+	return e.as(target)
+}
+
+func (e *Error) as(target any) bool {
 	place := reflect.ValueOf(target).Elem()
 	known, _ := registry.byName.Load(e.Kind)
 	var err error

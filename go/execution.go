@@ -30,6 +30,7 @@ type execution struct {
 	isInTurn    bool
 	held        string           // What the code has made that holds the run.
 	steps       map[int]stepCode // By operation.
+	originals   map[int]error    // By operation, the error of a pending step's newest attempt.
 	lastSettled int
 
 	// The other fields belong to the goroutine of the open turn, and to the task that it waits for.
@@ -67,6 +68,7 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		number:     number,
 		info:       Info{Ordinal: begin.Ordinal, Workflow: begin.Workflow, Version: begin.Version, Headers: begin.Headers},
 		steps:      map[int]stepCode{},
+		originals:  map[int]error{},
 		operations: map[int]*promise{},
 		failed:     map[int]*promise{},
 		yield:      make(chan struct{}),
@@ -181,12 +183,14 @@ func (x *execution) deliver(event *wire.Event) {
 	// After an early turn, the host may still run this step again, so only the last one's code goes.
 	delete(x.steps, x.lastSettled)
 	x.lastSettled = id
+	original := x.originals[id]
+	delete(x.originals, id)
 	x.mu.Unlock()
 	p := x.operations[id]
 	switch {
 	case p == nil:
 	case event.Error != nil:
-		p.settle(errorOf(event.Error, x))
+		p.settle(withOriginal(errorOf(event.Error, x), original))
 	case event.TimedOut:
 		p.settle(errorf(ErrTimeout, "the wait for the signal %q has timed out", p.signal))
 	case p.signal != "" && x.next != nil && p.root == x.main:

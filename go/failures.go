@@ -250,7 +250,7 @@ func errorOf(failure *wire.Error, run *execution) error {
 	if failure == nil {
 		return nil
 	}
-	err := &Error{ErrorKind(failure.Type), failure.Message, failure.Stack, nil, errorOf(failure.Cause, run), run}
+	err := &Error{ErrorKind(failure.Type), failure.Message, failure.Stack, nil, errorOf(failure.Cause, run), run, nil}
 	if string(failure.Data) != "null" {
 		err.Data = failure.Data
 	}

@@ -1,0 +1,55 @@
+package fusee
+
+// The recorded copy of an error cannot answer every errors.Is and errors.As like its original. It
+// must still give its own answer, which a replay repeats. While the original is in memory, the SDK
+// compares the two answers, and warns if they differ.
+
+import (
+	"errors"
+	"reflect"
+)
+
+// keepOriginal notes the error of a step's newest attempt.
+func (x *execution) keepOriginal(operation int, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.originals[operation] = err
+}
+
+// withOriginal attaches an error to its copy within a chain, and returns the chain. The chain has no
+// such copy if a later attempt has ended in another way.
+func withOriginal(chain, original error) error {
+	for link, _ := chain.(*Error); link != nil && original != nil; link, _ = link.Cause.(*Error) {
+		if link.Message == textOf(original) {
+			link.original = original
+			break
+		}
+	}
+	return chain
+}
+
+func (e *Error) compareIs(target error) {
+	if _, isCopy := target.(*Error); !isCopy {
+		e.compare("errors.Is", "register the sentinel with fusee.RegisterError", func(err error) bool {
+			return errors.Is(err, target)
+		})
+	}
+}
+
+func (e *Error) compareAs(target reflect.Type) {
+	e.compare("errors.As", "register the error's type with fusee.RegisterErrorType", func(err error) bool {
+		return errors.As(err, reflect.New(target).Interface())
+	})
+}
+
+func (e *Error) compare(call, remedy string, matches func(error) bool) {
+	if e.original == nil {
+		return
+	}
+	recorded := *e
+	recorded.original = nil
+	if answer := matches(&recorded); answer != matches(e.original) {
+		e.run.logger().Warn("fusee: "+call+" answers differently for the recorded copy of a step's error than for the"+
+			" original; "+remedy+", or inspect the error in the step", "answer", answer, "site", callSite())
+	}
+}
