@@ -13,6 +13,11 @@ type StepOptions struct {
 	Limits    []Limit       // An attempt begins once it has a permit of each.
 	ReadOnly  bool          // The step has no effect, so it may begin before its call is durable.
 	OnCancel  OnCancel      // By default, a cancelled run stays open until the function has returned.
+
+	// FixedOrder promises that the loop around this call has the same order in every replay, unlike a
+	// loop over a map. Without it, the SDK holds a run whose loop repeats a step's name and input with
+	// a new closure, because a replay could not tell those calls apart.
+	FixedOrder bool
 }
 
 // Attempts returns the options of a step with n attempts. It panics unless n
@@ -125,6 +130,8 @@ type CompletionOptions struct {
 	Timeout   time.Duration // After this time, the wait fails with [ErrTimeout].
 	Heartbeat time.Duration // The longest time between two calls of [Client.Heartbeat].
 	Retry     *Retry        // For the function that hands out the token.
+
+	FixedOrder bool // As in [StepOptions].
 }
 
 // SignalOptions are the options of [Signal.Send].
