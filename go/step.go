@@ -85,6 +85,8 @@ func (r RemoteStep[I, O]) Start(ctx *Context, input I, options ...StepOptions) *
 
 // A Completion is what the outside world needs to complete an operation. The token is a credential.
 type Completion struct {
+	_ struct{} `fusee:"lenient"` // Without public_url, the host sends null as the URL.
+
 	Token string `json:"token"`
 	URL   string `json:"url"` // The token's route, if the setting public_url is there.
 }
