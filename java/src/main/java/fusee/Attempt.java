@@ -125,6 +125,7 @@ final class Attempt implements Runnable {
             describe(e, finish);
         }
         double took = session.clock() - began;
+        session.quickSteps.note(message.name, (long) (took * 1e6));
         finish.value(value).partial(hasSeenClosing && !finish.fields.containsKey("stopped"));
         if (message.early != 0
                 && value != null

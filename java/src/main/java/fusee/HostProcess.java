@@ -67,15 +67,15 @@ final class HostProcess {
         lastWords.complete(tail.isEmpty() ? "" : ". The end of its log:" + tail);
     }
 
-    /** Returns the next line, or null at the end. One thread at a time may read. */
-    Json read() throws IOException {
+    /** Returns the next message, or null at the end. One thread at a time may read. */
+    Wire.HostMessage read() throws IOException {
         var line = new ByteArrayOutputStream(0);
         while (end >= 0) {
             for (int i = start; i < end; i++) {
                 if (buffer[i] == '\n') {
                     line.write(buffer, start, i - start);
                     start = i + 1;
-                    return new Json(line.toString(UTF_8));
+                    return new Json(line.toString(UTF_8)).as(Wire.HostMessage.class);
                 }
             }
             line.write(buffer, start, end - start);

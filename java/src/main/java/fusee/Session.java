@@ -28,6 +28,7 @@ final class Session {
     final HostProcess host;
     final HostCalls calls = new HostCalls(this);
     final Turns turns;
+    final QuickSteps quickSteps;
     final Map<Long, Attempt> attempts = new ConcurrentHashMap<>();
     final CompletableFuture<Void> ended = new CompletableFuture<>();
     final AtomicBoolean isClosing = new AtomicBoolean();
@@ -55,6 +56,7 @@ final class Session {
         this.stepsByName = stepsByName;
         this.turns = new Turns(this, List.copyOf(workflows), turnTimeout);
         this.host = new HostProcess(builder.command, builder.hostLog, threads);
+        this.quickSteps = new QuickSteps(threads, this::replaceReader);
         threads.pool.execute(this::read);
         Thread watchdog = threads.platform("fusee-watchdog", () -> {
             while (!ended.isDone()) {
@@ -83,42 +85,53 @@ final class Session {
     }
 
     private void read() {
-        Attempt own = null;
+        Runnable rest;
         try {
-            own = readUntilAttempt();
+            rest = readUntilReplaced();
         } catch (Throwable e) {
-            failure = e instanceof ConfigException refusal
-                    ? refusal
-                    : new EngineStoppedException("the SDK cannot go on: " + e, e);
-            host.kill();
+            fail(e);
+            rest = this::end;
         }
-        if (own == null) {
+        rest.run();
+    }
+
+    private void replaceReader() {
+        try {
+            threads.pool.execute(this::read);
+        } catch (Throwable e) { // The system has refused a thread.
+            fail(e);
             end();
-        } else {
-            own.run();
         }
     }
 
-    /**
-     * Handles messages until the host ends. At an attempt that no line follows, it leaves the reading to another thread
-     * instead and returns the attempt, which thus need not wait for a thread to wake.
-     */
-    private Attempt readUntilAttempt() throws IOException {
-        for (Json line = host.read(); line != null; line = host.read()) {
-            var message = line.as(Wire.HostMessage.class);
+    private void fail(Throwable error) {
+        failure = error instanceof ConfigException refusal
+                ? refusal
+                : new EngineStoppedException("the SDK cannot go on: " + error, error);
+        host.kill();
+    }
+
+    /** Handles messages until the host ends or another thread reads them. Returns what this thread has left to do. */
+    private Runnable readUntilReplaced() throws IOException {
+        for (Wire.HostMessage message = host.read(); message != null; message = host.read()) {
             if (!message.type.equals("attempt")) {
                 receive(message);
                 continue;
             }
             var attempt = new Attempt(this, message, turns.executionOf(message.run), stepsByName.apply(message));
             attempts.put(message.token, attempt);
-            if (!host.hasUnread()) {
+            if (quickSteps.isQuick(message.name)) {
+                if (!quickSteps.run(message.name, attempt)) {
+                    return () -> {};
+                }
+            } else if (host.hasUnread()) {
+                threads.pool.execute(attempt);
+            } else { // The attempt is urgent and the reading is not, so the reading waits for a thread to wake.
                 threads.pool.execute(this::read);
                 return attempt;
             }
-            threads.pool.execute(attempt);
         }
-        return null;
+        return this::end;
     }
 
     private void receive(Wire.HostMessage message) {
@@ -162,6 +175,7 @@ final class Session {
         }
         turns.evictAll();
         calls.end();
+        quickSteps.end();
         threads.pool.setKeepAliveTime(1, TimeUnit.MILLISECONDS);
         if (failure != null && opened.isDone()) {
             setup.logger().log(Level.ERROR, "the engine has stopped", failure);

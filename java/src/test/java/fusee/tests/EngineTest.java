@@ -1,5 +1,9 @@
 package fusee.tests;
 
+import fusee.errors.WorkflowCancelledException;
+import fusee.Step;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -265,6 +269,28 @@ class EngineTest extends Scripts {
                 Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, compute);
             }
             assertEquals("true", heldText(start(engine, script)));
+        }
+    }
+
+    @Test
+    void aQuickStepThatBlocksOnTheReadersThreadCanStillCallTheEngineAndBeCancelled() {
+        var blocks = new CompletableFuture<Long>();
+        try (Engine engine = builder().open()) {
+            Step.Consumer<Integer> usuallyQuick = n -> {
+                if (n % 100 == 0 && List.of(new Throwable().getStackTrace()).toString().contains("QuickSteps")) {
+                    blocks.complete(engine.count(""));
+                    new CountDownLatch(1).await();
+                }
+            };
+            var run = start(engine, ctx -> {
+                for (int n = 1; ; n++) {
+                    ctx.run("quick", usuallyQuick, n);
+                }
+            });
+            eventually(blocks::isDone);
+            assertEquals("other", start(engine, ctx -> mark(ctx, "other")).result());
+            run.cancel("");
+            assertThrows(WorkflowCancelledException.class, run::result);
         }
     }
 }
