@@ -1,5 +1,6 @@
 package fusee;
 
+import java.lang.reflect.Modifier;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.File;
@@ -33,6 +34,8 @@ final class Captures {
 
     private static final int ITEMS_MAX = 100;
 
+    private static final Set<String> PLAIN_PACKAGES = Set.of("java.lang", "java.math", "java.time", "java.util");
+
     /** The containers that only one thread may use. */
     private static final Set<Class<?>> UNSHARED = Set.of(
             ArrayList.class,
@@ -45,9 +48,9 @@ final class Captures {
             LinkedHashMap.class,
             TreeMap.class);
 
-    private record Call(String name, int inputHash, List<Object> captured, int state, String site) {
+    private record Call(String name, int inputHash, List<Object> captured, List<Field> fields, int state, String site) {
         boolean hasChanged() {
-            return state != stateOf(captured);
+            return state != stateOf(captured, fields);
         }
     }
 
@@ -62,16 +65,16 @@ final class Captures {
 
     /** Notes a call of a step, and returns its code with a check after it. */
     Attempt.Code watch(String name, Serializable function, Json input, Attempt.Code code) {
-        SerializedLambda lambda = Signature.describe(function);
-        if (lambda == null || lambda.getCapturedArgCount() == 0 || execution.turn.message.replaying) {
+        List<Object> captured = execution.turn.message.replaying ? List.of() : Signature.capturedBy(function);
+        if (captured.isEmpty()) {
             return code;
         }
-        List<Object> captured = IntStream.range(0, lambda.getCapturedArgCount())
-                .mapToObj(lambda::getCapturedArg)
-                .toList();
-        int state = stateOf(captured);
-        var call = new Call(name, Objects.hashCode(input), captured, state, state == 0 ? "" : Sites.here());
-        Call earlier = newest.put(function.getClass(), call);
+        List<Field> fields = Signature.fieldsReadBy(function);
+        int state = stateOf(captured, fields);
+        Call earlier = newest.get(function.getClass());
+        String site = earlier != null && earlier.name.equals(name) ? earlier.site : "";
+        var call = new Call(name, Objects.hashCode(input), captured, fields, state, state != 0 && site.isEmpty() ? Sites.here() : site);
+        newest.put(function.getClass(), call);
         if (earlier != null
                 && earlier.name.equals(name)
                 && earlier.inputHash == call.inputHash
@@ -87,7 +90,7 @@ final class Captures {
         return (codec, recorded) -> {
             Json result = code.call(codec, recorded);
             if (call.hasChanged()) {
-                warnOnce("a container that the step at " + call.site
+                warnOnce("a container or a field that the step at " + call.site
                         + " has captured has changed during the step, which no replay"
                         + " repeats; pass data as the input, and return it as the result");
             }
@@ -99,7 +102,7 @@ final class Captures {
     void checkTurn() {
         for (Call call : ofTurn) {
             if (call.hasChanged()) {
-                execution.hold("a change of a container that the step \"" + call.name + "\" at " + call.site
+                execution.hold("a change of a container or a field that the step \"" + call.name + "\" at " + call.site
                         + " has captured, before that step has run; pass it as the input, which is copied");
             }
         }
@@ -112,8 +115,43 @@ final class Captures {
         }
     }
 
+    /** Returns a hash of the captured containers and of the fields that the step reads, or 0 if none can change. */
+    private static int stateOf(List<Object> captured, List<Field> fields) {
+        var values = new ArrayList<>(captured);
+        int state = 0;
+        for (Field field : fields) {
+            for (Object owner : captured) {
+                if (field.getDeclaringClass().isInstance(owner)) {
+                    Object value = valueOf(field, owner);
+                    values.add(value);
+                    if (!Modifier.isFinal(field.getModifiers())) {
+                        state = 31 * state + 1 + (isPlain(value) ? value.toString().hashCode() : System.identityHashCode(value));
+                    }
+                }
+            }
+        }
+        return 31 * state + stateOfContainers(values);
+    }
+
+    /** Returns null if the field's module keeps it private, like that of a service. */
+    private static Object valueOf(Field field, Object owner) {
+        try {
+            return field.get(owner);
+        } catch (IllegalAccessException e) {
+            return null;
+        }
+    }
+
+    /** Reports whether a value is immutable, and its text identifies it. */
+    private static boolean isPlain(Object value) {
+        if (value instanceof Comparable && PLAIN_PACKAGES.contains(value.getClass().getPackageName())) {
+            return !(value instanceof Appendable || value instanceof Cloneable); // Builders and dates are mutable.
+        }
+        return value instanceof Path || value instanceof File || value instanceof URI;
+    }
+
     /** Returns a hash of the size and the first items of each container, or 0 if there is none. */
-    private static int stateOf(List<Object> captured) {
+    private static int stateOfContainers(List<Object> captured) {
         int state = 0;
         for (Object value : captured) {
             if (value instanceof StringBuilder
@@ -160,28 +198,16 @@ final class Captures {
         }
         if (value instanceof Enum<?> constant) {
             parts.add(constant.name());
-        } else if (value instanceof Comparable
-                && value.getClass().getPackageName().matches("java\\.(lang|math|time|util)")) {
-            if (!(value instanceof Appendable || value instanceof Cloneable)) { // Builders and dates are mutable.
-                parts.add(value.toString());
-            }
-        } else if (value instanceof Path || value instanceof File || value instanceof URI) {
+        } else if (isPlain(value)) {
             parts.add(value.toString());
         } else if (value instanceof Map.Entry<?, ?> entry) {
             collect(entry.getKey(), parts, depth + 1);
         } else if (value instanceof Record) {
             for (Field field : Differences.FIELDS.get(value.getClass())) {
-                try {
-                    collect(field.get(value), parts, depth + 1);
-                } catch (IllegalAccessException e) {
-                    return; // Its module keeps it private, like a service.
-                }
+                collect(valueOf(field, value), parts, depth + 1);
             }
         } else if (value instanceof Serializable function && value.getClass().isSynthetic()) {
-            SerializedLambda lambda = Signature.describe(function);
-            for (int i = 0; lambda != null && i < lambda.getCapturedArgCount(); i++) {
-                collect(lambda.getCapturedArg(i), parts, depth + 1);
-            }
+            Signature.capturedBy(function).forEach(captured -> collect(captured, parts, depth + 1));
         }
     }
 }

@@ -1,5 +1,6 @@
 package fusee;
 
+import java.lang.reflect.Field;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.type.TypeFactory;
 import com.fasterxml.jackson.datatype.jdk8.Jdk8TypeModifier;
@@ -34,6 +35,8 @@ record Signature(Type input, Type output) {
         Method writeReplace;
         volatile Signature signature;
         volatile boolean dependsOnReceiver;
+        volatile List<Field> fieldsRead;
+        volatile boolean capturesNothing;
     }
 
     private static final ClassValue<Known> KNOWN = new ClassValue<>() {
@@ -177,10 +180,31 @@ record Signature(Type input, Type output) {
         return type instanceof GenericArrayType array && isComplete(array.getGenericComponentType());
     }
 
-    static SerializedLambda describe(Serializable function) {
+    /** Returns the objects that a lambda has captured. Another kind of function has none. */
+    static List<Object> capturedBy(Serializable function) {
+        Known known = KNOWN.get(function.getClass());
+        if (known.writeReplace == null || known.capturesNothing) {
+            return List.of();
+        }
+        SerializedLambda lambda = describe(function);
+        var captured = new Object[lambda.getCapturedArgCount()];
+        Arrays.setAll(captured, lambda::getCapturedArg);
+        known.capturesNothing = captured.length == 0;
+        return Arrays.asList(captured);
+    }
+
+    static List<Field> fieldsReadBy(Serializable lambda) {
+        Known known = KNOWN.get(lambda.getClass());
+        if (known.fieldsRead == null) {
+            known.fieldsRead = FieldReads.of(describe(lambda), lambda.getClass().getClassLoader());
+        }
+        return known.fieldsRead;
+    }
+
+    private static SerializedLambda describe(Serializable function) {
         Method writeReplace = KNOWN.get(function.getClass()).writeReplace;
         try {
-            return writeReplace == null ? null : (SerializedLambda) writeReplace.invoke(function);
+            return (SerializedLambda) writeReplace.invoke(function);
         } catch (ReflectiveOperationException e) {
             throw new IllegalArgumentException("cannot inspect the lambda", e);
         }

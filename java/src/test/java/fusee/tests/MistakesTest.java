@@ -45,6 +45,56 @@ class MistakesTest extends Scripts {
         throw new AssertionError(text);
     }
 
+    static final class Pager {
+        final List<Integer> batch = new ArrayList<>(List.of(1));
+        long page = 1000;
+        int started;
+        int guarded;
+        volatile int shared;
+
+        void clearsItsBatch(Context ctx) {
+            ctx.startStep("send", () -> batch.size());
+            batch.clear();
+        }
+
+        void turnsItsPage(Context ctx) {
+            ctx.startStep("fetch", () -> fetch("b"));
+            page++;
+        }
+
+        /** Instructions of variable length precede the read of the field. */
+        long fetch(String kind) {
+            int offset = switch (kind) {
+                case "a" -> 1;
+                case "b" -> 2;
+                case "other" -> 3;
+                default -> 0;
+            };
+            offset += 500;
+            return offset + page;
+        }
+
+        synchronized int guarded() {
+            return guarded;
+        }
+
+        long changesOtherFields(Context ctx) {
+            var step = ctx.startStep("fetch", () -> fetch("b") + shared + guarded());
+            started++;
+            shared = 10;
+            synchronized (this) {
+                guarded = 20;
+            }
+            return step.get() + started;
+        }
+    }
+
+    @Test
+    void codeMayChangeFieldsThatItsStepDoesNotReadOrThatThreadsShare() {
+        var run = start(engine, ctx -> new Pager().changesOtherFields(ctx));
+        assertEquals("1533 []", heldText(run) + " " + logOf(run));
+    }
+
     @TestFactory
     List<DynamicTest> aMistakeHoldsOnlyItsRunAndNamesItsLine() {
         return List.of(
@@ -71,6 +121,13 @@ class MistakesTest extends Scripts {
                     int[] page = {1};
                     ctx.startStep("fetch", () -> page[0]);
                     page[0]++;
+                }),
+                holds("\"send\" at", ctx -> new Pager().clearsItsBatch(ctx)),
+                holds("\"fetch\" at", ctx -> new Pager().turnsItsPage(ctx)),
+                holds("\"peek\" at", ctx -> {
+                    var pager = new Pager();
+                    ctx.startStep("peek", () -> pager.page);
+                    pager.page++;
                 }),
                 holds("without tasks", ctx -> ctx.race()),
                 holds("in a predicate", ctx -> ctx.await(() -> ctx.now().equals(Instant.EPOCH))),
