@@ -1,5 +1,6 @@
 package fusee.tests;
 
+import java.util.Optional;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -224,5 +225,20 @@ class MistakesTest extends Scripts {
         });
         run.result();
         contains(logOf(run), "differ only in", "has changed during the step", "MistakesTest.java:");
+    }
+
+    private static Optional<String> receipt() {
+        return Optional.of("receipt");
+    }
+
+    @Test
+    void aStepThatGainsAResultHoldsTheRunUnlessThatIsOptional() {
+        Script lookUp = ctx -> ctx.<String>step("look-up", () -> null) + " ";
+        var run = start(engine, ctx -> lookUp.run(ctx) + mark(ctx, "pay") + bug("a bug"));
+        contains(heldText(run), "a bug");
+        SCRIPTS.put(run.id(), ctx -> lookUp.run(ctx) + ctx.<String>step("pay", () -> "receipt"));
+        contains(heldText(run.retry()), "\"pay\" that needs a result", "MistakesTest.java:");
+        SCRIPTS.put(run.id(), ctx -> lookUp.run(ctx) + ctx.step("pay", MistakesTest::receipt).orElse("none"));
+        assertEquals("null none", run.retry().result());
     }
 }

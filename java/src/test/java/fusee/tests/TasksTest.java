@@ -486,4 +486,10 @@ class TasksTest extends Scripts {
         run.result();
         contains(logOf(run), "has thrown,", "has thrown in a replay", "forked go on");
     }
+
+    @Test
+    void aStubMayReturnNull() {
+        engine.stub("look-up", Void.class, none -> null);
+        assertEquals("null", start(engine, ctx -> ctx.step("look-up", () -> "found")).result());
+    }
 }
