@@ -259,7 +259,12 @@ public final class Context {
         execution.inbox.onUpdate(update, handler, validator);
     }
 
-    /** Reports whether no handler of a signal or an update is running. It is a predicate for {@link #await}. */
+    /**
+     * Reports whether no handler of a signal or an update is running. It is a predicate for {@link #await}.
+     *
+     * <p>If a cancelled workflow awaits this without a timeout, the handlers first finish their steps and timers. Once only
+     * a further message could wake the run, the SDK cancels them.
+     */
     public boolean handlersDone() {
         execution.observe();
         return execution.inbox.areHandlersDone();
@@ -293,8 +298,10 @@ public final class Context {
     }
 
     /**
-     * Waits for the earliest outcome of some tasks, cancels the others, and waits for their cleanup. It then returns the
-     * winner, or throws its exception. A wait that has lost leaves its signal to the next wait.
+     * Waits for the earliest outcome of some tasks, cancels the others, and waits for the cleanup of the forked ones. It then
+     * returns the winner, or throws its exception. A wait that has lost leaves its signal to the next wait.
+     *
+     * <p>A step or a child that has lost may still be running. To wait for such a child's end, use {@link #getChild}.
      */
     public Task<?> race(Task<?>... tasks) {
         return race(List.of(tasks));
@@ -317,7 +324,8 @@ public final class Context {
 
     /**
      * Calls a function for each item, in at most {@code limit} tasks at a time, and returns the results in the order of
-     * the items. It treats an exception as {@link #all} does, and then begins no further item.
+     * the items. It treats an exception as {@link #all} does, and then begins no further item. If it throws, it gives no results,
+     * so let the function collect those that you may need to undo.
      */
     public <I, O> List<O> map(List<I> items, int limit, Function<? super I, ? extends O> function) {
         execution.act();
@@ -405,7 +413,7 @@ public final class Context {
         return child;
     }
 
-    /** Returns a child that an earlier run of this ID has started before it continued as new. */
+    /** Returns a child that this run has cancelled, or that an earlier run has started before it continued as new. */
     public <O> Child<O> getChild(Workflow<?, O> workflow, String id) {
         execution.act();
         return beginChild(workflow, id, new Wire.ChildCommand().existing(true));

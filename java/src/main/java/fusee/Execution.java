@@ -171,9 +171,9 @@ final class Execution {
         for (Task<?> task : failed) {
             warn("an operation or a task has failed, and the workflow has not called its get(): " + task.failureText());
         }
-        if (!main.fibers.isEmpty()) {
-            warn("the workflow ends before " + main.fibers.size()
-                    + " of its tasks, whose further work and cleanup is lost; call get() or cancel() on each");
+        if (!main.fibers.isEmpty() && !turn.message.replaying) {
+            warn("the workflow ends before " + main.fibers.size() + " of its tasks, which wait at " + main.sites()
+                    + "; their further work and cleanup is lost, so call get() on each, or cancel() in a finally block");
         }
         boolean continues = main.end == next && !main.isCancelled;
         if (main.end instanceof Wire.ReturnCommand && main.isCancelled) {
@@ -227,6 +227,7 @@ final class Execution {
                 warn("a cancelled task waits again at " + Sites.here()
                         + ", and keeps its run open; a loop must not swallow the CancelledException");
             }
+            caller.outcome.lastSignal = null;
             task.id = ++lastId;
             operations.put(task.id, task);
             give(command.put("id", task.id));

@@ -46,12 +46,19 @@ final class Group<T extends Task<?>> {
     }
 
     T race() {
+        List<T> finished = tasks.stream().filter(Task::hasOutcome).toList();
         T winner;
         try {
             winner = first();
         } catch (CancelledException e) {
             stopAll();
             throw withFailedCleanup(e);
+        }
+        for (T task : finished) { // A function may have acted on its signal, so the SDK cannot give that back.
+            if (task.lastSignal != null && task.value != null) {
+                throw execution.refuse("a race that would drop the signal \"" + task.lastSignal
+                        + "\", which a losing fork has already read; use ctx.startWait instead of that fork, or ctx.first");
+            }
         }
         tasks.forEach(task -> task.hasLost = !task.hasOutcome() || task.hasUnreadSignal());
         stopAll();

@@ -27,6 +27,9 @@ final class Inbox {
     /** The signals that waits have taken, and that the code has not got. */
     final Set<Wire.Event> unread = new LinkedHashSet<>();
 
+    /** It lets the scheduler find out whether a predicate waits for the handlers. */
+    boolean wasAskedAboutHandlers;
+
     private final Execution execution;
     private final Map<String, UnaryOperator<Json>> readers = new HashMap<>(); // By the event's type and name.
     private final List<Type> schemas = new ArrayList<>();
@@ -53,6 +56,7 @@ final class Inbox {
         execution.act();
         var task = new Task<>(execution, reader);
         task.signal = signal.name();
+        task.needsSignal = timeout == null;
         if (hasGivenBack(signal.name())) {
             task.settle(givenBack.get(signal.name()).remove());
             return task;
@@ -189,20 +193,13 @@ final class Inbox {
             execution.add(end);
             return;
         }
-        if (event.type.equals("signal") && execution.scheduler.main.end != null) {
-            execution.warn("a handler gets the signal \"" + event.name
-                    + "\" after the workflow has returned, so the result lacks"
-                    + " its effect; to take buffered signals at once, use waitFor with Duration.ZERO");
-        }
         Scheduler.Root root = execution.scheduler.spawnRoot(() -> {
             try {
                 return end.value(read(event));
             } catch (Exception e) {
                 Wire.Failure failure = execution.isDead ? null : execution.failureOf(e);
-                if (failure != null
-                        && event.type.equals(
-                                "signal")) { // The journal has no outcome of this handler, so only the log can show
-                    // that a deploy has broken it.
+                if (failure != null && event.type.equals("signal")) {
+                    // The journal has no outcome of this handler, so only the log can show that a deploy has broken it.
                     execution.log(
                             Level.WARNING,
                             "the handler of the signal \"" + event.name + "\" has thrown"
@@ -231,6 +228,7 @@ final class Inbox {
     }
 
     boolean areHandlersDone() {
+        wasAskedAboutHandlers = true;
         return handlers.isEmpty() && !handlesGivenBack();
     }
 

@@ -1,5 +1,6 @@
 package fusee;
 
+import java.util.stream.Collectors;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -25,6 +26,8 @@ import java.util.function.Supplier;
 final class Scheduler {
     /** A loop that catches Throwable would spin for ever, so its thread is given up after so many throws. */
     private static final int THROWS_MAX = 100;
+
+    private static final int SITES_MAX = 10;
 
     private static final ThreadLocal<Fiber> FIBER = new ThreadLocal<>();
 
@@ -81,6 +84,15 @@ final class Scheduler {
             isCancelled = true;
             first.own.cancel(reason);
         }
+
+        /** Returns the lines at which some of the tasks wait. */
+        String sites() {
+            return fibers.stream()
+                    .limit(SITES_MAX)
+                    .map(fiber -> Sites.of(fiber.thread.getStackTrace()))
+                    .distinct()
+                    .collect(Collectors.joining(", "));
+        }
     }
 
     /** What one cancellation reaches. It also lists the members of the scopes below it, oldest first. */
@@ -129,6 +141,7 @@ final class Scheduler {
     private final Deque<Fiber> ready = new ArrayDeque<>();
     private final Map<Task<?>, BooleanSupplier> conditions = new LinkedHashMap<>();
     private final List<Root> ending = new ArrayList<>();
+    private Task<?> cleanupWait; // The newest condition without a timeout of the cancelled workflow.
     private long lastNumber;
     private volatile boolean isEvicted;
 
@@ -233,10 +246,11 @@ final class Scheduler {
                     Root root = ending.isEmpty()
                             ? null
                             : ending.stream().filter(this::mayEnd).findFirst().orElse(null);
-                    if (root == null) {
+                    if (root != null) {
+                        endRoot(root);
+                    } else if (!cancelStuckHandlers()) {
                         break;
                     }
-                    endRoot(root);
                 }
             }
         } catch (Throwable e) { // A predicate has thrown, or the system has refused a thread.
@@ -349,17 +363,15 @@ final class Scheduler {
             current = fiber;
         }
         execution.refuseAfterContinue();
-        if (fiber == main.first && main.isCancelled && timeout == null && !execution.inbox.handlers.isEmpty()) {
-            execution.warn(
-                    "the cancelled workflow waits at " + Sites.here()
-                            + " while handlers run, which are cancelled only after its end; let their conditions check ctx.isCancelled()");
-        }
         var wait = new Task<Void>(execution, null);
         Task<Void> timer = timeout == null
                 ? wait
                 : execution.begin(new Wire.SleepCommand().name("condition").duration(timeout));
         wait.bindToCaller();
         conditions.put(wait, predicate);
+        if (fiber == main.first && main.isCancelled && timeout == null) {
+            cleanupWait = wait;
+        }
         waitUntil(List.of(wait, timer), () -> wait.hasOutcome() || timer.hasOutcome());
         conditions.remove(wait);
         boolean holds = wait.hasOutcome();
@@ -377,6 +389,26 @@ final class Scheduler {
             }
         }
         return false;
+    }
+
+    /**
+     * Cancels the handlers that a cancelled workflow waits for, once only a further message could end them. The host would
+     * cancel them only after the workflow's end, so each would wait for the other.
+     */
+    private boolean cancelStuckHandlers() {
+        BooleanSupplier predicate = conditions.get(cleanupWait);
+        if (predicate == null
+                || !execution.operations.values().stream()
+                        .allMatch(task -> task.needsSignal || (task.isDetached && task.watchers.isEmpty()))) {
+            return false;
+        }
+        execution.inbox.wasAskedAboutHandlers = false;
+        if (predicate.getAsBoolean() || !execution.inbox.wasAskedAboutHandlers) {
+            return false;
+        }
+        List<Root> stuck = execution.inbox.handlers.values().stream().filter(root -> !root.isCancelled).toList();
+        stuck.forEach(root -> root.cancel(main.first.cancelled.reason));
+        return !stuck.isEmpty();
     }
 
     /** Lets the newest task of dead code unwind. At its end, it does the same for the next. */

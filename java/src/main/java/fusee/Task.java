@@ -19,6 +19,8 @@ public sealed class Task<T> permits Child {
     Scheduler.Scope scope; // That of a forked function.
     Scheduler.Root root;
     String signal; // The name of the signal that it waits for.
+    boolean needsSignal; // It waits for that signal without a timeout.
+    String lastSignal; // The signal that a forked function has read after its last operation, until code gets its result.
     Scheduler.Cancellation cancelled;
     boolean isDetached; // A cancellation of its caller reaches it only while code awaits it.
 
@@ -161,6 +163,13 @@ public sealed class Task<T> permits Child {
     }
 
     private T take() {
+        Scheduler.Fiber caller = execution.scheduler.current;
+        if (caller != null && (hasUnreadSignal() || lastSignal != null)) {
+            caller.outcome.lastSignal = signal == null ? lastSignal : signal;
+        }
+        if (!execution.isAnswering()) {
+            lastSignal = null;
+        }
         if (unread != null) {
             value = reader.apply(unread);
             execution.inbox.unread.remove(unread);

@@ -1,5 +1,6 @@
 package fusee.tests;
 
+import java.time.Duration;
 import java.util.Optional;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -240,5 +241,20 @@ class MistakesTest extends Scripts {
         contains(heldText(run.retry()), "\"pay\" that needs a result", "MistakesTest.java:");
         SCRIPTS.put(run.id(), ctx -> lookUp.run(ctx) + ctx.step("pay", MistakesTest::receipt).orElse("none"));
         assertEquals("null none", run.retry().result());
+    }
+
+    @Test
+    void aRaceThatWouldDropTheSignalOfAFinishedForkHoldsTheRun() {
+        Function<Boolean, Script> racesLate = forks -> ctx -> {
+            var winner = ctx.fork(() -> 0);
+            var loser = forks ? ctx.fork(() -> ctx.waitFor(POKE)) : ctx.startWait(POKE);
+            ctx.await(loser::isDone);
+            return ctx.race(winner, loser).get() + " " + ctx.waitFor(POKE, Duration.ZERO);
+        };
+        var run = start(engine, racesLate.apply(true));
+        run.signal(POKE, 7);
+        contains(heldText(run), "would drop the signal \"poke\"", "MistakesTest.java:");
+        SCRIPTS.put(run.id(), racesLate.apply(false));
+        assertEquals("0 Optional[7]", run.retry().result());
     }
 }

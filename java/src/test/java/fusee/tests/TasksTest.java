@@ -421,20 +421,103 @@ class TasksTest extends Scripts {
     }
 
     @Test
-    void aCancelledWorkflowThatWaitsForItsHandlersGetsAWarning() {
+    void aCancelledWorkflowThatWaitsForItsHandlersCancelsOnlyThoseThatCannotEnd() {
+        var approve = Update.of("approve", Void.class, Boolean.class);
         var run = poked(
                 ctx -> {
-                    ctx.onSignal(POKE, n -> sleep(ctx));
+                    ctx.onSignal(POKE, n -> {
+                        mark(ctx, sleep(ctx));
+                        thenMark(ctx, () -> ctx.waitFor(Signal.of("never")), "undo");
+                    });
+                    ctx.onUpdate(approve, none -> {
+                        ctx.await(() -> false);
+                        return true;
+                    });
                     try {
                         return sleep(ctx);
                     } finally {
                         ctx.await(ctx::handlersDone);
+                        mark(ctx, "after");
+                    }
+                },
+                1);
+        var update = run.startUpdate(approve, null, null);
+        run.cancel("");
+        endsCancelled(run, "slept undo after");
+        assertThrows(UpdateFailedException.class, update::result);
+    }
+
+    @Test
+    void aCancelledWorkflowThatWaitsForSomethingElseSparesItsHandlers() {
+        var go = Signal.of("go");
+        var run = poked(
+                ctx -> {
+                    var got = new ArrayList<Object>();
+                    ctx.onSignal(POKE, n -> got.add(ctx.waitFor(go)));
+                    try {
+                        return sleep(ctx);
+                    } finally {
+                        ctx.await(() -> !got.isEmpty());
+                        mark(ctx, "after");
                     }
                 },
                 1);
         run.cancel("");
-        endsCancelled(run, "");
-        contains(logOf(run), "while handlers run");
+        engine.skip(HOUR);
+        run.signal(go);
+        endsCancelled(run, "after");
+    }
+
+    @Test
+    void aFailedRunWaitsForTheForksThatItHasCancelledAndNamesTheOthers() {
+        var run = start(engine, ctx -> {
+            var kept = cleansUp(ctx, "release");
+            ctx.fork(() -> ctx.await(() -> false));
+            try {
+                return failWith(ctx, new Declined(1));
+            } finally {
+                kept.cancel();
+            }
+        });
+        causeOf(run, Declined.class);
+        assertEquals("release", marksOf(run));
+        contains(logOf(run), "before 1 of its tasks, which wait at TasksTest.java:");
+    }
+
+    @Test
+    void codeCanWaitForTheCleanupOfAChildThatHasLostARace() {
+        String child = register(ctx -> {
+            try {
+                return sleep(ctx) + sleep(ctx);
+            } finally {
+                sleep(ctx);
+            }
+        });
+        var run = start(engine, ctx -> {
+            Instant began = ctx.now();
+            ctx.race(ctx.startChild(SCRIPT, child, 0), ctx.startSleep("", HOUR));
+            long afterRace = Duration.between(began, ctx.now()).toHours();
+            try {
+                return ctx.getChild(SCRIPT, child).get();
+            } catch (WorkflowCancelledException e) {
+                return afterRace + " " + Duration.between(began, ctx.now()).toHours();
+            }
+        });
+        assertEquals("1 2", run.result());
+    }
+
+    @Test
+    void theFunctionOfACancelledMapCanCollectWhatMustBeUndone() {
+        endsCancelled(
+                cancelled(ctx -> {
+                    var paid = new ArrayList<String>();
+                    try {
+                        return ctx.map(List.of(1, 2, 3), 2, n -> paid.add(ctx.shield(() -> sleep(ctx) + n)));
+                    } finally {
+                        paid.forEach(payment -> mark(ctx, payment));
+                    }
+                }),
+                "slept1 slept2");
     }
 
     @Test
