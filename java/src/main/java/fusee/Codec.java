@@ -64,8 +64,15 @@ final class Codec {
     static final Codec DEFAULT = new Codec(mapper -> {});
 
     private static final int DEPTH_MAX = 60;
-    private static final Set<Type> EXACT =
-            Set.of(String.class, Integer.class, Long.class, Boolean.class, JsonNode.class);
+    private static final Set<Type> EXACT = Set.of(
+            String.class,
+            Integer.class,
+            Long.class,
+            Boolean.class,
+            int.class,
+            long.class,
+            boolean.class,
+            JsonNode.class);
 
     private record Binding(ObjectReader reader, ObjectWriter writer) {}
 
@@ -95,7 +102,7 @@ final class Codec {
                 out.writeString((value.isNegative() ? "-" : "") + value.abs()); // Only Java reads PT-1S.
             }
         };
-        JsonMapper.Builder builder = JsonMapper.builder()
+        JsonMapper.Builder builder = JsonMapper.builder(Json.newFactory().build())
                 .addModules(new Jdk8Module(), new JavaTimeModule())
                 .addModule(new SimpleModule("fusee")
                         .addSerializer(Duration.class, durations)
@@ -142,7 +149,11 @@ final class Codec {
 
     /** Reports whether a type declares that its value may be absent, as {@code Optional} does. */
     boolean hasEmptyValue(Type type) {
-        return takesAnything(type) || bindings.computeIfAbsent(type, this::bind).reader.getValueType().isReferenceType();
+        return takesAnything(type)
+                || bindings.computeIfAbsent(type, this::bind)
+                        .reader
+                        .getValueType()
+                        .isReferenceType();
     }
 
     /** Refuses a type of which Jackson can read no value. */

@@ -16,6 +16,7 @@ import java.util.function.Consumer;
 /** The process {@code fusee host}, and the lines on its pipes. It exits when its input ends, so it cannot outlive the JVM. */
 final class HostProcess {
     private static final int LINE_BYTES_MAX = (64 << 20) - 1;
+    private static final int USUAL_LINE_BYTES = 256;
     private static final int LAST_WORDS_MAX = 2000;
 
     final Process process;
@@ -91,7 +92,8 @@ final class HostProcess {
 
     /** Adds a message to the next write. Half of a surrogate pair in a text becomes a question mark. */
     void queue(Message message) {
-        byte[] line = Json.of(message.fields).text().getBytes(UTF_8);
+        byte[] line =
+                message.appendTo(new StringBuilder(USUAL_LINE_BYTES)).toString().getBytes(UTF_8);
         if (line.length > LINE_BYTES_MAX) {
             throw new PayloadTooLargeException("these values have more than 64 MiB; store large data elsewhere", null);
         }
@@ -119,7 +121,7 @@ final class HostProcess {
         }
         ByteArrayOutputStream lines = unsent;
         isWriting = lines.size() > 0;
-        unsent = isWriting ? new ByteArrayOutputStream() : lines;
+        unsent = isWriting ? new ByteArrayOutputStream(USUAL_LINE_BYTES) : lines;
         return isWriting ? lines : null;
     }
 

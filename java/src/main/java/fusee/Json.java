@@ -2,10 +2,12 @@ package fusee;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.core.JsonFactory;
+import com.fasterxml.jackson.core.JsonFactoryBuilder;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.StreamReadConstraints;
+import com.fasterxml.jackson.core.util.JsonRecyclerPools;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonDeserializer;
@@ -33,7 +35,7 @@ record Json(String text) {
     static final Json NULL = new Json("null");
 
     /** The mapper for the protocol. The application's values go through a {@link Codec}. */
-    private static final ObjectMapper MAPPER = JsonMapper.builder(JsonFactory.builder()
+    private static final ObjectMapper MAPPER = JsonMapper.builder(newFactory()
                     .streamReadConstraints(StreamReadConstraints.builder()
                             .maxNumberLength(Integer.MAX_VALUE)
                             .maxNameLength(Integer.MAX_VALUE)
@@ -53,6 +55,11 @@ record Json(String text) {
             .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
             .enable(DeserializationFeature.READ_UNKNOWN_ENUM_VALUES_AS_NULL)
             .build();
+
+    /** By default, Jackson would allocate its buffers anew for the thread of each task. */
+    static JsonFactoryBuilder newFactory() {
+        return new JsonFactoryBuilder().recyclerPool(JsonRecyclerPools.newBoundedPool(16));
+    }
 
     static Json of(Object message) {
         try {
@@ -117,6 +124,9 @@ record Json(String text) {
     private static final class Copier extends JsonDeserializer<Json> {
         @Override
         public Json deserialize(JsonParser in, DeserializationContext context) throws IOException {
+            if (in.currentToken().isNumeric() || in.currentToken().isBoolean()) {
+                return new Json(in.getText());
+            }
             var text = new StringWriter();
             try (JsonGenerator out = MAPPER.getFactory().createGenerator(text)) {
                 do {

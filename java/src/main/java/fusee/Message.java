@@ -1,7 +1,9 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonValue;
+import com.fasterxml.jackson.core.io.JsonStringEncoder;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 
@@ -37,5 +39,38 @@ class Message {
 
     final String type() {
         return (String) fields.get("type");
+    }
+
+    /** Appends the JSON. Each step sends three messages, so their usual values bypass the mapper. */
+    final StringBuilder appendTo(StringBuilder out) {
+        out.append('{');
+        String separator = "";
+        for (var field : fields.entrySet()) {
+            append(out.append(separator), field.getKey());
+            append(out.append(':'), field.getValue());
+            separator = ",";
+        }
+        return out.append('}');
+    }
+
+    private static void append(StringBuilder out, Object value) {
+        if (value instanceof String text) {
+            JsonStringEncoder.getInstance().quoteAsString(text, out.append('"'));
+            out.append('"');
+        } else if (value instanceof Long || value instanceof Boolean) {
+            out.append(value);
+        } else if (value instanceof Message message) {
+            message.appendTo(out);
+        } else if (value instanceof List<?> items) {
+            out.append('[');
+            String separator = "";
+            for (Object item : items) {
+                append(out.append(separator), item);
+                separator = ",";
+            }
+            out.append(']');
+        } else {
+            out.append((value instanceof Json json ? json : Json.of(value)).text());
+        }
     }
 }

@@ -18,8 +18,8 @@ import java.util.function.BooleanSupplier;
  *
  * <p>No thread is set aside for this, because each wake-up costs as much as a turn. The right to go on passes from thread
  * to thread: whoever adds a job to an idle queue begins it, a task's thread takes over to run code, and whoever brings
- * the code to rest answers and begins the next job. A thread runs the application's code only for its own run, so
- * blocked code never takes the reader or another run's thread with it.
+ * the code to rest answers and begins the next job. A thread runs workflow code only for its own run, so
+ * a blocked turn never takes the reader or another run's thread with it.
  */
 final class Turns {
     /** Code that computes gets this many times as long as code that waits, because a cold JVM is slow. */
