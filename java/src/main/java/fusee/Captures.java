@@ -1,13 +1,12 @@
 package fusee;
 
-import java.lang.reflect.Modifier;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.File;
 import java.io.Serializable;
 import java.lang.System.Logger.Level;
-import java.lang.invoke.SerializedLambda;
 import java.lang.reflect.Field;
+import java.lang.reflect.Modifier;
 import java.net.URI;
 import java.nio.file.Path;
 import java.util.ArrayDeque;
@@ -26,7 +25,6 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.stream.IntStream;
 
 /** Watches what the lambdas of one run's steps have captured, because the journal cannot record that. */
 final class Captures {
@@ -73,7 +71,13 @@ final class Captures {
         int state = stateOf(captured, fields);
         Call earlier = newest.get(function.getClass());
         String site = earlier != null && earlier.name.equals(name) ? earlier.site : "";
-        var call = new Call(name, Objects.hashCode(input), captured, fields, state, state != 0 && site.isEmpty() ? Sites.here() : site);
+        var call = new Call(
+                name,
+                Objects.hashCode(input),
+                captured,
+                fields,
+                state,
+                state != 0 && site.isEmpty() ? Sites.here() : site);
         newest.put(function.getClass(), call);
         if (earlier != null
                 && earlier.name.equals(name)
@@ -125,7 +129,9 @@ final class Captures {
                     Object value = valueOf(field, owner);
                     values.add(value);
                     if (!Modifier.isFinal(field.getModifiers())) {
-                        state = 31 * state + 1 + (isPlain(value) ? value.toString().hashCode() : System.identityHashCode(value));
+                        state = 31 * state
+                                + 1
+                                + (isPlain(value) ? value.toString().hashCode() : System.identityHashCode(value));
                     }
                 }
             }
@@ -144,7 +150,8 @@ final class Captures {
 
     /** Reports whether a value is immutable, and its text identifies it. */
     private static boolean isPlain(Object value) {
-        if (value instanceof Comparable && PLAIN_PACKAGES.contains(value.getClass().getPackageName())) {
+        if (value instanceof Comparable
+                && PLAIN_PACKAGES.contains(value.getClass().getPackageName())) {
             return !(value instanceof Appendable || value instanceof Cloneable); // Builders and dates are mutable.
         }
         return value instanceof Path || value instanceof File || value instanceof URI;

@@ -133,8 +133,9 @@ public final class Context {
         Function<Wire.Event, O> reader = stepReader(types.output(), name);
         var task = new Task<O>(execution, result -> {
             if (marksNull && Json.isNull(result.value)) {
-                throw execution.refuse("a call of the step \"" + name + "\" that needs a result, but the run has recorded"
-                        + " none; keep ctx.run for open runs with ctx.patched, or let the step return an Optional");
+                throw execution.refuse(
+                        "a call of the step \"" + name + "\" that needs a result, but the run has recorded"
+                                + " none; keep ctx.run for open runs with ctx.patched, or let the step return an Optional");
             }
             return reader.apply(result);
         });
@@ -163,7 +164,8 @@ public final class Context {
     }
 
     private <T> Function<Wire.Event, T> stepReader(Type type, String name) {
-        return result -> execution.decode(Attempt.RETURNED_NULL.equals(result.value) ? Json.NULL : result.value, type, name);
+        return result ->
+                execution.decode(Attempt.RETURNED_NULL.equals(result.value) ? Json.NULL : result.value, type, name);
     }
 
     /** Waits for a duration. The timer survives a restart. */

@@ -172,8 +172,9 @@ final class Execution {
             warn("an operation or a task has failed, and the workflow has not called its get(): " + task.failureText());
         }
         if (!main.fibers.isEmpty() && !turn.message.replaying) {
-            warn("the workflow ends before " + main.fibers.size() + " of its tasks, which wait at " + main.sites()
-                    + "; their further work and cleanup is lost, so call get() on each, or cancel() in a finally block");
+            warn(
+                    "the workflow ends before " + main.fibers.size() + " of its tasks, which wait at " + main.sites()
+                            + "; their further work and cleanup is lost, so call get() on each, or cancel() in a finally block");
         }
         boolean continues = main.end == next && !main.isCancelled;
         if (main.end instanceof Wire.ReturnCommand && main.isCancelled) {

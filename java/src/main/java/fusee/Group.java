@@ -56,8 +56,9 @@ final class Group<T extends Task<?>> {
         }
         for (T task : finished) { // A function may have acted on its signal, so the SDK cannot give that back.
             if (task.lastSignal != null && task.value != null) {
-                throw execution.refuse("a race that would drop the signal \"" + task.lastSignal
-                        + "\", which a losing fork has already read; use ctx.startWait instead of that fork, or ctx.first");
+                throw execution.refuse(
+                        "a race that would drop the signal \"" + task.lastSignal
+                                + "\", which a losing fork has already read; use ctx.startWait instead of that fork, or ctx.first");
             }
         }
         tasks.forEach(task -> task.hasLost = !task.hasOutcome() || task.hasUnreadSignal());

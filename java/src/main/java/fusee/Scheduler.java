@@ -1,6 +1,5 @@
 package fusee;
 
-import java.util.stream.Collectors;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -18,6 +17,7 @@ import java.util.concurrent.Semaphore;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 
 /**
  * Decides the order in which a run's tasks go on, and so the order of their calls. Stored runs depend on that order, so
@@ -406,7 +406,9 @@ final class Scheduler {
         if (predicate.getAsBoolean() || !execution.inbox.wasAskedAboutHandlers) {
             return false;
         }
-        List<Root> stuck = execution.inbox.handlers.values().stream().filter(root -> !root.isCancelled).toList();
+        List<Root> stuck = execution.inbox.handlers.values().stream()
+                .filter(root -> !root.isCancelled)
+                .toList();
         stuck.forEach(root -> root.cancel(main.first.cancelled.reason));
         return !stuck.isEmpty();
     }

@@ -20,7 +20,8 @@ public sealed class Task<T> permits Child {
     Scheduler.Root root;
     String signal; // The name of the signal that it waits for.
     boolean needsSignal; // It waits for that signal without a timeout.
-    String lastSignal; // The signal that a forked function has read after its last operation, until code gets its result.
+    String lastSignal; // The signal that a forked function has read after its last operation, until code gets its
+    // result.
     Scheduler.Cancellation cancelled;
     boolean isDetached; // A cancellation of its caller reaches it only while code awaits it.
 

@@ -1,9 +1,5 @@
 package fusee.tests;
 
-import fusee.errors.WorkflowCancelledException;
-import fusee.Step;
-import java.util.List;
-import java.util.concurrent.CountDownLatch;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -19,6 +15,7 @@ import fusee.Workflow;
 import fusee.errors.DirectoryLockedException;
 import fusee.errors.EngineException;
 import fusee.errors.EngineStoppedException;
+import fusee.errors.WorkflowCancelledException;
 import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.api.trace.Span;
 import io.opentelemetry.api.trace.propagation.W3CTraceContextPropagator;
@@ -277,7 +274,8 @@ class EngineTest extends Scripts {
         var blocks = new CompletableFuture<Long>();
         try (Engine engine = builder().open()) {
             Step.Consumer<Integer> usuallyQuick = n -> {
-                if (n % 100 == 0 && List.of(new Throwable().getStackTrace()).toString().contains("QuickSteps")) {
+                if (n % 100 == 0
+                        && List.of(new Throwable().getStackTrace()).toString().contains("QuickSteps")) {
                     blocks.complete(engine.count(""));
                     new CountDownLatch(1).await();
                 }

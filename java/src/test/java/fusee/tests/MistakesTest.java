@@ -1,7 +1,5 @@
 package fusee.tests;
 
-import java.time.Duration;
-import java.util.Optional;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -13,9 +11,11 @@ import fusee.Query;
 import fusee.RunStream;
 import fusee.Step;
 import fusee.errors.ReadOnlyViolationException;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
@@ -66,12 +66,13 @@ class MistakesTest extends Scripts {
 
         /** Instructions of variable length precede the read of the field. */
         long fetch(String kind) {
-            int offset = switch (kind) {
-                case "a" -> 1;
-                case "b" -> 2;
-                case "other" -> 3;
-                default -> 0;
-            };
+            int offset =
+                    switch (kind) {
+                        case "a" -> 1;
+                        case "b" -> 2;
+                        case "other" -> 3;
+                        default -> 0;
+                    };
             offset += 500;
             return offset + page;
         }
@@ -239,7 +240,9 @@ class MistakesTest extends Scripts {
         contains(heldText(run), "a bug");
         SCRIPTS.put(run.id(), ctx -> lookUp.run(ctx) + ctx.<String>step("pay", () -> "receipt"));
         contains(heldText(run.retry()), "\"pay\" that needs a result", "MistakesTest.java:");
-        SCRIPTS.put(run.id(), ctx -> lookUp.run(ctx) + ctx.step("pay", MistakesTest::receipt).orElse("none"));
+        SCRIPTS.put(
+                run.id(),
+                ctx -> lookUp.run(ctx) + ctx.step("pay", MistakesTest::receipt).orElse("none"));
         assertEquals("null none", run.retry().result());
     }
 

@@ -471,7 +471,7 @@ class TasksTest extends Scripts {
     @Test
     void aFailedRunWaitsForTheForksThatItHasCancelledAndNamesTheOthers() {
         var run = start(engine, ctx -> {
-            var kept = cleansUp(ctx, "release");
+            var kept = cleansUp(ctx, "undo");
             ctx.fork(() -> ctx.await(() -> false));
             try {
                 return failWith(ctx, new Declined(1));
@@ -480,7 +480,7 @@ class TasksTest extends Scripts {
             }
         });
         causeOf(run, Declined.class);
-        assertEquals("release", marksOf(run));
+        assertEquals("undo", marksOf(run));
         contains(logOf(run), "before 1 of its tasks, which wait at TasksTest.java:");
     }
 
@@ -573,6 +573,7 @@ class TasksTest extends Scripts {
     @Test
     void aStubMayReturnNull() {
         engine.stub("look-up", Void.class, none -> null);
-        assertEquals("null", start(engine, ctx -> ctx.step("look-up", () -> "found")).result());
+        assertEquals(
+                "null", start(engine, ctx -> ctx.step("look-up", () -> "found")).result());
     }
 }

@@ -36,26 +36,37 @@ class TlsTest extends Scripts {
     void aClientAndAStepWorkerUseMutualTls() throws Exception {
         KeyStore store = newStore();
         Path certificate = pem("CERTIFICATE", store.getCertificate("test").getEncoded());
-        Path key = pem("PRIVATE KEY", store.getKey("test", PASSWORD.toCharArray()).getEncoded());
-        Path both = Files.writeString(Files.createTempFile(folder, "", ".pem"), Files.readString(certificate) + Files.readString(key));
+        Path key =
+                pem("PRIVATE KEY", store.getKey("test", PASSWORD.toCharArray()).getEncoded());
+        Path both = Files.writeString(
+                Files.createTempFile(folder, "", ".pem"), Files.readString(certificate) + Files.readString(key));
         String address = freeAddress();
         String url = "https://" + address;
         try (Engine engine = builder()
                         .setting("api", address)
-                        .setting("web", Map.of("cert_file", certificate, "key_file", key, "client_ca_file", certificate))
+                        .setting(
+                                "web", Map.of("cert_file", certificate, "key_file", key, "client_ca_file", certificate))
                         .open();
-                StepWorker worker = StepWorker.builder(url).caFile(certificate).certFile(both).step(DOUBLE, n -> 2 * n).open()) {
+                StepWorker worker = StepWorker.builder(url)
+                        .caFile(certificate)
+                        .certFile(both)
+                        .step(DOUBLE, n -> 2 * n)
+                        .open()) {
             Client client = Client.http(url).httpClient(trusting(store, true)).build();
             var run = start(client, ctx -> {
                 ctx.write(ITEMS, ctx.step(DOUBLE, 21));
                 return "done";
             });
-            assertEquals(List.of(42), run.read(ITEMS, 0).map(entry -> entry.value()).toList());
+            assertEquals(
+                    List.of(42), run.read(ITEMS, 0).map(entry -> entry.value()).toList());
             assertEquals("done", run.result());
 
             Client distrustful = Client.http(url).retryFor(HOUR).build(); // It must give up at once.
             contains(assertThrows(EngineException.class, () -> start(distrustful, ctx -> "")), "certification path");
-            Client anonymous = Client.http(url).httpClient(trusting(store, false)).retryFor(Duration.ZERO).build();
+            Client anonymous = Client.http(url)
+                    .httpClient(trusting(store, false))
+                    .retryFor(Duration.ZERO)
+                    .build();
             assertThrows(EngineException.class, () -> anonymous.count(""));
             assertEquals(1, engine.count(""));
         }
