@@ -93,8 +93,6 @@ pub(super) struct State {
     pub operations: BTreeMap<u64, Id>,
     pub steps: BTreeMap<u64, StepCode>,
     last_delivered: u64,
-    /// By line, the last name of a step that has captured variables and no input. A warning empties it.
-    pub closure_steps: BTreeMap<Site, String>,
 
     pub messages: Messages,
     /// The command `continue`, once the input of the next run is fixed.
@@ -279,21 +277,6 @@ impl State {
     pub fn give(&mut self, command: Fields, site: Site) {
         let needs_site = self.is_replaying && !(self.omits_sites && command.tag == "step");
         self.commands.push(command.site(needs_site.then(|| site.to_string())));
-    }
-
-    /// Warns once if a loop calls a closure without an input, because the host cannot see its order.
-    pub fn note_closure_step(&mut self, name: &str, site: Site) {
-        match self.closure_steps.get_mut(site) {
-            Some(last) if last == name => {
-                last.clear();
-                self.warnings.push(format!(
-"a loop calls the step {name:?} of {site} with captured variables and no input, so the engine \
-                     would not notice another order on replay; pass the data as input"
-));
-            }
-            Some(last) if last.is_empty() => {}
-            _ => _ = self.closure_steps.insert(site, name.into()),
-        }
     }
 
     fn deliver(&mut self, event: Event) {

@@ -98,6 +98,13 @@ operations! {
 }
 
 impl<T> StepCall<T> {
+    /// Declares that the calls of this line have the same order in every replay.
+    ///
+    /// Otherwise the SDK holds a run that repeats a name and an input with a closure that captures variables.
+    pub fn fixed_order(self) -> Self {
+        Self::new(self.handle.with_digest(None))
+    }
+
     /// Sets the number of attempts, including the first. `None` means no limit.
     pub fn attempts(self, attempts: impl Into<Option<u32>>) -> Self {
         self.retry(Retry::new(attempts))
@@ -110,6 +117,11 @@ impl<T> StepCall<T> {
 }
 
 impl<T> Completion<T> {
+    /// See [`StepCall::fixed_order`].
+    pub fn fixed_order(self) -> Self {
+        Self::new(self.handle.with_digest(None))
+    }
+
     pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
         self.handle.amend(name, value.into());
         self

@@ -48,6 +48,8 @@ pub(super) struct Promise {
     pub cancelled_at: Option<u64>,
     /// The counter when a channel last won against it, or 0.
     pub passed_over_at: u64,
+    /// Identifies a call whose function has captured variables.
+    pub closure_digest: Option<u64>,
     /// It is a child with the close policy `Abandon`.
     pub is_abandoned: bool,
     /// No handle will take the outcome.
@@ -84,6 +86,8 @@ pub(super) struct Task {
     pub members: BTreeSet<Id>,
     pub cancellation: Option<Failure>,
     pub branches: Branches,
+    /// For the workflow or a handler, the digests of the calls that it and its tasks have begun.
+    pub closure_digests: BTreeSet<u64>,
 }
 
 pub(super) struct TaskWaker {
@@ -136,6 +140,7 @@ impl Execution {
             members,
             cancellation: None,
             branches: Branches::default(),
+            closure_digests: BTreeSet::new(),
             has_acted: false,
         };
         state.tasks.insert(id, task);
@@ -281,6 +286,7 @@ impl State {
             waker: None,
             cancelled_at: None,
             passed_over_at: 0,
+            closure_digest: None,
             is_abandoned: false,
             is_detached: false,
             signal: None,

@@ -19,7 +19,8 @@ cases!(
     a_watch_wakes_tasks_in_their_order,
     the_oldest_outcome_is_ready_before_a_later_branch,
     a_shared_future_outlives_one_of_its_readers,
-    a_lost_result_and_a_loop_over_a_closure_are_logged
+    a_lost_result_is_logged,
+    closures_may_repeat_with_other_inputs_or_in_other_handlers
 );
 
 async fn a_map_keeps_its_limit_and_the_order_of_its_items(engine: &TestEngine) -> Result<()> {
@@ -201,15 +202,30 @@ async fn a_shared_future_outlives_one_of_its_readers(engine: &TestEngine) -> Res
     Ok(())
 }
 
-async fn a_lost_result_and_a_loop_over_a_closure_are_logged(engine: &TestEngine) -> Result<()> {
+async fn closures_may_repeat_with_other_inputs_or_in_other_handlers(engine: &TestEngine) -> Result<()> {
+    const PAY: Update<i64, i64> = Update::new("pay");
     let script = script!(|ctx| {
-        let tasks = [1, 2, 3].map(|to| ctx.spawn(ctx.step("pay", move |step, ()| echo(step, to), &())));
+        ctx.on_update(PAY, move |to| ctx.step("pay", move |step, ()| echo(step, to), &()));
+        let fee = ctx.wait_for(POKE).await?;
+        ctx.map([1, 2], 1, move |to| ctx.step("add", move |step, to: i64| echo(step, to + fee), &to)).await?
+    });
+    let run = start(engine, script).await?;
+    assert_eq!([run.update(PAY, &1).await?, run.update(PAY, &2).await?], [1, 2]);
+    run.signal(POKE, &10).await?;
+    assert_eq!(run.result().await?, json!([11, 12]));
+    Ok(())
+}
+
+async fn a_lost_result_is_logged(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let tasks =
+            [1, 2, 3].map(|to| ctx.spawn(ctx.step("pay", move |step, ()| echo(step, to), &()).fixed_order()));
         hours(ctx, 1).await?;
         ctx.race(tasks).await?
     });
     let run = start(engine, script).await?;
     run.result().await?;
-    assert_eq!([logged(&run, "loses its result"), logged(&run, "captured variables")], [2, 1]);
+    assert_eq!(logged(&run, "loses its result"), 2);
     Ok(())
 }
 
