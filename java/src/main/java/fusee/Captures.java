@@ -19,7 +19,6 @@ import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
@@ -46,14 +45,18 @@ final class Captures {
             LinkedHashMap.class,
             TreeMap.class);
 
-    private record Call(String name, int inputHash, List<Object> captured, List<Field> fields, int state, String site) {
+    private record Call(String name, List<Object> captured, List<Field> fields, int state, String site) {
         boolean hasChanged() {
             return state != stateOf(captured, fields);
         }
     }
 
+    /** A lambda, with all that the journal knows about its call. */
+    private record Recorded(Class<?> lambda, String name, UUID inputDigest) {}
+
     private final Execution execution;
-    private final Map<Class<?>, Call> newest = new HashMap<>(); // By the lambda.
+    private final Map<Class<?>, String> sites = new HashMap<>(); // By the lambda.
+    private final Map<Recorded, Object> firstCalls = new HashMap<>(); // The size of the journal bounds this.
     private final List<Call> ofTurn = new ArrayList<>();
     private final Set<String> warned = ConcurrentHashMap.newKeySet();
 
@@ -63,33 +66,28 @@ final class Captures {
 
     /** Notes a call of a step, and returns its code with a check after it. */
     Attempt.Code watch(String name, Serializable function, Json input, Attempt.Code code) {
-        List<Object> captured = execution.turn.message.replaying ? List.of() : Signature.capturedBy(function);
+        List<Object> captured = Signature.capturedBy(function);
         if (captured.isEmpty()) {
+            return code;
+        }
+        UUID digest = input == null ? null : UUID.nameUUIDFromBytes(input.text().getBytes(UTF_8));
+        Object identity = identityOf(function);
+        Object first = firstCalls.putIfAbsent(new Recorded(function.getClass(), name, digest), identity);
+        if (first != null && !first.equals(identity)) {
+            throw execution.refuse("two calls of the step \"" + name + "\" that differ only in what their lambda has"
+                    + " captured, which a replay in another order would swap; pass that as the input, or put the item's"
+                    + " ID into the step's name");
+        }
+        if (execution.turn.message.replaying) {
             return code;
         }
         List<Field> fields = Signature.fieldsReadBy(function);
         int state = stateOf(captured, fields);
-        Call earlier = newest.get(function.getClass());
-        String site = earlier != null && earlier.name.equals(name) ? earlier.site : "";
-        var call = new Call(
-                name,
-                Objects.hashCode(input),
-                captured,
-                fields,
-                state,
-                state != 0 && site.isEmpty() ? Sites.here() : site);
-        newest.put(function.getClass(), call);
-        if (earlier != null
-                && earlier.name.equals(name)
-                && earlier.inputHash == call.inputHash
-                && !earlier.captured.equals(captured)) {
-            warnOnce("two calls of a step at " + Sites.here()
-                    + " differ only in what their lambda has captured, so a replay"
-                    + " in another order would swap them unnoticed; pass that as the input");
-        }
         if (state == 0) {
             return code;
         }
+        String site = sites.computeIfAbsent(function.getClass(), lambda -> Sites.here());
+        var call = new Call(name, captured, fields, state, site);
         ofTurn.add(call);
         return (codec, recorded) -> {
             Json result = code.call(codec, recorded);
@@ -100,6 +98,18 @@ final class Captures {
             }
             return result;
         };
+    }
+
+    /** Returns a value that is equal for two instances of a lambda that have captured equal objects. */
+    private static Object identityOf(Object value) {
+        if (value instanceof Serializable lambda && value.getClass().isSynthetic()) {
+            return List.of(
+                    lambda.getClass(),
+                    Signature.capturedBy(lambda).stream()
+                            .map(Captures::identityOf)
+                            .toList());
+        }
+        return value;
     }
 
     /** Holds the run if its code has changed what a step is about to read on another thread. */

@@ -14,6 +14,7 @@ import fusee.FuseeException;
 import fusee.Limit;
 import fusee.Query;
 import fusee.RemoteStep;
+import fusee.Step;
 import fusee.StepOptions;
 import fusee.Task;
 import fusee.Update;
@@ -289,8 +290,16 @@ final class Interpreter {
                     RemoteStep.of(given.text("pool"), it.text("name"), type, JsonNode.class), value, options);
         }
         return value instanceof JsonNode node
-                ? ctx.startStep(it.text("name"), recorded -> Steps.run(it, recorded), node, options)
-                : ctx.startStep(it.text("name"), () -> Steps.run(it, null), options);
+                ? ctx.startStep(
+                        it.text("name"),
+                        Step.typed(JsonNode.class, JsonNode.class, recorded -> Steps.run(it, recorded)),
+                        node,
+                        options)
+                : ctx.startStep(
+                        it.text("name"),
+                        Step.typed(Void.class, JsonNode.class, none -> Steps.run(it, null)),
+                        null,
+                        options);
     }
 
     private void attempt(Fields it) {

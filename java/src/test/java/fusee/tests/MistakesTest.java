@@ -219,14 +219,14 @@ class MistakesTest extends Scripts {
     }
 
     @Test
-    void capturesThatTheJournalLacksGetAWarning() {
+    void aStepThatChangesACapturedListGetsAWarning() {
         var run = start(engine, ctx -> {
             var paid = new ArrayList<String>();
-            List.of("ada", "bob").forEach(account -> ctx.run("pay", cents -> paid.add(account), 5));
+            List.of("ada", "bob").forEach(account -> ctx.run("pay " + account, cents -> paid.add(account), 5));
             return "";
         });
         run.result();
-        contains(logOf(run), "differ only in", "has changed during the step", "MistakesTest.java:");
+        contains(logOf(run), "has changed during the step", "MistakesTest.java:");
     }
 
     private static Optional<String> receipt() {
@@ -259,5 +259,18 @@ class MistakesTest extends Scripts {
         contains(heldText(run), "would drop the signal \"poke\"", "MistakesTest.java:");
         SCRIPTS.put(run.id(), racesLate.apply(false));
         assertEquals("0 Optional[7]", run.retry().result());
+    }
+
+    @Test
+    void callsThatDifferOnlyInTheirCapturesHoldTheRunAlsoAfterARetry() {
+        var paid = new CopyOnWriteArrayList<String>();
+        var run = start(engine, ctx -> {
+            List.of("ada", "ada", "carl", "bob")
+                    .forEach(account -> ctx.run("pay", cents -> paid.add(account), account.length()));
+            return "";
+        });
+        contains(heldText(run), "differ only in", "MistakesTest.java:");
+        contains(heldText(run.retry()), "differ only in");
+        assertEquals(List.of("ada", "ada", "carl"), paid);
     }
 }
