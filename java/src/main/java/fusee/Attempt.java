@@ -25,16 +25,10 @@ final class Attempt implements Runnable {
 
     private static final int EARLY_LENGTH_MAX = 1 << 20;
 
-    /** What a workflow's own step records for a null result. Plain null would look like a step without a result. */
-    static final Json RETURNED_NULL = new Json("{\"$java\":null}");
-
     /** The untyped form of a step's function. */
     interface Code {
         Json call(Codec codec, Json input) throws Exception;
     }
-
-    /** The function of a step that a run has called, and whether it records null as {@link #RETURNED_NULL}. */
-    record Local(Code code, boolean marksNull) {}
 
     final Session session;
     final CompletableFuture<Void> ended = new CompletableFuture<>();
@@ -46,7 +40,6 @@ final class Attempt implements Runnable {
     private final Execution execution; // It is null on a step worker.
     private final Wire.HostMessage offeredAfter;
     private final Code code;
-    private final boolean marksNull;
     private final CompletableFuture<Void> disturbed = new CompletableFuture<>(); // By a stop or a close.
     private volatile boolean isClosing;
     private volatile boolean isStopped;
@@ -67,9 +60,7 @@ final class Attempt implements Runnable {
         this.message = message;
         this.execution = execution;
         this.offeredAfter = execution == null ? null : execution.newestTurn;
-        Local local = execution == null ? null : execution.steps.get(message.id);
-        this.code = named != null || local == null ? named : local.code;
-        this.marksNull = local != null && local.marksNull;
+        this.code = named != null || execution == null ? named : execution.steps.get(message.id);
     }
 
     static <I, O> Code codeOf(Signature types, Step.Function<I, O> function) {
@@ -195,10 +186,7 @@ final class Attempt implements Runnable {
         if (lostWrite != null) { // A step whose items are lost must not count as a success.
             throw lostWrite;
         }
-        if (Json.isNull(value)) {
-            return marksNull ? RETURNED_NULL : Json.NULL;
-        }
-        return value;
+        return value == null ? Json.NULL : value;
     }
 
     private void describe(Throwable error, Wire.FinishMessage finish) {

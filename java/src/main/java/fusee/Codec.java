@@ -147,15 +147,6 @@ final class Codec {
         return isNothing(type) || type.equals(JsonNode.class);
     }
 
-    /** Reports whether a type declares that its value may be absent, as {@code Optional} does. */
-    boolean hasEmptyValue(Type type) {
-        return takesAnything(type)
-                || bindings.computeIfAbsent(type, this::bind)
-                        .reader
-                        .getValueType()
-                        .isReferenceType();
-    }
-
     /** Refuses a type of which Jackson can read no value. */
     void check(Type... types) {
         for (Type type : types) {

@@ -118,7 +118,7 @@ public final class Context {
         execution.check(step.name(), step.input, step.output);
         Message command =
                 stepCommand(step.name(), options).pool(step.pool()).input(execution.codec.encode(input, step.input));
-        return execution.begin(new Task<O>(execution, stepReader(step.output, step.name())), command, null);
+        return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
     }
 
     private <I, O> Task<O> startLocal(
@@ -129,18 +129,11 @@ public final class Context {
         Json recorded = Codec.isNothing(types.input())
                 ? Captures.digestOf(original)
                 : execution.codec.encode(input, types.input());
-        boolean marksNull = !execution.codec.hasEmptyValue(types.output());
-        Function<Wire.Event, O> reader = stepReader(types.output(), name);
-        var task = new Task<O>(execution, result -> {
-            if (marksNull && Json.isNull(result.value)) {
-                throw execution.refuse(
-                        "a call of the step \"" + name + "\" that needs a result, but the run has recorded"
-                                + " none; keep ctx.run for open runs with ctx.patched, or let the step return an Optional");
-            }
-            return reader.apply(result);
-        });
-        Attempt.Code code = execution.captures.watch(name, original, recorded, Attempt.codeOf(types, function));
-        return execution.begin(task, stepCommand(name, options).input(recorded), new Attempt.Local(code, marksNull));
+        var task = new Task<O>(execution, reader(types.output(), name));
+        return execution.begin(
+                task,
+                stepCommand(name, options).input(recorded),
+                execution.captures.watch(name, original, recorded, Attempt.codeOf(types, function)));
     }
 
     private static Wire.StepCommand stepCommand(String name, StepOption[] options) {
@@ -161,11 +154,6 @@ public final class Context {
 
     private <T> Function<Wire.Event, T> reader(Type type, String name) {
         return result -> execution.decode(result.value, type, name);
-    }
-
-    private <T> Function<Wire.Event, T> stepReader(Type type, String name) {
-        return result ->
-                execution.decode(Attempt.RETURNED_NULL.equals(result.value) ? Json.NULL : result.value, type, name);
     }
 
     /** Waits for a duration. The timer survives a restart. */
@@ -457,11 +445,10 @@ public final class Context {
         }
         execution.check(name, type);
         Message command = new Wire.CompletionCommand().name(Json.name(name)).putAll(options);
-        Attempt.Code code = (codec, input) -> {
+        return execution.begin(new Task<T>(execution, reader(type, name)), command, (codec, input) -> {
             handOut.accept(input.as(Completion.class));
             return null;
-        };
-        return execution.begin(new Task<T>(execution, reader(type, name)), command, new Attempt.Local(code, false));
+        });
     }
 
     /**

@@ -39,7 +39,7 @@ final class Execution {
     final Scheduler scheduler = new Scheduler(this);
     final Inbox inbox = new Inbox(this);
     final Captures captures = new Captures(this);
-    final Map<Long, Attempt.Local> steps = new ConcurrentHashMap<>();
+    final Map<Long, Attempt.Code> steps = new ConcurrentHashMap<>();
     final Map<Long, Task<?>> operations = new LinkedHashMap<>();
 
     /** The tasks whose exception the code has not got. */
@@ -216,7 +216,7 @@ final class Execution {
     }
 
     /** Begins an operation, whose result the host delivers in a later turn. */
-    <T extends Task<?>> T begin(T task, Message command, Attempt.Local code) {
+    <T extends Task<?>> T begin(T task, Message command, Attempt.Code code) {
         refuseAfterContinue();
         task.bindToCaller();
         if (!task.hasOutcome()) {

@@ -15,7 +15,6 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
@@ -227,23 +226,6 @@ class MistakesTest extends Scripts {
         });
         run.result();
         contains(logOf(run), "has changed during the step", "MistakesTest.java:");
-    }
-
-    private static Optional<String> receipt() {
-        return Optional.of("receipt");
-    }
-
-    @Test
-    void aStepThatGainsAResultHoldsTheRunUnlessThatIsOptional() {
-        Script lookUp = ctx -> ctx.<String>step("look-up", () -> null) + " ";
-        var run = start(engine, ctx -> lookUp.run(ctx) + mark(ctx, "pay") + bug("a bug"));
-        contains(heldText(run), "a bug");
-        SCRIPTS.put(run.id(), ctx -> lookUp.run(ctx) + ctx.<String>step("pay", () -> "receipt"));
-        contains(heldText(run.retry()), "\"pay\" that needs a result", "MistakesTest.java:");
-        SCRIPTS.put(
-                run.id(),
-                ctx -> lookUp.run(ctx) + ctx.step("pay", MistakesTest::receipt).orElse("none"));
-        assertEquals("null none", run.retry().result());
     }
 
     @Test
