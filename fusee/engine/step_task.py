@@ -94,6 +94,8 @@ class StepTask(msgspec.Struct, eq=False):
     """Set by the executor while no step worker runs that attempt."""
     is_transactional: bool = False
     """Set by the executor. The attempt's failure then counts only where it began (DB-31)."""
+    has_called: bool = False
+    """Set when a transactional step calls its function, because it has no stored result (SW-7)."""
     waits_for: str = ""
     """Set by the executor while a transactional step waits for its database: the reason."""
     is_restart: bool = False
