@@ -70,14 +70,16 @@ def debounce(
     _check(core, run, state, started)
     options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
     queue = _queue_of(core, started, following)
-    is_next = _has_begun(run, state, now_us) or not _is_fit(run, state, started, options, queue)
+    is_next = _has_begun(run, state, now_us) or not _is_fit(run, state, started, options)
     if state.next_start is not None:
         is_next, since_us = True, state.next_start.since_us
     else:
         since_us = now_us if is_next else state.options.since_us or run.facts().at_us
     start_us = min(now_us + wait_us, since_us + wait_us_max if wait_us_max else LATEST_US)
+    takes_options = not is_next and core.log.format_level >= FormatLevel.DEBOUNCED_OPTIONS
     if options.ancestor_slots and core.queues is not None:  # The caller waits for the run.
         own = state.queued.options if state.queued is not None and state.needs_slot else None
+        own = (queue or own) if takes_options else own
         for needed in filter(None, (own, queue if is_next else None)):
             core.queues.check_ancestors(workflow_id, needed, options.ancestor_slots)
     if is_next:
@@ -90,13 +92,15 @@ def debounce(
             now_us, started.request_id, started.input, start_us, headers=started.headers
         )
     records: list[ControlRecord] = [record]
-    if not is_next and core.log.format_level >= FormatLevel.DEBOUNCED_OPTIONS:
-        records += _new_options(run, state, options, record)
+    if takes_options:
+        records += _new_options(run, state, options, record, queue)
         records += _change_place(core, run, state, queue, now_us)
     ticket = core.append(run, [*records])
     core.wake()
     if started.attributes and not is_next:
         _warn_of_attributes(core, run, started)
+    if is_next and start_us < state.start_us:
+        _warn_of_delay(core, run, state, start_us)
     for one in records:
         state.apply(one)
     if run.control is not None:
@@ -157,43 +161,49 @@ def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
     return not (state.needs_slot or now_us < state.start_us)
 
 
-def _is_fit(
-    run: RunState,
-    state: ControlState,
-    started: Started,
-    options: Configured,
-    queue: QueueOptions | None,
-) -> bool:
-    """Return whether a run may take a start's input, and will not end unless that start would.
+def _is_fit(run: RunState, state: ControlState, started: Started, options: Configured) -> bool:
+    """Return whether a run that has not begun may take a start's input.
 
-    A parent may stop its child, and a shorter `timeout` or `queue_timeout` would end the run too
-    early. In another queue or under another key, the input would escape the start's bounds.
+    A parent may stop its child. Options that cannot be decrypted cannot be rewritten (EN-5).
     """
     if run.facts().version != started.version or run.facts().parent is not None:
         return False
-    if state.options.timeout_us and not 0 < options.timeout_us <= state.options.timeout_us:
-        return False
-    own = None if state.queued is None else state.queued.options
-    if queue is not None and (own is None or (own.name, own.key) != (queue.name, queue.key)):
-        return False
-    own_us = 0 if own is None else own.timeout_us
-    return not own_us or (queue is not None and 0 < queue.timeout_us <= own_us)
+    keeps_timeout = state.options.timeout_us in (0, options.timeout_us)
+    return keeps_timeout or unreadable_in([state.options]) is None
 
 
 def _new_options(
-    run: RunState, state: ControlState, given: Configured, record: Debounced
+    run: RunState,
+    state: ControlState,
+    given: Configured,
+    record: Debounced,
+    queue: QueueOptions | None,
 ) -> list[Configured]:
     """Return the record that gives a fit run the memo and the `timeout` of a start, if any."""
     options = state.options
     if given.memo and SCHEDULE not in run.facts().attributes:  # A schedule reads its runs' memos.
         options = replace(options, memo=given.memo)
-    if given.timeout_us:
+    if given.timeout_us or options.timeout_us:
         options = replace(options, timeout_us=given.timeout_us, grace_us=given.grace_us)
+    has_queue = queue is not None or state.queued is not None
+    if has_queue:
+        options = replace(options, deadline_us=0)  # The admission sets it.
     if options == state.options or unreadable_in([options]) is not None:  # EN-5
         return []
-    timeout_us = options.timeout_us if state.queued is None else 0  # Else the admission sets it.
+    timeout_us = 0 if has_queue else options.timeout_us
     deadline_us = timeout_us and min(record.start_us + timeout_us, LATEST_US)
     return [replace(options, at_us=record.at_us, start_us=record.start_us, deadline_us=deadline_us)]
+
+
+def _warn_of_delay(core: Core, run: RunState, state: ControlState, start_us: int) -> None:
+    """Warn that the delay of a run holds up the next run, unless it has held up an earlier one."""
+    if state.next_start is None or state.next_start.start_us >= state.start_us:
+        text = (
+            f"a debounced start will be at least {(state.start_us - start_us) / 1e6:,.0f} s late,"
+            f" because the delayed run {run.key} cannot take its input; terminate that run to go"
+            " on now, and if it is a child, start it with a debounce instead of a delay"
+        )
+        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
 
 
 def _warn_of_attributes(core: Core, run: RunState, started: Started) -> None:
@@ -213,12 +223,13 @@ def _warn_of_attributes(core: Core, run: RunState, started: Started) -> None:
 def _change_place(
     core: Core, run: RunState, state: ControlState, given: QueueOptions | None, now_us: int
 ) -> list[Queued]:
-    """Return the record that gives a fit run a higher priority or a `queue_timeout`, if any.
+    """Return the record that gives a fit run the queue options of a start, if they differ.
 
     A waiting run then leaves its queue here, and joins it again when it is loaded.
     """
-    if given is None or state.queued is None or core.queues is None:
-        return []
+    if state.queued is None or core.queues is None:
+        return [] if given is None else [Queued(now_us, QueueStage.OUTSIDE, given)]
+    given = given or replace(state.queued.options, timeout_us=0)
     options = replace(given, priority=max(given.priority, state.queued.options.priority))
     if options == state.queued.options:
         return []

@@ -26,7 +26,7 @@ from fusee.engine.reports.list_types import QueueInfo
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import QUEUES_ID
 from fusee.engine.timers import QUEUES_POSITION, TimerKey
-from fusee.record.group import QUEUED_HEAD, last_queued
+from fusee.record.group import ONE_RECORD, last_queued
 from fusee.record.kinds import QueueRule, QueuesChanged, QueueSettings, QueueStage
 
 if TYPE_CHECKING:
@@ -377,8 +377,8 @@ class Admitter:
 
 
 def _place_of(run: RunState) -> Queued | None:
-    """Return a run's last `Queued` record. Without one in its first group, it has none."""
-    return last_queued(run.groups) if QUEUED_HEAD in bytes(run.groups[0]) else None
+    """Return a run's last `Queued` record. One that started without options has none."""
+    return last_queued(run.groups) if run.groups[0][0] != ONE_RECORD else None
 
 
 def queue_full(rule: QueueRule) -> Overloaded:

@@ -1,6 +1,6 @@
 DESCRIPTION = "A debounced input goes to a run with a shorter queue_timeout (QU-9)."
 MODULE = "fusee.engine.commands.debounce"
-FRAGMENT = "return not own_us or (queue is not None and 0 < queue.timeout_us <= own_us)"
-INSTEAD = "return True"
+FRAGMENT = "records += _change_place(core, run, state, queue, now_us)"
+INSTEAD = "pass"
 LEVEL = "model"
 SCENARIO = "the_last_debounced_input_runs"

@@ -293,6 +293,65 @@ async def test_the_last_input_waits_for_a_slot_of_its_own_queue_and_key(earlier)
         assert await world.finish(run.result()) == ("new", 60)
 
 
+@pytest.mark.parametrize("level", [5, 6])
+@pytest.mark.parametrize(
+    ("earlier", "later"),
+    [
+        ({"delay": "1h", "timeout": "10m"}, {}),
+        ({"delay": "1h", "timeout": "10m"}, {"timeout": "20m"}),
+        ({"delay": "1h"}, {"queue": SINGLE}),
+        ({"debounce": "1h", "queue": SINGLE, "queue_timeout": "1m"}, {}),
+        ({"debounce": "1h", "queue": SINGLE}, {"queue": KEYED}),
+        ({"debounce": "1h", "queue": KEYED.key("a")}, {"queue": KEYED.key("b")}),
+    ],
+)
+@in_loop
+async def test_a_start_with_other_options_replaces_the_input_and_the_delay(earlier, later, level):
+    async with opened(index) as world:
+        world.node.format_level = level
+        first = await world.engine.options(**earlier).start(index, "d", "old")
+        await world.settle()
+
+        last = await world.engine.options(debounce="5s", **later).start(index, "d", "new")
+
+        assert await world.finish(last.result()) == await first.result() == ("new", 5)
+
+
+@pytest.mark.parametrize("earlier", [{"delay": "1h"}, {"queue": KEYED}])
+@in_loop
+async def test_a_run_that_has_moved_to_a_queue_waits_there_after_a_restart(earlier):
+    async with opened(slow, index) as world:
+        for queue in (SINGLE, KEYED):
+            await world.engine.options(queue=queue).start(slow, queue.name, "")
+        view = world.engine.options(timeout="10s")
+        await view.options(**earlier).start(index, "d", "old")
+        await pass_time(world, 100)
+        await view.options(debounce="5s", queue=SINGLE).start(index, "d", "new")
+        await pass_time(world, 100)
+    async with opened(slow, index, log=world.log) as again:
+        await pass_time(again, 300)
+        waiting = {queue.name: queue.waiting for queue in await again.engine.queues.list()}
+        await again.engine.get(slow, "single").signal(go, "end")
+
+        assert waiting == {"single": 1, "documents": 0}
+        assert (await again.finish(again.engine.get(index, "d").result()))[0] == "new"
+
+
+@in_loop
+async def test_the_engine_warns_once_if_a_delayed_child_holds_up_a_start(caplog):
+    @fusee.workflow
+    async def nightly(ctx: Context) -> None:
+        await ctx.options(delay="1h").child(index, "d", "old")
+
+    async with opened(nightly, index) as world:
+        await world.engine.start(nightly, "nightly")
+        for text in ("newer", "newest"):
+            await world.settle()
+            await world.engine.options(debounce="5s").start(index, "d", text)
+
+    assert caplog.text.count("at least 3,595 s late") == 1
+
+
 @pytest.mark.parametrize("close_policy", ["terminate", "cancel"])
 @in_loop
 async def test_the_end_of_a_parent_does_not_take_the_last_input_with_its_child(close_policy):
