@@ -11,6 +11,9 @@ import msgspec
 
 from fusee.record.kinds import ChildScheduled, Completed, OpRef
 
+OLD_ANCESTOR = ("", 0)
+"""Among `ancestor_slots`, it says that one belongs to a run from below format level 6 (QU-7)."""
+
 
 class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Base class of the messages. `sender` names the operation that the message belongs to."""

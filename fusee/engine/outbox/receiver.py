@@ -45,6 +45,7 @@ from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.outbox.links import links_of, read_links
 from fusee.engine.outbox.messages import (
     ACCEPTED,
+    OLD_ANCESTOR,
     ChildResult,
     Receipt,
     ReopenChild,
@@ -230,7 +231,8 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     # A debounce counts from the delivery, like the other starts that it competes with.
     late_us = now_us - call.at_us if call.debounce_us else 0
     slots, may_outlive = message.ancestor_slots, False
-    if slots and core.log.format_level >= FormatLevel.AWAITED_CHILDREN:
+    has_old_rule = core.log.format_level < FormatLevel.AWAITED_CHILDREN or OLD_ANCESTOR in slots
+    if slots and not has_old_rule:
         may_outlive = call.close_policy != ClosePolicy.TERMINATE
         if call.close_policy == ClosePolicy.ABANDON and not call.flags & SCHEDULED_AWAITED:
             slots = ()  # It can wait until its ancestors have ended (QU-7).
@@ -343,8 +345,9 @@ def _attach(
     if message.ancestor_slots and call.flags & SCHEDULED_AWAITED and core.queues is not None:
         state = state_of(child)
         if state.queued is not None and state.needs_slot:
-            needed = state.queued.options
-            core.queues.check_ancestors(child.workflow_id, needed, message.ancestor_slots)
+            # The rule of the lower levels does not refuse the wait for an existing run.
+            slots = [slot for slot in message.ancestor_slots if slot != OLD_ANCESTOR]
+            core.queues.check_ancestors(child.workflow_id, state.queued.options, slots)
     added = WaiterAdded(waiter, core.log.recent_us)
     _append(core, (child, [added], 0), receipt, delivery)
     note_recorded(core, child, added)

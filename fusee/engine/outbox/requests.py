@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import AlreadyRunning, ChildLimitExceeded, StepCancelled, UnknownWorkflow
+from fusee.base.format_levels import FormatLevel
 from fusee.base.language import open_option, worded
 from fusee.base.limits import CHILD_ID_BYTES_MAX, MIB
 from fusee.engine.control import state_of
@@ -18,6 +19,7 @@ from fusee.engine.encryption import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import (
     ACCEPTED,
+    OLD_ANCESTOR,
     Receipt,
     SendSignal,
     StartChild,
@@ -150,6 +152,9 @@ def message_for(
         parent = OpRef(run.workflow_id, call.origin, call.position, _child_depth(run))
         slots = () if core.queues is None else state_of(run).slots
         started = run.facts()
+        is_old = started.format_level < FormatLevel.AWAITED_CHILDREN <= core.log.format_level
+        if slots and is_old:
+            slots = (*slots, OLD_ANCESTOR)
         return StartChild(parent, call, started.trace_context, slots, started.headers)
     links, sender = links_of(run), OpRef(run.workflow_id, call.origin, call.position)
     is_stop = call.op == OpKind.CANCEL

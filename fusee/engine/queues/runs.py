@@ -23,6 +23,7 @@ from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import QUEUE_TIMEOUT_REASON, state_of
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.next_start import is_unreadable
+from fusee.engine.outbox.messages import OLD_ANCESTOR
 from fusee.engine.queues.admitter import Admitter, queue_full
 from fusee.engine.run_state import RunControl, RunState
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
@@ -134,8 +135,8 @@ class QueuedRuns:
             return
         rule = self._rule_of(options.name)
         concurrency, per_key = rule.concurrency, rule.concurrency_per_key
-        if self._core.log.format_level < FormatLevel.AWAITED_CHILDREN:
-            # Nothing would report the parents that fill the queue together.
+        if self._core.log.format_level < FormatLevel.AWAITED_CHILDREN or OLD_ANCESTOR in slots:
+            # Parents of such a level may rely on this refusal to avoid a deadlock.
             concurrency, per_key = min(concurrency, 1), min(per_key, 1)
         if 0 < concurrency <= len(keys):
             bound, advice = "concurrency", "another queue"

@@ -174,6 +174,35 @@ async def test_only_the_wait_for_an_existing_run_behind_the_caller_is_refused(ho
         assert (await run.result(), await existing.result()) == (expected, "ran")
 
 
+@pytest.mark.parametrize("options", [{}, ABANDON, {"debounce": "5s"}])
+@pytest.mark.parametrize("how", ["await", "await later"])
+@in_loop
+async def test_parents_from_below_level_6_are_still_refused_after_the_upgrade(options, how):
+    async with opened(*WORKFLOWS) as world:
+        world.node.format_level = 5
+        runs = [await start(world, name, "two", "two", options, how) for name in "cd"]
+        world.node.format_level = 6
+
+        await let_call(world, "c", "d")
+
+        assert [await world.finish(run.result()) for run in runs] == ["refused", "refused"]
+
+
+@pytest.mark.parametrize("policy", ["terminate", "abandon"])
+@in_loop
+async def test_the_slot_of_an_ancestor_from_below_level_6_refuses_a_newer_caller(policy):
+    async with opened(*WORKFLOWS) as world:
+        world.node.format_level = 5
+        run = await world.engine.options(queue=TWO, delay="1s").start(relay, "r", "two", policy, 1)
+        world.node.format_level = 6
+        world.advance(1)
+        await world.settle()
+
+        await let_call(world, "caller")
+
+        assert await world.finish(run.result()) == "refused"
+
+
 @in_loop
 async def test_runs_nest_in_their_queue_until_they_have_all_its_slots():
     async with opened(*WORKFLOWS) as world:
