@@ -223,6 +223,8 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
         if task.is_transactional and task.run_again is not None and not core.draining:
             task.run_again()
         return
+    if task.is_transactional and not task.has_called and run.reset is not None:
+        _keep_items(core, task, ended)
     if task.call.finish is not None:
         task.call.finish(core, run, ended)
         return
@@ -248,6 +250,13 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
         run.inbox.append(ended)
         if not run.queued:
             core.queue(run)
+
+
+def _keep_items(core: Core, task: AttemptState, ended: OpResult | AttemptFailed) -> None:
+    from fusee.engine.streams.writes import note_stored_result  # A late import (LI-1).
+
+    if isinstance(ended, OpResult) and ended.outcome is _VALUE:
+        note_stored_result(core, task)
 
 
 def schedule_retry(core: Core, run: RunState, failed: AttemptFailed) -> None:

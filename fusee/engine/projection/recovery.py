@@ -104,6 +104,8 @@ class Recovery:
         if group.marks == ITEMS:
             self.table.open_tail().add(group.workflow_id, group.ordinal, records, self.op)
             return
+        if self.table.tail is not None:
+            self.table.tail.note_turn(group.workflow_id, records)
         if group.marks & STARTS:
             run = self.table.add(group.workflow_id, None)
             if run.ordinal != group.ordinal:

@@ -13,9 +13,10 @@ from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.run_state import records_of
 from fusee.engine.streams.read import MissingRun, groups_after, is_chain, newest_ordinal
 from fusee.engine.streams.reset_markers import reset_markers
+from fusee.engine.streams.tail import STORED_RESULT
 from fusee.record.group import decode_records
 from fusee.record.items import StreamTotals, offset_of
-from fusee.record.kinds import Heartbeat, ItemsWritten, Status, StepWriter
+from fusee.record.kinds import Completed, Heartbeat, ItemsWritten, Status, StepWriter
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
@@ -38,9 +39,11 @@ def find_latest(
     """
     search = _Search(table, workflow_id, stream)
     end = search.end_of_chain(ordinal)
+    stored = table.open_tail().stored_results
     while not (found := (yield from search.in_chain(end.ordinal))):
         searched, end = end, search.end_of_chain(ordinal)
-        if end == searched:
+        stored_before, stored = stored, table.open_tail().stored_results
+        if end == searched and stored == stored_before:
             yield replace(end, after=0)
             return
     yield replace(found, ordinal=end.ordinal, status=end.status)
@@ -81,7 +84,7 @@ class _Search:
             for ordinal in range(source + 1, min(later, newest) + 1):
                 if table.committed_status(workflow_id, ordinal - 1) in (None, Status.CONTINUED):
                     break  # No marker reaches further back.
-                for position, after in self._taken_back(ordinal):
+                for position, after in self._taken_back(ordinal, newest):
                     void_after[position] = min(after, void_after.get(position, after))
                 yield
             if found := (yield from self._in_run(source, void_after)):
@@ -91,14 +94,30 @@ class _Search:
     def _info(self, ordinal: int) -> StreamInfo | None:
         return (self._table.stream_totals(self._id, ordinal) or _NO_ITEMS).streams.get(self._stream)
 
-    def _taken_back(self, ordinal: int) -> Iterator[tuple[int, int]]:
+    def _taken_back(self, ordinal: int, newest: int) -> Iterator[tuple[int, int]]:
         """Yield each position that a run's reset voids, with the offset after which it does."""
         steps = _ResumedSteps(self._table, self._id, ordinal)
+        stored = self._stored_results(ordinal, newest)
         for one in reset_markers(self._table, self._id, ordinal, self._stream, all_restarts=True):
-            if one.position not in steps.after_reset:
+            if one.position not in steps.after_reset and one.position not in stored:
                 yield one.position, one.void_after
             if one.code_void_after is not None:
                 yield 0, one.code_void_after
+
+    def _stored_results(self, first: int, newest: int) -> set[int]:
+        """Return the positions whose result a transactional step committed before run `first`."""
+        stored: set[int] = set()
+        written: set[int] = set()
+        for ordinal in range(first, newest + 1):
+            if (run := self._table.peek(self._id, ordinal)) is None or run.reset is None:
+                break
+            turns = records_of(run)
+            copied = chain.from_iterable(turns[: 1 + len(run.reset.groups)])
+            stored &= {one.position for one in copied if type(one) is Completed}
+            for record in chain.from_iterable(turns):
+                if type(record) is StepWriter:
+                    (stored if record.writer == STORED_RESULT else written).add(record.position)
+        return stored - written
 
     def _in_run(
         self, ordinal: int, void_after: dict[int, int]

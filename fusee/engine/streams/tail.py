@@ -16,6 +16,9 @@ from fusee.record.kinds import ItemsWritten
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+STORED_RESULT = "stored"
+"""As a writer, it says that the step has found the result of a call in an earlier run (IT-10)."""
+
 
 class RunTail:
     """The newest groups of one run. `totals` also covers those that only the store has."""
@@ -34,7 +37,7 @@ class RunTail:
 class ItemTail:
     """The tails of all runs of one run table."""
 
-    __slots__ = ("_stored_totals", "_waiters", "runs", "waiter_count")
+    __slots__ = ("_stored_totals", "_waiters", "runs", "stored_results", "waiter_count")
 
     def __init__(self, stored_totals: Callable[[str, int], StreamTotals | None]) -> None:
         self._stored_totals = stored_totals
@@ -43,6 +46,8 @@ class ItemTail:
         self._waiters: dict[str, dict[str | None, dict[Callable[[], object], None]]] = {}
         """By workflow ID and stream; None stands for all streams."""
         self.waiter_count = 0
+        self.stored_results = 0
+        """How often `note_stored_result` was called. A search that overlaps one begins again."""
 
     def find(self, workflow_id: str, ordinal: int) -> RunTail | None:
         """Return the tail of a run, or None if the store has all of its items."""
@@ -96,6 +101,16 @@ class ItemTail:
             by_stream.pop(stream, None)
         if not by_stream:
             self._waiters.pop(workflow_id, None)
+
+    def note_turn(self, workflow_id: str, records: bytes) -> None:
+        """Wake the readers of an ID if a worker's committed turn may have a `STORED_RESULT`."""
+        if workflow_id in self._waiters and STORED_RESULT.encode() in records:
+            self.note_stored_result(workflow_id)
+
+    def note_stored_result(self, workflow_id: str) -> None:
+        """Wake all readers of an ID, because an earlier item may be its newest again (IT-10)."""
+        self.stored_results += 1
+        self.note_end(workflow_id)
 
     def note_end(self, workflow_id: str) -> None:
         """Wake all readers of an ID, because the end of its run is committed."""

@@ -15,6 +15,7 @@ from fusee.base.language import worded
 from fusee.base.limits import KIB
 from fusee.engine.run_state import AttemptState, records_of
 from fusee.engine.streams.append import append_items, append_with_record, totals_of
+from fusee.engine.streams.tail import STORED_RESULT
 from fusee.journal.history import add_writer
 from fusee.record.items import Write
 from fusee.record.kinds import StepWriter
@@ -98,6 +99,16 @@ def restart_step(core: Core, task: StepTask, writer: str = "") -> None:
     if task.run.writers and task.position in task.run.writers:
         task.writer, task.written = writer, 0
         _append_markers(core, task)
+
+
+def note_stored_result(core: Core, task: AttemptState) -> None:
+    """Record that a step of a retry or a reset has succeeded without a call of its function."""
+    if not (task.run.writers and task.position in task.run.writers):
+        task.writer = STORED_RESULT
+        _append_with_writer(core, task, [], ())
+        if core.shards is None:  # A worker's readers ask the server.
+            tail = core.table.tail or core.table.open_tail()
+            core.gate.when(task.run.last_ticket, tail.note_stored_result, task.workflow_id)
 
 
 def _append_markers(core: Core, task: AttemptState) -> None:
