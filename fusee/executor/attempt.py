@@ -128,6 +128,10 @@ class AttemptHost(Protocol):
         """Note that an attempt has begun or ceased to wait for its database."""
         ...
 
+    def restart_timeouts_soon(self, attempt: Attempt) -> None:
+        """Start the timeouts of an attempt again, because its doubt has ended."""
+        ...
+
     def open_items(self, attempt: Attempt) -> Items:
         """Return the items of an attempt, and create them at its first write."""
         ...
@@ -151,6 +155,8 @@ class Attempt(ObservedStep):
     """With a namespace: the engine's key ring, if it encrypts."""
     is_in_doubt = False
     """Set by a transactional step while its writes may have committed, and once they have."""
+    committed: tuple[Any] | None = None
+    """Holds the result of a transactional step once it is known to have committed."""
     overdue: Exception | None = None
     """The error of a timeout that has passed. A transactional step raises it after the doubt."""
     on_stop: Callable[[], None] | None = None
@@ -245,6 +251,12 @@ class Attempt(ObservedStep):
         former, self.task.waits_for = self.task.waits_for, reason
         if bool(former) != bool(reason):
             self._host.review_wait_soon(self)
+
+    def note_commit(self, value: Any) -> None:
+        """Let a timeout report this result of a transactional step (DB-13). Thread-safe."""
+        self.committed = (value,)
+        if self.overdue is not None:
+            self._host.restart_timeouts_soon(self)
 
     def renewed(self) -> Attempt:
         """Return the state for another call of the function, because this one had no outcome."""

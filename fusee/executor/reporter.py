@@ -73,6 +73,19 @@ class Reporter:
         with self.stopping_on_error():
             fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
 
+    def timed_out(self, attempt: Attempt, error: Exception) -> None:
+        """Fail an attempt at a timeout, or report its result if it has committed (DB-13)."""
+        if attempt.committed is None:
+            self.fail(attempt, error)
+            return
+        LOGGER.warning(
+            "%s, but has committed, so run %s gets its result. Code after the commit, such as an"
+            " on_commit callback or a decorator, has not finished",
+            error,
+            attempt.task.run_key,
+        )
+        self.returned(attempt, *attempt.committed)
+
     def abandon(self, attempt: Attempt) -> None:
         """Report that an attempt has no outcome. Its function runs again later (DR-3)."""
         if attempt.items is not None:

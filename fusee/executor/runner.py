@@ -461,6 +461,10 @@ class StepRunner:
         """Begin to watch the heartbeats of an attempt. Thread-safe."""
         self._timeouts.watch_soon(attempt)
 
+    def restart_timeouts_soon(self, attempt: Attempt) -> None:
+        """Start the timeouts of an attempt again, because its doubt has ended. Thread-safe."""
+        self._timeouts.restart_soon(attempt)
+
     def open_items(self, attempt: Attempt) -> Items:
         """Return the items of an attempt, and create them at its first write. Thread-safe."""
         if self._appender is None:  # Two threads may each make one, which does no harm.
@@ -758,13 +762,14 @@ class StepRunner:
             self._reporter.fail(attempt, StepCancelled(text, spontaneous=True))
 
     def _expire(self, attempt: Attempt, error: StepTimeout | HeartbeatTimeout) -> None:
-        """Fail an attempt at one of its timeouts. Any later result of its function is dropped.
+        """End an attempt at one of its timeouts. Any later result of its function is dropped.
 
         A transactional step that may have committed goes on until it knows (DB-13). It sets
-        `is_in_doubt` before it reads `overdue`, so one of the two threads sees the other's write.
+        `is_in_doubt` or `committed` before it reads `overdue`, so one of the two threads sees the
+        other's write.
         """
         attempt.overdue = error
-        if attempt.is_in_doubt and not attempt.is_lost:
+        if attempt.is_in_doubt and attempt.committed is None and not attempt.is_lost:
             self._timeouts.end(attempt)
             return
         is_cancelled = attempt.is_stop_requested and attempt.asyncio_task is not None
@@ -774,6 +779,6 @@ class StepRunner:
             self._request_stop(attempt, kills=True)
         if not attempt.is_lost:
             self.has_overruns = True
-            self._reporter.fail(attempt, error)
+            self._reporter.timed_out(attempt, error)
         if attempt.task.pool and self._remote is not None:
             self._remote.on_expired(attempt)

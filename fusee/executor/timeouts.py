@@ -75,6 +75,15 @@ class TimeoutMonitor:
             attempt.timer.cancel()
         self._forget(attempt)
 
+    def restart_soon(self, attempt: Attempt) -> None:
+        """Start both timeouts of a running attempt again. Any thread may call this."""
+        self._wake(partial(self._restart, attempt))
+
+    def _restart(self, attempt: Attempt) -> None:
+        if self._is_running(attempt):
+            self.end(attempt)
+            self.begin(attempt)
+
     def _timed_out(self, attempt: Attempt) -> None:
         task = attempt.task
         text = f"step '{task.name}' ran longer than its timeout of {task.timeout_s:g} s"

@@ -172,6 +172,10 @@ class Driver:
         """Return whether the caller has a transaction open, so that `begin` makes a savepoint."""
         return False
 
+    def when_committed(self, callback: Callable[[], None]) -> None:
+        """Call back now, or directly after the commit if the caller has a transaction open."""
+        callback()
+
     def _turn_of_step(self) -> AbstractAsyncContextManager[None]:
         """Return what a step holds while it asks for a connection and uses it."""
         return nullcontext()

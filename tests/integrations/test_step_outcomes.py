@@ -502,3 +502,30 @@ async def test_a_session_that_the_server_ends_for_idleness_is_repeated(app):
         await engine.run(workflow, "a", "a")
 
     assert (len(calls), app.entries()) == (2, ["a"])
+
+
+@pytest.mark.parametrize("is_overdue", [False, True])
+@in_loop
+async def test_a_timeout_after_the_commit_reports_the_result(app, tmp_path, is_overdue, caplog):
+    step, has_returned = entering(app, []), asyncio.Event()
+
+    async def hanging(name: str) -> str:
+        if is_overdue:
+            await until(lambda: fusee.current_step().overdue, every_s=0.01)
+        await (step(name) if app.is_async else asyncio.to_thread(step, name))
+        has_returned.set()
+        await asyncio.Event().wait()
+
+    hanging.__dict__.update(step.__dict__)
+    workflow = calling(hanging, name="enter", timeout=0.05 if is_overdue else "1h")
+    if is_overdue:
+        await interrupt_after_the_commit(app, tmp_path / "d", step)
+    async with Engine.open(tmp_path / "d", workflows=[workflow]) as engine:
+        if not is_overdue:
+            await engine.start(workflow, "a", "a")
+            await has_returned.wait()
+            expire(engine)
+
+        assert (await engine.get(workflow, "a").result(), app.entries()) == ("a 1", ["a"])
+        await until(lambda: not engine.runtime.runner.running)
+    assert caplog.text.count("but has committed") == 1

@@ -2,6 +2,7 @@
 
 import asyncio
 import functools
+import threading
 from contextlib import closing
 
 import pytest
@@ -21,9 +22,9 @@ from tests.integrations.apps import (
     with_each_driver,
 )
 from tests.integrations.test_libraries import Base, Order, run_once, with_django, with_sqlalchemy
-from tests.integrations.test_step_outcomes import at_commit
+from tests.integrations.test_step_outcomes import at_commit, expire
 from tests.integrations.test_steps import entering, failure_of
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 # ---------------------------------------------------------------- isolation
 
@@ -381,3 +382,31 @@ async def test_a_step_below_atomic_is_retried_after_it_has_lost_its_connection(a
     await run_once(enter)
 
     assert (len(calls), app.entries()) == (2, ["a"])
+
+
+@with_django
+@pytest.mark.parametrize("is_nested", [False, True])
+@in_loop
+async def test_a_callback_that_hangs_delays_the_result_until_the_timeout(app, is_nested, caplog):
+    from django.db import transaction
+
+    is_called, may_end = threading.Event(), threading.Event()
+
+    @app.step
+    async def ship(sql, name: str) -> str:
+        await sql.enter(name)
+        transaction.on_commit(is_called.set, app.alias)
+        transaction.on_commit(may_end.wait, app.alias)
+        return "shipped"
+
+    workflow = calling(inside_atomic(app, ship) if is_nested else ship, timeout="1h")
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        try:
+            run = await engine.start(workflow, "a", "a")
+            await until(is_called.is_set, every_s=0.01)
+            expire(engine)
+
+            assert (await run.result(), app.entries()) == ("shipped", ["a"])
+        finally:
+            may_end.set()
+    assert caplog.text.count("but has committed") == 1

@@ -176,6 +176,14 @@ class _Driver(Driver):
     def is_inside_transaction(self) -> bool:
         return connections[self._using].in_atomic_block and not is_simulated()
 
+    def when_committed(self, callback: Callable[[], None]) -> None:
+        if not self.is_inside_transaction():
+            callback()
+            return
+        transaction.on_commit(callback, self._using)
+        callbacks = connections[self._using].run_on_commit
+        callbacks.insert(0, callbacks.pop())  # The application's callbacks may hang.
+
     @asynccontextmanager
     async def _begin(
         self, watch: Watch, isolation_level: str | None, flushes_sqlite: bool

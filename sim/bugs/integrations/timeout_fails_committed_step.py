@@ -1,6 +1,6 @@
 DESCRIPTION = "A timeout fails a transactional step that may have committed (DB-13)."
 MODULE = "fusee.executor.runner"
-FRAGMENT = "if attempt.is_in_doubt and not attempt.is_lost:"
+FRAGMENT = "if attempt.is_in_doubt and attempt.committed is None and not attempt.is_lost:"
 INSTEAD = "if False:"
 LEVEL = "database"
 SCENARIO = "a_payment_is_reported_as_it_committed"
