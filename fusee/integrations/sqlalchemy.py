@@ -8,7 +8,7 @@ import inspect
 import re
 import sqlite3
 import threading
-from contextlib import asynccontextmanager, nullcontext
+from contextlib import AsyncExitStack, asynccontextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, cast, overload
 
 import sqlalchemy as sa
@@ -21,6 +21,7 @@ from fusee.integrations.connection import (
     Driver,
     Result,
     check_dialect,
+    code_of,
     must_discard,
     run_inline,
 )
@@ -30,7 +31,7 @@ from fusee.integrations.relay import Relay
 from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.step_sessions import StepSessions, watch_engine
-from fusee.integrations.steps import scope_of_step
+from fusee.integrations.steps import LOGGER, scope_of_step
 from fusee.integrations.watchdog import WatchedPing
 
 if TYPE_CHECKING:
@@ -299,14 +300,40 @@ def _set_synchronous(connection: sa.Connection, level: int) -> int:
     return set_synchronous(pooled, level, in_transaction=pooled.driver_connection.in_transaction)
 
 
+class _LevelIsFixed(ConfigError):
+    """PostgreSQL cannot change the isolation level of a transaction after its first query."""
+
+
+def _needs_level_in_sql(connection: sa.Connection) -> bool:
+    """Return whether SQLAlchemy's own way to set an isolation level would do harm.
+
+    It sets the level of pg8000's whole session (DB-16). With other drivers, it fails or rolls back
+    if a listener of the pool has begun the transaction (DB-27).
+    """
+    raw: Any = connection.connection.driver_connection
+    if connection.dialect.driver == "asyncpg":
+        return bool(raw.is_in_transaction())
+    return not hasattr(raw, "info") or bool(raw.info.transaction_status)  # Only psycopg has it.
+
+
 def _begin_at(connection: sa.Connection, isolation_level: str | None) -> None:
-    """Begin a transaction. SQLAlchemy would set the level of pg8000's whole session (DB-16)."""
-    is_pg8000 = connection.dialect.driver == "pg8000"
-    if isolation_level is not None and not is_pg8000:
+    """Begin a transaction, and keep what the application's listeners have executed in it."""
+    uses_sql = isolation_level is not None and _needs_level_in_sql(connection)
+    if isolation_level is not None and not uses_sql:
         connection.execution_options(isolation_level=cast("Any", isolation_level))
     connection.begin()
-    if isolation_level is not None and is_pg8000:
+    if not uses_sql:
+        return
+    try:
         connection.exec_driver_sql(f"SET TRANSACTION ISOLATION LEVEL {isolation_level}")
+    except exc.DBAPIError as error:
+        if code_of(error) != "25001":
+            raise
+        raise _LevelIsFixed(
+            f"Fusee cannot set the isolation level {isolation_level}, because a listener of the"
+            " engine has already run a query in the transaction; use SET in that listener, or"
+            " commit there"
+        ) from error
 
 
 async def _run_sync(connection: Any, function: Callable[..., T], *args: Any) -> T:
@@ -337,6 +364,7 @@ class _Driver(Driver):
         self.schema = schema
         self.tables = _Tables(engine.dialect, schema) if schema and self.is_postgresql else None
         self._thread = threading.current_thread()
+        self._is_level_fixed = False
         self._turns: tuple[asyncio.AbstractEventLoop, asyncio.Semaphore] | None = None
         watch_engine(target := getattr(engine, "sync_engine", engine))
         if not self.is_postgresql:
@@ -358,6 +386,19 @@ class _Driver(Driver):
                 raise
             return same[0]
         return same[0] if same and chosen.engine.url != self._engine.url else chosen
+
+    @asynccontextmanager
+    async def begin_for_relay(self, *, durable: bool = False) -> AsyncGenerator[Connection]:
+        """Use the application's isolation level if a listener leaves no choice (DB-27)."""
+        async with AsyncExitStack() as stack:
+            begin = self.begin if self._is_level_fixed else super().begin_for_relay
+            try:
+                connection = await stack.enter_async_context(begin(durable=durable))
+            except _LevelIsFixed as error:
+                self._is_level_fixed = True
+                LOGGER.warning("the relay may cause serialization failures: %s", error)
+                connection = await stack.enter_async_context(self.begin(durable=durable))
+            yield connection
 
     def _turn_of_step(self) -> AbstractAsyncContextManager[None]:
         """Keep a burst of async steps out of the pool's queue, where requests wait too (DB-28)."""
@@ -401,7 +442,8 @@ class _Driver(Driver):
                 yield _Connection(connection, self)
             except BaseException as error:
                 failure = error
-                if not (watch.is_broken or isinstance(error, GeneratorExit)):
+                # After `_LevelIsFixed`, only a new connection gets a `connect` listener's settings.
+                if not (watch.is_broken or isinstance(error, GeneratorExit | _LevelIsFixed)):
                     await _result(connection.rollback())
                     may_be_open = False
                 raise

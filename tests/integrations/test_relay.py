@@ -82,6 +82,41 @@ async def test_a_relay_aborts_no_serializable_transaction(app):
     assert len(rows_of(app)) == 1
 
 
+@needs_postgresql
+@pytest.mark.parametrize("driver", ["psycopg2", "psycopg", "psycopg_async", "asyncpg", "pg8000"])
+@pytest.mark.parametrize(
+    ("event", "statement", "level"),
+    [
+        ("checkout", "SET LOCAL search_path = own", "read committed"),
+        ("connect", "SET search_path = own", "read committed"),
+        ("checkout", "SELECT set_config('search_path', 'own', true)", "serializable"),
+        ("connect", "SELECT set_config('search_path', 'own', false)", "serializable"),
+    ],
+)
+@in_loop
+async def test_a_relay_keeps_what_a_listener_has_set(url, driver, event, statement, level, caplog):
+    with closing(open_app(driver, url, isolation_level="SERIALIZABLE")) as app:
+        app.create_tables()
+        app.query("DROP SCHEMA IF EXISTS own CASCADE; ALTER SCHEMA public RENAME TO own")
+        app.query("CREATE SCHEMA public")
+
+        @sa.event.listens_for(getattr(app.engine, "sync_engine", app.engine), event)
+        def prepare(connection, *_):
+            with closing(connection.cursor()) as cursor:
+                cursor.execute(statement)
+
+        async with app.db._driver.begin_for_relay() as connection:
+            assert (await connection.execute("SHOW transaction_isolation")).rows[0][0] == level
+        await app.transact(lambda sql: sql.start(mail, "a", "a"))
+        async with fusee.Engine.open(":memory:", workflows=[mail]) as engine:
+            await app.db.relay(engine).drain()
+            await engine.get(mail, "a").result()
+
+        assert (sent.pop(), app.column("SELECT id FROM own.fusee_outbox")) == ("a", [])
+        app.query("DROP SCHEMA own CASCADE")
+    assert caplog.text.count("may cause serialization failures") == (level == "serializable")
+
+
 @on_sqlite
 @in_loop
 async def test_a_write_wakes_the_relay_of_its_process(app):
