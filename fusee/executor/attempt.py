@@ -120,6 +120,10 @@ class AttemptHost(Protocol):
         """Begin to watch the heartbeats of an attempt."""
         ...
 
+    def has_interceptors(self) -> bool:
+        """Return whether interceptors run around each function."""
+        ...
+
     def may_act(self) -> bool:
         """Return whether no other process can have taken this one's runs yet."""
         ...
@@ -251,6 +255,12 @@ class Attempt(ObservedStep):
         former, self.task.waits_for = self.task.waits_for, reason
         if bool(former) != bool(reason):
             self._host.review_wait_soon(self)
+
+    def has_code_around(self, function: Callable[..., Any]) -> bool:
+        """Return whether a decorator or interceptor surrounds the `@db.step` of this function."""
+        called: Any = self.spec.fn
+        called = getattr(called, "func", called)  # A `partial` adds no code.
+        return self._host.has_interceptors() or getattr(called, "__wrapped__", None) is not function
 
     def note_commit(self, value: Any) -> None:
         """Let a timeout report this result of a transactional step (DB-13). Thread-safe."""

@@ -165,6 +165,10 @@ class StepRunner:
         self._interceptors, inner = chain, self._function_of
         self._function_of = lambda spec: chain.around_step(inner(spec), is_async=spec.is_async)
 
+    def has_interceptors(self) -> bool:
+        """Return whether interceptors run around each function."""
+        return self._interceptors is not None
+
     def replace_permits(self, create: TableFactory[T]) -> T:
         """Use another table of permits from the start: a worker's is on its server (SV-11)."""
         self.permits = table = self._limiter.replace_table(create)

@@ -21,14 +21,14 @@ def listen(target: sa.Engine | sa.Connection, name: str, listener: Any, **option
         _unchecked(target, name, listener).listen(**options)
 
 
-def ensure_listener(engine: sa.Engine, name: str, listener: Any) -> None:
-    """Add a listener, unless the engine already has it."""
+def ensure_listener(target: sa.Engine | sa.Connection, name: str, listener: Any) -> None:
+    """Add a listener, unless the target already has it."""
     try:
-        is_present = event.contains(engine, name, listener)
+        is_present = event.contains(target, name, listener)
     except exc.InvalidRequestError:
-        is_present = _unchecked(engine, name, listener).contains()
+        is_present = _unchecked(target, name, listener).contains()
     if not is_present:
-        listen(engine, name, listener)
+        listen(target, name, listener)
 
 
 def _unchecked(target: Any, name: str, listener: Any) -> Any:

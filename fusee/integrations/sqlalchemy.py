@@ -32,6 +32,7 @@ from fusee.integrations.scoped_sessions import StepRegistry
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.step_sessions import StepSessions, watch_engine
 from fusee.integrations.steps import LOGGER, scope_of_step
+from fusee.integrations.uncommitted import UncommittedCheck
 from fusee.integrations.watchdog import WatchedPing
 
 if TYPE_CHECKING:
@@ -100,15 +101,17 @@ class Database(BaseDatabase):
         engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level by default.
         sessions: Creates the session of a step, such as a `sessionmaker` or SQLModel's `Session`.
             It must use `engine`, or the `bind` that it is given. The default is SQLAlchemy's
-            `Session` or `AsyncSession`. Inside a step, a `scoped_session` returns a second
-            session in the step's transaction.
+            `Session` or `AsyncSession`.
+        join_scoped_session: Inside a step, the `scoped_session` given as `sessions` returns a
+            second session in the step's transaction. By default, it commits by itself.
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
         interceptors: Their method `start` sets the headers of the starts in the outbox.
 
     Raises:
-        ConfigError: The database is of another kind, or the key is invalid.
+        ConfigError: The database is of another kind, the key is invalid, or there is no
+            `scoped_session` to join.
     """
 
     def __init__(
@@ -116,11 +119,14 @@ class Database(BaseDatabase):
         engine: sa.Engine | AsyncEngine,
         *,
         sessions: Callable[..., Session | AsyncSession] | None = None,
+        join_scoped_session: bool = False,
         key: KeySource | None = None,
         outbox: str = "default",
         interceptors: Iterable[Interceptor] = (),
     ) -> None:
-        self._driver = _Driver(engine, sessions)
+        if join_scoped_session and not _is_scoped(sessions):
+            raise ConfigError("join_scoped_session needs a scoped_session; pass it as sessions=...")
+        self._driver = _Driver(engine, sessions, joins=join_scoped_session)
         super().__init__(self._driver, key, outbox, interceptors)
 
     @overload
@@ -347,7 +353,7 @@ async def _run_sync(connection: Any, function: Callable[..., T], *args: Any) -> 
 class _Driver(Driver):
     connection_errors = (exc.OperationalError, exc.InterfaceError, exc.TimeoutError)
 
-    def __init__(self, engine: Any, sessions: Callable[..., Any] | None) -> None:
+    def __init__(self, engine: Any, sessions: Callable[..., Any] | None, *, joins: bool) -> None:
         self.is_async = isinstance(getattr(engine, "sync_engine", None), sa.Engine)
         if not (self.is_async or isinstance(engine, sa.Engine)):
             raise TypeError(f"Database takes SQLAlchemy's Engine or AsyncEngine, not {engine!r}")
@@ -358,7 +364,8 @@ class _Driver(Driver):
             sessions = AsyncSession
         self._engine = engine
         self.sessions = getattr(sessions, "session_factory", sessions or Session)
-        self.registry = StepRegistry.install(sessions) if _is_scoped(sessions) else None
+        self.registry = StepRegistry.install(sessions) if joins else None
+        self.unjoined = sessions if _is_scoped(sessions) and not joins else None
         schemas: Any = engine.get_execution_options().get("schema_translate_map")
         schema: str | None = schemas.get(None) if schemas else None
         self.schema = schema
@@ -517,7 +524,7 @@ class _Connection(Connection):
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         # The session's own commits and rollbacks only concern a savepoint.
         connection, sessions = self._connection, self._driver.sessions
-        registry = self._driver.registry
+        registry, unjoined = self._driver.registry, self._driver.unjoined
         session = sessions(
             bind=connection, join_transaction_mode="create_savepoint", expire_on_commit=False
         )
@@ -531,11 +538,14 @@ class _Connection(Connection):
                 step.running(function.__qualname__),
                 nullcontext() if registry is None else registry.providing(step, create),
             ):
+                check = None if unjoined is None else UncommittedCheck(unjoined, step)
                 value = await _result(function(session, *args, **kwargs))
                 if step.end_function():
                     await _result(session.commit())
                 if registry is not None:
                     await _run_sync(connection, step.commit_scoped)
+                if check is not None:
+                    await _run_sync(connection, check.finish, function)
         finally:
             try:
                 if registry is not None:

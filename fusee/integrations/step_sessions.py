@@ -6,7 +6,7 @@ import functools
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakSet
 
 import sqlalchemy as sa
 from sqlalchemy import event
@@ -27,7 +27,8 @@ _WRAPPED = ("close", "connection", "get_bind")
 _OUTSIDE = (
     "writes through another session or connection. That write is outside its transaction, so it"
     " may be lost, or happen more than once. Use the session that the step gets, or pass your"
-    " scoped_session as Database(sessions=...) and use it in the step's own task or thread"
+    " scoped_session as Database(sessions=..., join_scoped_session=True) and use it in the step's"
+    " own task or thread"
 )
 _DISCARDED = (
     "has closed its session with uncommitted changes, which discards them. Call commit() or"
@@ -57,6 +58,11 @@ def _on_connection(connection: sa.Connection) -> None:
         step.watch_connection(connection)
 
 
+def _on_other_statement(used: sa.Connection, _cursor: Any, sql: str, *_: Any) -> None:
+    if (step := _CURRENT.get()) is not None and is_write(sql):
+        step.note_other_write(used)
+
+
 def _on_transaction(session: Session, _transaction: object) -> None:
     if (step := _CURRENT.get()) is not None:
         step.watch_session(session)
@@ -75,6 +81,8 @@ class StepSessions:
         self._others: set[Session] = set()
         self._writers: set[sa.Connection] = set()
         """The connections that have written since their session's last commit or rollback."""
+        self._other_writes: WeakSet[Any] = WeakSet()
+        """The transactions and savepoints in which other connections have written."""
         self._was_closed = self._has_discarded = self._has_escaped = False
         listen(connection, "before_cursor_execute", self._note_own_statement)
         self._join(self._own, connection if self._savepoints is None else self._savepoints.of_step)
@@ -109,7 +117,7 @@ class StepSessions:
             for session in list(self._members):
                 for method in _WRAPPED:
                     del vars(session)[method]
-            if self._has_escaped or any(map(_has_changes, self._others)):
+            if self._has_escaped or any(map(changes_of, self._others)):
                 warn_once(name, _OUTSIDE)
 
     def end_function(self) -> bool:
@@ -136,7 +144,19 @@ class StepSessions:
 
     def watch_connection(self, connection: sa.Connection) -> None:
         """Notice the writes of another connection."""
-        listen(connection, "before_cursor_execute", self._note_other_statement)
+        ensure_listener(connection, "before_cursor_execute", _on_other_statement)
+
+    def note_other_write(self, used: sa.Connection) -> None:
+        """Note that another connection is about to write."""
+        self._has_escaped = True
+        transaction = used.get_nested_transaction() or used.get_transaction()
+        is_autocommit = getattr(used.connection.dbapi_connection, "autocommit", False) is True
+        if transaction is not None and not is_autocommit:
+            self._other_writes.add(transaction)
+
+    def has_open_write(self, connection: sa.Connection) -> bool:
+        """Return whether another connection has written, and not committed or rolled back."""
+        return any(one.is_active and one.connection is connection for one in self._other_writes)
 
     def watch_session(self, session: Session) -> None:
         """Note that a session has begun a transaction, in which the function may leave changes."""
@@ -149,16 +169,13 @@ class StepSessions:
         if used.in_nested_transaction() and is_write(sql):
             self._writers.add(used)
 
-    def _note_other_statement(self, _used: sa.Connection, _cursor: Any, sql: str, *_: Any) -> None:
-        self._has_escaped |= is_write(sql)
-
     def _note_end(self, session: Session, transaction: Any) -> None:
         if transaction.parent is None:
             self._writers.discard(self._members[session])
             self._open.pop(session, None)
 
     def _on_close(self, session: Session, close: Any) -> None:
-        self._has_discarded |= self._members[session] in self._writers or _has_changes(session)
+        self._has_discarded |= self._members[session] in self._writers or bool(changes_of(session))
         self._was_closed |= session is self._own
         close()
 
@@ -204,5 +221,6 @@ def _is_given(argument: object) -> bool:
     return argument is not None and argument is not False
 
 
-def _has_changes(session: Session) -> bool:
-    return bool(session.new or session.deleted or any(map(session.is_modified, session.dirty)))
+def changes_of(session: Session) -> list[object]:
+    """Return the objects that a session has yet to flush."""
+    return [*session.new, *session.deleted, *filter(session.is_modified, session.dirty)]

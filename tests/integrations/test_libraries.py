@@ -178,7 +178,7 @@ async def test_a_step_works_on_an_engine_from_execution_options(app, depth, is_s
         sessions = async_scoped_session(async_sessionmaker(engine), asyncio.current_task)
     elif is_scoped:
         sessions = scoped_session(sessionmaker(engine))
-    app.db = Database(engine, sessions=sessions)
+    app.db = Database(engine, sessions=sessions, join_scoped_session=is_scoped)
 
     await run_once(entering(app, []))
 

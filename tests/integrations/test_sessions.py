@@ -1,6 +1,7 @@
 """SQLAlchemy's sessions, as applications configure them, in steps and with the outbox."""
 
 import asyncio
+import functools
 import random
 
 import pytest
@@ -15,9 +16,16 @@ from sqlalchemy.orm import (
     sessionmaker,
 )
 
+from fusee import ConfigError
 from fusee.integrations import stray_writes
 from fusee.integrations.sqlalchemy import metadata
-from tests.integrations.apps import calling, plain_engine, settled, with_one_driver
+from tests.integrations.apps import (
+    calling,
+    needs_postgresql,
+    plain_engine,
+    settled,
+    with_one_driver,
+)
 from tests.integrations.test_libraries import run_once, with_sqlalchemy
 from tests.integrations.test_steps import failure_of
 from tests.support.aio import in_loop
@@ -118,11 +126,11 @@ async def test_closing_a_session_with_changes_gets_a_warning(app, method, warnin
     assert caplog.text.count("closed its session with uncommitted changes") == warnings
 
 
-def with_scoped_session(app):
+def with_scoped_session(app, joins=True):
     sessions = maker(app, app.engine)
     scope = asyncio.current_task if app.is_async else None
     scoped = (async_scoped_session if app.is_async else scoped_session)(sessions, scope)
-    app.db = app.database(sessions=scoped)
+    app.db = app.database(sessions=scoped, join_scoped_session=joins)
     return scoped
 
 
@@ -283,6 +291,79 @@ async def test_a_write_through_another_session_gets_one_warning(app, use, warnin
         await run_once(deposit)
 
     assert caplog.text.count("writes through another session") == warnings
+
+
+@with_one_driver
+def test_only_a_scoped_session_can_join(app):
+    with pytest.raises(ConfigError, match="needs a scoped_session"):
+        app.database(sessions=sessionmaker(), join_scoped_session=True)
+
+
+@needs_postgresql  # On SQLite, the step has locked the tables.
+@with_sqlalchemy
+@pytest.mark.parametrize("fails", [False, True])
+@in_loop
+async def test_by_default_a_commit_of_the_scoped_session_outlasts_a_rollback(app, fails):
+    scoped = with_scoped_session(app, joins=False)
+
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        await sql.enter("undone")
+        await settled(scoped.execute(sa.insert(Account).values(cents=1)))
+        await settled(scoped.commit())
+        if fails:
+            raise ValueError
+        await settled(sql.session.rollback())
+        await sql.enter("fallback")
+
+    await (failure_of(run_once(deposit)) if fails else run_once(deposit))
+
+    assert (app.entries(), balances(app)) == ([] if fails else ["fallback"], [1])
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize("flushes", [False, pytest.param(True, marks=needs_postgresql)])
+@in_loop
+async def test_a_step_fails_if_it_leaves_changes_outside_its_transaction(app, flushes):
+    kind = async_scoped_session if app.is_async else scoped_session
+    app.db = app.database(sessions=(scoped := kind(maker(app, app.engine), lambda: 1)))
+
+    @app.step
+    async def read(sql, name: str) -> None:
+        await settled(scoped.scalar(sa.select(Account)))
+
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        await sql.enter(name)
+        scoped.add(Account(cents=1))
+        if flushes:
+            await settled(scoped.flush())
+
+    await run_once(read)  # It leaves a transaction open.
+    assert "join_scoped_session=True" in str(await failure_of(run_once(deposit)))
+
+    await settled(scoped.commit())
+    assert (app.entries(), balances(app)) == ([], [])
+
+
+@with_one_driver
+@in_loop
+async def test_a_decorator_may_commit_the_scoped_session_after_the_step(app, caplog):
+    scoped = with_scoped_session(app, joins=False)
+
+    @app.db.step
+    def deposit(session, name: str) -> None:
+        scoped.add(Account(cents=1))
+
+    @functools.wraps(deposit)
+    def committing(name):
+        deposit(name)
+        scoped.commit()
+
+    await run_once(committing)
+
+    assert balances(app) == [1]
+    assert "unless other code commits them" in caplog.text
 
 
 # ---------------------------------------------------------------- the outbox

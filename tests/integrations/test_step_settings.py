@@ -166,7 +166,7 @@ async def test_the_scoped_session_commits_with_the_step(app, fails):
         scoped = async_scoped_session(async_sessionmaker(app.engine), scopefunc=lambda: 1)
     else:
         scoped = scoped_session(sessionmaker(app.engine), scopefunc=lambda: 1)
-    app.db, of_application = app.database(sessions=scoped), scoped()
+    app.db, of_application = app.database(sessions=scoped, join_scoped_session=True), scoped()
 
     @app.step
     async def place(sql, name: str) -> None:
