@@ -180,6 +180,7 @@ class TransactionalCall:
             self._calls, self._is_calling = self._calls + 1, True
             self._settings = connection.settings
             args, kwargs = attempt.spec.signature.copy_call(args, kwargs)
+            attempt.task.has_called = True
             if attempt.task.is_restart or attempt.items is not None:
                 attempt.write_item(*RESTART)
             value = await connection.call(self._function, *args, **kwargs)
