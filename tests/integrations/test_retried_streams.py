@@ -49,3 +49,27 @@ async def test_the_item_of_a_committed_call_is_the_latest_until_a_reset_repeats_
         may_call.set()
         with pytest.raises(WorkflowFinished):
             await run.latest(out)
+
+
+@with_one_driver
+@in_loop
+async def test_the_item_of_a_call_that_was_rolled_back_stays_void(app):
+    errors = [ValueError]
+
+    @app.step
+    async def pay(sql) -> None:
+        if errors:
+            out.write_sync("receipt")
+            raise errors.pop()
+
+    @fusee.workflow
+    async def order(ctx: Context) -> None:
+        await ctx.step(pay)
+
+    async with Engine.open(":memory:", workflows=[order]) as engine:
+        with pytest.raises(WorkflowFailed):
+            await engine.run(order, "a")
+        run = await engine.get(order, "a").retry()
+
+        with pytest.raises(WorkflowFinished):
+            await run.latest(out)
