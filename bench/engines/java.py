@@ -58,7 +58,15 @@ def build(drivers: list[str], cache: Path) -> dict[str, str]:
     return versions
 
 
-JAVA = Language("Java", "Java", JAVA_CONTENDERS, build, command, warm_up_windows=20)
+JAVA = Language(
+    "Java",
+    "Java",
+    JAVA_CONTENDERS,
+    build,
+    command,
+    warm_up_windows=20,
+    memory_options=["-XX:+AlwaysPreTouch"],
+)
 
 if __name__ == "__main__":
     sys.exit(main("bench.engines.java", __doc__, JAVA.choices, partial(measure, JAVA)))

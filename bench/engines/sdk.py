@@ -61,6 +61,8 @@ class Language(NamedTuple):
     targets: Mapping[str, Target] = TARGETS
     warm_up_windows: int = 0
     """The length of an extra warm-up for a slow JIT compiler. Every engine gets it."""
+    memory_options: Sequence[str] = ()
+    """Further options for the language's runtime in the trial of memory."""
 
     @property
     def choices(self) -> list[Contender]:
@@ -211,7 +213,8 @@ def measure(
     if fusee in trials:
         rows += cpu_rows(language, [speed for speed, _ in trials[fusee]])
     if MEMORY in engines:
-        trial = ["memory", *size.parked, *language.command(fusee.driver, cache)]
+        runtime, *arguments = language.command(fusee.driver, cache)
+        trial = ["memory", *size.parked, runtime, *language.memory_options, *arguments]
         with progress(MEMORY.name):
             memory, _, _ = runner.run([*command, *trial], Memory, MEMORY_TIMEOUT_S)
         rows += memory_rows(language, memory, *size.parked)
