@@ -77,7 +77,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 		return nil, errorf(ErrConfig, "with Dir, the engine would ignore FUSEE_ENCRYPTION_KEY_FILE and store plain text;"+
 			" use FUSEE_DIR instead of Dir, or put encryption_key_file into Settings")
 	}
-	open.Features = []string{"batches", "loaded_max", "plain_values", "read", "run_calls"}
+	open.Features = []string{"batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"}
 	s, err := openSession(ctx, config, open, nil)
 	if err != nil {
 		return nil, err

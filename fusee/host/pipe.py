@@ -16,6 +16,7 @@ import time
 from collections import deque
 from contextlib import suppress
 from contextvars import Context
+from functools import partial
 from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
@@ -25,6 +26,7 @@ from fusee.base.logging import logger
 from fusee.host.messages import outgoing
 from fusee.host.messages.incoming import AnyMessage, Commands
 from fusee.host.messages.terms import Error
+from fusee.io.host.busy_poll import BusyPoller
 from fusee.web.values import has_half_pair
 
 if TYPE_CHECKING:
@@ -76,6 +78,15 @@ class Pipe:
         self.warns_after_s: float | None = None
         """How long the program may be silent in a turn before the log says so."""
         self._on_message: Callable[[AnyMessage], None]
+        self._poller: BusyPoller | None = None
+
+    def poll_in_chains(self) -> None:
+        """Stay awake for the end of a lone attempt, if the latest ones were quick (SV-15)."""
+        poll = select.poll()
+        poll.register(self._input, select.POLLIN)
+        self._poller = BusyPoller(
+            self.loop, time.monotonic, partial(poll.poll, 0), self._on_readable
+        )
 
     # ------------------------------------------------------------ writing
 
@@ -90,6 +101,8 @@ class Pipe:
         self._write()
         if self._unsent:
             self._schedule()
+        elif self._poller is not None:
+            self._poller.on_write()
 
     def _add(self, message: outgoing.AnyMessage) -> None:
         self._unsent += _encode(message).replace(b"\n", b" ")  # A payload may have white space.
@@ -224,7 +237,8 @@ class Pipe:
                 self.refuse(f"commands for run {message.run}, whose turn it is not")
 
     def _on_readable(self) -> None:
-        self._read()
+        if (size := self._read()) and self._poller is not None:
+            self._poller.on_read(size)
         self._work()
 
     def _work(self) -> None:

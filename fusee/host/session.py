@@ -27,6 +27,7 @@ from fusee.host.pipe import Pipe, fault_in
 from fusee.host.time_skipping import SkippingClock
 from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
+from fusee.io.host.cpus import usable_cpus
 from fusee.io.host.environment import Environment
 from fusee.node.node_thread import new_loop
 from fusee.record.failure.recorded import text_of
@@ -183,6 +184,8 @@ class Session:
         self._close: asyncio.Future[incoming.Close] = pipe.loop.create_future()
         self._tasks: set[asyncio.Task[None]] = set()
         attempts.runtime_of = self._opened_runtime
+        if "busy_poll" in opening.features and usable_cpus() > 1:  # The program needs a core too.
+            pipe.poll_in_chains()
         if opening.loaded_max is not None:
             limit = LoadedLimit(opening.loaded_max, self._runs.loaded, self._opened_runtime)
             self._runs.on_load = limit.check

@@ -17,9 +17,9 @@ from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
 from fusee.base.limits import SESSION_BACKLOG_BYTES, WAITING_FOR_HELLO_MAX
 from fusee.io.host import fork
+from fusee.io.host.busy_poll import BusyPoller
 from fusee.io.net.listener import Listener
 from fusee.io.net.tls import EXPIRED, names_of
-from fusee.server.busy_poll import BusyPoller
 from fusee.server.session import Peer
 from fusee.wire.certificate_roles import check_worker_certificate
 from fusee.wire.packets import encode_hello

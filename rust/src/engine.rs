@@ -92,7 +92,7 @@ impl<S> Config<S> {
     where
         S: Send + Sync + 'static,
     {
-        let features = vec!["batches", "loaded_max", "plain_values", "read", "run_calls"];
+        let features = vec!["batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"];
         Self { setup: Setup::new(Arc::new(state), features), state: PhantomData }.loaded_max(1000)
     }
 

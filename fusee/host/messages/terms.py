@@ -10,7 +10,16 @@ from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.step_task import OnCancel
 
 PROTOCOL = 1
-FEATURES = ("batches", "loaded_max", "plain_values", "read", "run_calls", "simulation", "work")
+FEATURES = (
+    "batches",
+    "busy_poll",
+    "loaded_max",
+    "plain_values",
+    "read",
+    "run_calls",
+    "simulation",
+    "work",
+)
 """The additions to this version that the host offers in `hello`."""
 NO_VALUE = Raw()
 """The default of a value that is left out."""

@@ -234,7 +234,8 @@ public final class Engine extends Client implements AutoCloseable {
         }
 
         Session start(Wire.OpenMessage open, Function<Wire.HostMessage, Attempt.Code> stubs) {
-            var features = new ArrayList<>(List.of("batches", "loaded_max", "plain_values", "read", "run_calls"));
+            var features =
+                    new ArrayList<>(List.of("batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"));
             if (open.fields.containsKey("simulation")) {
                 features.add("simulation");
             }

@@ -1,4 +1,4 @@
-"""The server polls only for a connection that runs a chain of quick steps, and not for long."""
+"""A process polls only for a peer that runs a chain of quick steps, and not for long."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ import asyncio
 
 import pytest
 
-from fusee.server.busy_poll import POLL_S, QUICK_REPLIES_MIN, REPLY_BYTES_MAX, BusyPoller
+from fusee.io.host.busy_poll import POLL_S, QUICK_REPLIES_MIN, REPLY_BYTES_MAX, BusyPoller
 from tests.support.aio import in_loop, spin
 
 
 class Connection:
     """A poller with a manual clock. Each poll reads the clock once."""
 
-    def __init__(self):
+    def __init__(self, *direct):
         self.time_s, self.readings = 1.0, 0
-        self.poller = BusyPoller(asyncio.get_running_loop(), self.now_s)
+        self.poller = BusyPoller(asyncio.get_running_loop(), self.now_s, *direct)
 
     def now_s(self):
         self.readings += 1
@@ -61,3 +61,22 @@ async def test_one_slow_or_large_reply_ends_the_polling_until_enough_quick_ones_
     connection.poller.on_write()
 
     assert not await connection.is_polling()
+
+
+@pytest.mark.parametrize(("readable_at", "expected"), [(2, [2]), (9, [])])
+@in_loop
+async def test_a_direct_poll_reads_once_or_ends_with_the_time(readable_at, expected):
+    polls, reads = [], []
+
+    def is_readable():
+        connection.time_s += POLL_S / 3.5
+        polls.append(connection.time_s)
+        return len(polls) >= readable_at
+
+    connection = Connection(is_readable, lambda: reads.append(len(polls)))
+    connection.exchange(QUICK_REPLIES_MIN)
+
+    connection.poller.on_write()
+
+    assert not await connection.is_polling()
+    assert (reads, len(polls)) == (expected, min(readable_at, 4))
