@@ -159,6 +159,7 @@ nav:
       - docs/compatibility.md
       - CHANGELOG.md
       - docs/performance.md
+      - docs/how-fusee-is-tested.md
   - Internals:
       - ARCHITECTURE.md
       - docs/internals/words.md
