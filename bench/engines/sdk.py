@@ -61,6 +61,8 @@ class Language(NamedTuple):
     targets: Mapping[str, Target] = TARGETS
     warm_up_windows: int = 0
     """The length of an extra warm-up for a slow JIT compiler. Every engine gets it."""
+    phase_windows: int = 1
+    """The length of each other phase. Every engine gets it."""
     memory_options: Sequence[str] = ()
     """Further options for the language's runtime in the trial of memory."""
 
@@ -198,7 +200,7 @@ def measure(
     trials: dict[Contender, list[tuple[Speed, float]]] = {
         engine: [] for engine in (PYTHON, *language.contenders) if engine in engines
     }
-    times_s = size.window_s, language.warm_up_windows * size.window_s
+    times_s = language.phase_windows * size.window_s, language.warm_up_windows * size.window_s
     for number in range(size.trials):
         for engine in rotated(list(trials), number, size.trials):
             program = [] if engine is PYTHON else language.command(engine.driver, cache)
