@@ -161,6 +161,8 @@ class Attempt(ObservedStep):
     """Set by a transactional step while its writes may have committed, and once they have."""
     committed: tuple[Any] | None = None
     """Holds the result of a transactional step once it is known to have committed."""
+    may_change_result = False
+    """Whether a decorator may return another value than `committed`."""
     overdue: Exception | None = None
     """The error of a timeout that has passed. A transactional step raises it after the doubt."""
     on_stop: Callable[[], None] | None = None
@@ -262,8 +264,13 @@ class Attempt(ObservedStep):
         called = getattr(called, "func", called)  # A `partial` adds no code.
         return self._host.has_interceptors() or getattr(called, "__wrapped__", None) is not function
 
-    def note_commit(self, value: Any) -> None:
-        """Let a timeout report this result of a transactional step (DB-13). Thread-safe."""
+    def note_commit(self, function: Callable[..., Any], value: Any) -> None:
+        """Keep the result of a transactional step's function for a timeout (DB-13). Thread-safe."""
+        called: Any = getattr(self.spec.fn, "func", self.spec.fn)
+        # A context manager that serves as a decorator, such as `atomic`, passes the result on.
+        while getattr(called, "__globals__", {}).get("__name__") == "contextlib":
+            called = called.__wrapped__
+        self.may_change_result = getattr(called, "__wrapped__", None) is not function
         self.committed = (value,)
         if self.overdue is not None:
             self._host.restart_timeouts_soon(self)

@@ -80,11 +80,20 @@ class Reporter:
             return
         LOGGER.warning(
             "%s, but has committed, so run %s gets its result. Code after the commit, such as an"
-            " on_commit callback or a decorator, has not finished",
+            " on_commit callback, has not finished",
             error,
             attempt.task.run_key,
         )
         self.returned(attempt, *attempt.committed)
+
+    def warn_of_decorator(self, attempt: Attempt, error: Exception) -> None:
+        """Say that a step which has committed outlasts its timeout, because of a decorator."""
+        LOGGER.warning(
+            "%s, but has committed. Run %s keeps waiting, because a decorator above @db.step may"
+            " still change the result; give the code after the commit a time limit of its own",
+            error,
+            attempt.task.run_key,
+        )
 
     def abandon(self, attempt: Attempt) -> None:
         """Report that an attempt has no outcome. Its function runs again later (DR-3)."""

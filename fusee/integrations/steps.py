@@ -130,7 +130,7 @@ class TransactionalCall:
         try:
             value = await self._repeat(args, kwargs)
             attempt.wait_for_database("")
-            self._driver.when_committed(lambda: attempt.note_commit(value))
+            self._driver.when_committed(lambda: attempt.note_commit(self._function, value))
             self._call_after_commit()
         finally:
             attempt.on_stop = None

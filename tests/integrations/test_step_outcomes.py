@@ -1,6 +1,7 @@
 """A transactional step is reported as done exactly if its writes are durably committed."""
 
 import asyncio
+import functools
 import os
 import signal
 from contextlib import closing, contextmanager, suppress
@@ -529,3 +530,25 @@ async def test_a_timeout_after_the_commit_reports_the_result(app, tmp_path, is_o
         assert (await engine.get(workflow, "a").result(), app.entries()) == ("a 1", ["a"])
         await until(lambda: not engine.runtime.runner.running)
     assert caplog.text.count("but has committed") == 1
+
+
+@in_loop
+async def test_a_timeout_after_the_commit_waits_for_the_result_of_a_decorator(app, caplog):
+    step, has_returned, may_end = entering(app, []), asyncio.Event(), asyncio.Event()
+
+    @functools.wraps(step)
+    async def shouting(name: str) -> str:
+        result = await (step(name) if app.is_async else asyncio.to_thread(step, name))
+        has_returned.set()
+        await may_end.wait()
+        return result.upper()
+
+    workflow = calling(shouting, name="enter", timeout="1h")
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        run = await engine.start(workflow, "a", "a")
+        await has_returned.wait()
+        expire(engine)
+        may_end.set()
+
+        assert await run.result() == "A 1"
+    assert caplog.text.count("keeps waiting") == 1

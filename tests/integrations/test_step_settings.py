@@ -3,7 +3,7 @@
 import asyncio
 import functools
 import threading
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import pytest
 import sqlalchemy as sa
@@ -399,7 +399,12 @@ async def test_a_callback_that_hangs_delays_the_result_until_the_timeout(app, is
         transaction.on_commit(may_end.wait, app.alias)
         return "shipped"
 
-    workflow = calling(inside_atomic(app, ship) if is_nested else ship, timeout="1h")
+    @contextmanager
+    def inside():
+        with transaction.atomic(app.alias):
+            yield
+
+    workflow = calling(inside()(ship) if is_nested else ship, timeout="1h")
     async with Engine.open(":memory:", workflows=[workflow]) as engine:
         try:
             run = await engine.start(workflow, "a", "a")
