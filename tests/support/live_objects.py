@@ -76,3 +76,5 @@ async def stored(engine: Engine) -> None:
     applied = asyncio.get_running_loop().create_future()
     runtime.feeder.store.when_applied(runtime.backend.node.committed_op, applied.set_result)
     assert await applied is None
+    while runtime.feeder.eviction._is_releasing:
+        await asyncio.sleep(0.001)  # A background job drops the runs in slices.
