@@ -128,7 +128,9 @@ class ArchiveService(Service):
             hold,
             self.measurements,
             self._environment,
-            self._directory and ArchiveMarker(self._directory.path, self._address, state.group_id),
+            None
+            if self._directory is None
+            else ArchiveMarker(self._directory.path, self._address, state.group_id),
         )
         self._publish_view()
         self._archiver.start()
