@@ -352,8 +352,8 @@ async def test_a_call_in_a_new_mcp_session_is_refused_if_strict(keep_alive, tmp_
         sys.executable, [str(program), str(calls)], keep_alive=keep_alive, log_file=tmp_path / "log"
     )
     agent = durable(
-        scripted([("count", {"item": "tea"})], [("count", {"item": "milk"})]),
-        toolsets=[MCPToolset(transport, id="stock", init_timeout=240)],
+        scripted([("shop_count", {"item": "tea"})], [("shop_count", {"item": "milk"})]),
+        toolsets=[MCPToolset(transport, id="stock", init_timeout=240).prefixed("shop")],
         options={"strict_context": True},
     )
 

@@ -54,7 +54,13 @@ def session_of(operation_id: object, params: Any) -> Session | None:
     """In workflow code, return the session of an operation that calls a tool of an MCP server."""
     match operation_id:
         case durable_exec.ToolsetCallToolId(toolset_kind="mcp", toolset_id=server):
+            # A wrapper that renames tools has put itself into them, and may hold several toolsets.
+            inner: list[Any] = []
+            params.tool.toolset.apply(inner.append)
+            found = [one for one in inner if one.id == server and hasattr(one, "is_running")]
+            if not found:
+                return None
             sessions = _SESSIONS.setdefault(asyncio.get_running_loop(), {})
-            return sessions.setdefault((params.ctx.run_id, server), Session(params.tool.toolset))
+            return sessions.setdefault((params.ctx.run_id, server), Session(found[0]))
         case _:
             return None
