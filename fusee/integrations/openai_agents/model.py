@@ -257,12 +257,14 @@ class _Request:
             except Exception as error:
                 if not _refuses_usage(error):
                     raise
-                warn_once(
-                    "the provider refuses `stream_options`, so with `tokens=` it may report no"
-                    " usage; set ModelSettings(include_usage=False) to avoid the refused requests"
-                )
         source = self.model.stream_response(instructions, input, settings, *others, **rest)
-        return _dump_response(_response_of(await self._read(source), settings))
+        response = _response_of(await self._read(source), settings)
+        if settings.include_usage is None:
+            warn_once(
+                "the provider refuses `stream_options`, so with `tokens=` it may report no usage;"
+                " leave out `tokens=` if you depend on the usage"
+            )
+        return _dump_response(response)
 
     async def _read(self, source: AsyncIterator[Any]) -> list[Any]:
         """Write the text of a stream of events to the readers, and return the events."""
@@ -300,9 +302,10 @@ class _Request:
 
 
 def _refuses_usage(error: Exception) -> bool:
-    """Return whether a provider has refused the option that adds the usage to a stream."""
-    is_named = "stream_options" in str(error) or "include_usage" in str(error)
-    return is_named and getattr(error, "status_code", None) in (400, 422)
+    """Return whether a provider may have refused the option that adds the usage to a stream."""
+    if not (isinstance(error, openai.APIStatusError) and error.status_code in (400, 422)):
+        return False
+    return "stream_options" in str(error) or error.request.url.path.endswith("/chat/completions")
 
 
 def _overrides_only_get_response(model: Model) -> bool:

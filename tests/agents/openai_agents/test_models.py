@@ -312,7 +312,7 @@ def test_the_policy_of_the_settings_can_retry_more_errors(status, requests, serv
 
 def test_tokens_work_with_a_provider_that_refuses_stream_options(caplog):
     def script(request):
-        refusal = Refusal(400, message="Unknown parameter: 'stream_options'.")
+        refusal = Refusal(400, message="Extra inputs are not permitted")
         return refusal if "stream_options" in request.body else Reply("It rains.")
 
     with ModelServer(script) as server:
