@@ -10,8 +10,8 @@ import dis
 import inspect
 from contextlib import suppress
 from functools import lru_cache
-from itertools import pairwise
 from types import CodeType, FunctionType
+from typing import Any
 
 _WRITES = frozenset({"add", "append", "discard", "extend", "update"})
 _NAMING = frozenset({"LOAD_ATTR", "LOAD_METHOD", "LOAD_CONST", "LOAD_GLOBAL"})
@@ -41,7 +41,7 @@ def blind_writes(tool: object, context_class: type) -> list[str]:
     return sorted(written - read)
 
 
-def _functions(members: list[object]) -> list[FunctionType]:
+def _functions(members: list[Any]) -> list[FunctionType]:
     inner = (one.fget if isinstance(one, property) else one for one in members)
     plain = (one.__func__ if inspect.ismethod(one) else one for one in inner)
     return [one for one in plain if isinstance(one, FunctionType)]
@@ -53,13 +53,15 @@ def _uses(code: CodeType) -> tuple[frozenset[str], frozenset[str]]:
     written: set[str] = set()
     read: set[str] = set()
     # From Python 3.14 on, a subscript is a binary operation that is shown as "[]".
-    kept = (i for i in dis.get_instructions(code) if i.opname not in _SKIPPED and i.argrepr != "[]")
-    for one, following in pairwise(kept):
+    kept = [i for i in dis.get_instructions(code) if i.opname not in _SKIPPED and i.argrepr != "[]"]
+    for previous, one, following in zip(kept, kept[1:], kept[2:], strict=False):
         if isinstance(one.argval, CodeType):
             writes, reads = _uses(one.argval)
             written |= writes
             read |= reads
         elif one.opname in _NAMING and isinstance(one.argval, str):
             is_method = following.opname in ("LOAD_ATTR", "LOAD_METHOD")
-            (written if is_method and following.argval in _WRITES else read).add(one.argval)
+            is_augmented = (previous.opname, one.opname) == ("COPY", "LOAD_ATTR")  # As in `+=`.
+            is_write = is_augmented or (is_method and following.argval in _WRITES)
+            (written if is_write else read).add(one.argval)
     return frozenset(written), frozenset(read)

@@ -23,6 +23,9 @@ class Desk:
     def note(self):
         self.refunds.append("asked")
 
+    def count(self):
+        self.refunds += ["asked"]
+
     @property
     def is_refunded(self):
         return bool(self.refunds)
@@ -48,6 +51,7 @@ def test_parallel_tools_that_add_or_remove_the_same_member_are_refused(change):
     [
         (lambda w, _: w.context.seats.add(4), Desk, Desk(seats={1, 2, 3, 4})),
         (lambda w, _: w.context.note(), Desk, Desk(refunds=["asked", "asked"])),
+        (lambda w, _: w.context.count(), Desk, Desk(refunds=["asked", "asked"])),
         (lambda w, _: w.context["used"].append(1), lambda: {"used": []}, {"used": [1, 1]}),
     ],
 )
