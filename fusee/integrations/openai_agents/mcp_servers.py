@@ -92,10 +92,10 @@ class _Listing:
 
 
 async def _step(name: str, function: Callable[..., Any], *args: Any) -> Any:
-    """Call a step with the options of tools, and raise the error of its last attempt."""
+    """Call a step with the retries of tools, and raise the error of its last attempt."""
     ctx = workflow_context()
     if (scope := CURRENT.get()) is not None:
-        ctx = ctx.options(**scope.options.tool)
+        ctx = ctx.options(retry=scope.options.tool.get("retry"))
         await scope.wait_in_order()
     try:
         return await ctx.step(name, function, *args)

@@ -107,9 +107,11 @@ def test_workflow_code_may_enter_a_server(origin, tmp_path):
 
 
 @pytest.mark.real
-def test_connecting_and_listing_are_retried_like_a_tool(tmp_path):
+def test_connecting_and_listing_have_the_retries_of_a_tool_but_not_its_timeout(tmp_path):
     server = stock_server(str(tmp_path / "missing"))
-    agent = durable(assistant("Never.", mcp_servers=[server]), tool_retry=AT_ONCE)
+    agent = durable(
+        assistant("Never.", mcp_servers=[server]), tool_retry=AT_ONCE, tool_timeout=1e-6
+    )
 
     async def code():
         async with server:
