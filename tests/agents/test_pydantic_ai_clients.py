@@ -23,6 +23,7 @@ from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.providers.openai import OpenAIProvider
+from pydantic_ai.toolsets import CombinedToolset, FunctionToolset
 
 import fusee
 from fusee.testing import Simulator
@@ -457,3 +458,22 @@ def test_a_kill_in_every_step_repeats_only_that_step(killer, mode):
         "travel.model", "travel.tool.weather", "travel.tool.weather", "travel.model", "guide.model",
         "travel.model", "travel.deferred_tool_calls", "travel.tool.book", "travel.model",
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    "wrap",
+    [
+        lambda tools: tools.prefixed("shop"),
+        lambda tools: tools.renamed({"shop_pay": "pay"}),
+        lambda tools: CombinedToolset([FunctionToolset(id="other"), tools]).prefixed("shop"),
+    ],
+)
+@in_loop
+async def test_a_renamed_tool_keeps_the_options_of_its_function(wrap):
+    @fusee.step(retry=fusee.Retry(2))
+    async def pay() -> int:
+        return 1 // (fusee.current_step().attempt - 1)
+
+    agent = durable(scripted([("shop_pay", {})]), toolsets=[wrap(FunctionToolset([pay], id="s"))])
+
+    assert (await outcome_of(agent))[0] == "got [1]"

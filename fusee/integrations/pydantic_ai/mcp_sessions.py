@@ -9,6 +9,8 @@ from weakref import WeakKeyDictionary
 
 from pydantic_ai import durable_exec
 
+from fusee.integrations.pydantic_ai.toolsets import toolsets_behind
+
 if TYPE_CHECKING:
     from collections.abc import Generator
 
@@ -54,10 +56,9 @@ def session_of(operation_id: object, params: Any) -> Session | None:
     """In workflow code, return the session of an operation that calls a tool of an MCP server."""
     match operation_id:
         case durable_exec.ToolsetCallToolId(toolset_kind="mcp", toolset_id=server):
-            # A wrapper that renames tools has put itself into them, and may hold several toolsets.
-            inner: list[Any] = []
-            params.tool.toolset.apply(inner.append)
-            found = [one for one in inner if one.id == server and hasattr(one, "is_running")]
+            found = [
+                one for one in toolsets_behind(params.tool, server) if hasattr(one, "is_running")
+            ]
             if not found:
                 return None
             sessions = _SESSIONS.setdefault(asyncio.get_running_loop(), {})

@@ -15,10 +15,9 @@ from contextlib import AsyncExitStack
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from pydantic_ai import RunContext, Tool, durable_exec
+from pydantic_ai import RunContext, durable_exec
 from pydantic_ai._enqueue import _UNIT_BODIES_RUN_HERE
 from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
-from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
@@ -33,6 +32,7 @@ from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, slot_of
 from fusee.integrations.pydantic_ai.order import wait_in_order
 from fusee.integrations.pydantic_ai.results import lost_type
 from fusee.integrations.pydantic_ai.state import ContextCopy
+from fusee.integrations.pydantic_ai.toolsets import function_tool
 from fusee.integrations.pydantic_ai.usage import StepUsage
 from fusee.integrations.pydantic_ai.values import CODEC
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
@@ -112,15 +112,6 @@ def step_name(agent: str, operation_id: object, tool: str | None) -> str:
     return f"{agent}.{what}"
 
 
-def _function_tool(params: Any) -> Tool[Any] | None:
-    """Return the tool of a call, if it is a function of a static toolset."""
-    tool: Any = getattr(params, "tool", None)
-    if not isinstance(getattr(tool, "toolset", None), FunctionToolset):
-        return None
-    found: Tool[Any] | None = tool.toolset.tools.get(tool.original_name or params.name)
-    return found
-
-
 class Call:
     """One call of an operation. `run` is workflow code, and `attempt` is its step."""
 
@@ -143,7 +134,7 @@ class Call:
         self._input = Input(params, sent, is_unstamped=is_first and not self._is_legacy)
         self._model: Any = backend.models.get(getattr(params, "model_id", ""), live.model)
         self._session = mcp_sessions.session_of(operation.operation_id, params)
-        tool = _function_tool(params)
+        tool = function_tool(operation.operation_id, params)
         self._function = None if tool is None else tool.function
         self._is_call = is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
         self._run_slot = slot_of(live.agent, OF_RUNS, live.run_id, f"agent:{backend.agent}")
