@@ -16,11 +16,19 @@ from __future__ import annotations
 import asyncio
 import random
 import time
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
-from fusee.base.errors import CodeError, ConfigError, NonRetryable, StepCancelled
+from fusee.base.errors import (
+    CodeError,
+    ConfigError,
+    DecodeError,
+    KeyMissing,
+    NonRetryable,
+    StepCancelled,
+)
 from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
 from fusee.engine.streams.writes import RESTART
@@ -96,6 +104,8 @@ class TransactionalCall:
         self._isolation_level = isolation_level
         self._attempt = attempt = _current_attempt(function.__qualname__)
         self._row = {"namespace": attempt.namespace, "key": attempt.key}
+        self._passes_equal_call = False
+        """Whether another start has the usual key, with the same step and input."""
         self._origin = Origin(attempt)
         started = attempt.task.started
         self._check_us = started.at_us + (started.retention_s or CHECK_S) * 1_000_000
@@ -314,6 +324,10 @@ class TransactionalCall:
         rows = (await connection.execute(_SELECT, **self._row)).rows
         if not rows or self._origin.is_same(rows[0][0]) is not False:
             return False
+        with suppress(DecodeError, KeyMissing):  # Another run's result must not fail this step.
+            place = self._place_of(self._row["key"])
+            data = from_stored(without_tag(rows[0][0]), self._attempt.cipher, place)
+            self._passes_equal_call = data.startswith(self._digest)
         self._row["key"] = self._origin.own_key
         return await self._insert(connection, self._row)
 
@@ -336,6 +350,14 @@ class TransactionalCall:
                 " check them",
                 self._attempt.key,
                 equal_key,
+            )
+        elif self._passes_equal_call and not self._calls:
+            LOGGER.warning(
+                "step '%s' of run %s is called, although a start with another request ID or outbox"
+                " row had this input before a restore. If this start repeats that one, its"
+                " writes are applied twice; check them, and give repeated starts one request_id",
+                self._attempt.name,
+                self._attempt.task.run_key,
             )
         return None
 

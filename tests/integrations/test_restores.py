@@ -88,6 +88,29 @@ async def test_a_new_row_of_the_outbox_does_its_work_in_children_and_continued_r
 
 @on_sqlite
 @with_one_driver
+@pytest.mark.parametrize(
+    ("second", "request_id", "entries", "warnings"),
+    [("x", None, ["x", "x"], 1), ("y", None, ["x", "y"], 0), ("x", "given", ["x"], 0)],
+)
+@in_loop
+async def test_a_row_that_may_repeat_a_forgotten_one_is_logged_with_its_run(
+    app, tmp_path, caplog, second, request_id, entries, warnings
+):
+    workflow, directories = calling(entering(app, [])), await copied_before_any_run(app, tmp_path)
+    view = app.db.options(request_id=request_id)
+
+    for directory, name in zip(directories, ("x", second), strict=True):
+        with app.engine.begin() as connection:
+            view.start(connection, workflow, "a", name)
+        async with Engine.open(directory, workflows=[workflow]) as engine:
+            await app.db.relay(engine).drain()
+            await engine.get(workflow, "a").result()
+
+    assert (app.entries(), caplog.text.count("of run a/1 is called")) == (entries, warnings)
+
+
+@on_sqlite
+@with_one_driver
 @in_loop
 async def test_the_origin_reaches_workers_and_is_absent_below_its_format_level(app, tmp_path):
     def is_tagged():
