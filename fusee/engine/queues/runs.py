@@ -135,7 +135,8 @@ class QueuedRuns:
             return
         rule = self._rule_of(options.name)
         concurrency, per_key = rule.concurrency, rule.concurrency_per_key
-        if self._core.log.format_level < FormatLevel.AWAITED_CHILDREN or OLD_ANCESTOR in slots:
+        is_old = self._core.log.format_level < FormatLevel.AWAITED_CHILDREN or OLD_ANCESTOR in slots
+        if is_old:
             # Parents of such a level may rely on this refusal to avoid a deadlock.
             concurrency, per_key = min(concurrency, 1), min(per_key, 1)
         if 0 < concurrency <= len(keys):
@@ -144,12 +145,20 @@ class QueuedRuns:
             bound, advice = "concurrency_per_key", "another key or queue"
         else:
             return
-        policy = worded("close_policy='abandon'", "the close policy 'abandon'")
-        error = ChildLimitExceeded(
-            f"the child {workflow_id!r} was refused: its caller and that run's ancestors fill queue"
-            f" {rule.name!r} under its {bound}, so the child cannot begin before they end; give it"
-            f" {advice}, or start it with {policy} and do not await it"
-        )
+        if is_old:
+            text = (
+                f"was not started: an ancestor holds a slot of queue {rule.name!r} under its"
+                f" {bound}, so parents that fill the queue would wait for their children for ever;"
+                f" give the child {advice}"
+            )
+        else:
+            policy = worded("close_policy='abandon'", "the close policy 'abandon'")
+            text = (
+                f"was refused: its caller and that run's ancestors fill queue {rule.name!r} under"
+                f" its {bound}, so the child cannot begin before they end; give it {advice}, or"
+                f" start it with {policy} and do not await it"
+            )
+        error = ChildLimitExceeded(f"the child {workflow_id!r} {text}")
         raise CommandRefusal(error, self._core.log.appended)
 
     def _check_room(self, workflow_id: str, rule: QueueRule) -> None:

@@ -203,6 +203,22 @@ async def test_the_slot_of_an_ancestor_from_below_level_6_refuses_a_newer_caller
         assert await world.finish(run.result()) == "refused"
 
 
+@pytest.mark.parametrize(("level", "advice"), [(5, "child another queue"), (6, "do not await it")])
+@in_loop
+async def test_a_refusal_gives_the_advice_that_works_at_its_level(level, advice):
+    @fusee.workflow(queue=ONE)
+    async def parent(ctx: Context) -> str:
+        try:
+            return await ctx.options(queue=ONE).child(leaf, "child")
+        except ChildLimitExceeded as error:
+            return str(error)
+
+    async with opened(parent, leaf) as world:
+        world.node.format_level = level
+
+        assert (await world.finish(world.engine.run(parent, "p"))).endswith(advice)
+
+
 @in_loop
 async def test_runs_nest_in_their_queue_until_they_have_all_its_slots():
     async with opened(*WORKFLOWS) as world:
