@@ -168,7 +168,7 @@ def _is_fit(run: RunState, state: ControlState, started: Started, options: Confi
     """
     if run.facts().version != started.version or run.facts().parent is not None:
         return False
-    keeps_timeout = state.options.timeout_us in (0, options.timeout_us)
+    keeps_timeout = not options.timeout_us or state.options.timeout_us in (0, options.timeout_us)
     return keeps_timeout or unreadable_in([state.options]) is None
 
 
@@ -183,7 +183,7 @@ def _new_options(
     options = state.options
     if given.memo and SCHEDULE not in run.facts().attributes:  # A schedule reads its runs' memos.
         options = replace(options, memo=given.memo)
-    if given.timeout_us or options.timeout_us:
+    if given.timeout_us:
         options = replace(options, timeout_us=given.timeout_us, grace_us=given.grace_us)
     has_queue = queue is not None or state.queued is not None
     if has_queue:

@@ -197,18 +197,33 @@ async def test_the_shorter_queue_timeout_of_an_earlier_start_does_not_end_the_la
         assert (await world.finish(run.result()))[0] == "new"
 
 
-@pytest.mark.parametrize("timeout", [None, "1h"])
 @in_loop
-async def test_the_shorter_timeout_of_an_earlier_start_does_not_end_the_last_input(timeout):
+async def test_the_shorter_timeout_of_an_earlier_start_does_not_end_the_last_input():
     async with opened(slow) as world:
         view = world.engine.options(debounce="5s")
         await view.options(timeout="1m").start(slow, "d", "old")
 
-        run = await view.options(timeout=timeout).start(slow, "d", "new")
+        run = await view.options(timeout="1h").start(slow, "d", "new")
         await pass_time(world, 600)
         await run.signal(go, "end")
 
         assert await world.finish(run.result()) == "new"
+
+
+@pytest.mark.parametrize("memo", [None, {"by": "ben"}])
+@pytest.mark.parametrize("queue", [None, SINGLE])
+@in_loop
+async def test_a_start_without_a_timeout_keeps_that_of_the_run(queue, memo):
+    async with opened(slow) as world:
+        await world.engine.options(debounce="1h", timeout="1m").start(slow, "d", "old")
+        view = world.engine.options(debounce="5s", queue=queue, memo=memo)
+
+        run, statuses = await view.start(slow, "d", "new"), []
+        for seconds in (5, 59, 2):
+            await pass_time(world, seconds)
+            statuses.append((await run.describe()).status)
+
+        assert statuses == ["running", "running", "timed_out"]
 
 
 @pytest.mark.parametrize("queue", [None, SINGLE])
