@@ -305,6 +305,26 @@ def test_a_start_that_may_have_outlived_its_run_is_left_to_an_operator(app, outa
 
 @on_sqlite
 @with_one_driver
+def test_an_unsent_start_that_is_refused_for_an_expired_run_can_be_delivered(app):
+    async def scenario(sim):
+        await sim.engine.run(mail, "a", "earlier")
+        await sim.advance("10m")
+        write(app, "start", mail, "a", "later")
+        app.query("UPDATE fusee_outbox SET attempts = 1, created_us = 0")  # Its relay has died.
+        await sim.deliver(app.db)
+        assert (sent, errors_of(app)) == (["earlier"], [(True, "MayBeDelivered")])
+
+        app.query("UPDATE fusee_outbox SET is_refused = false")
+        await sim.deliver(app.db)
+        await sim.advance("1s")
+
+    Simulator([mail], seed=1).run(scenario)
+
+    assert (sent, rows_of(app)) == (["earlier", "later"], [])
+
+
+@on_sqlite
+@with_one_driver
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_a_start_that_may_have_reached_a_deleted_run_is_logged(app, is_deleted, caplog):
     async def scenario(sim):
