@@ -63,6 +63,7 @@ from fusee.engine.streams.writes import REFUSALS, count_of, take_items
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.plan import JsonSource
+from fusee.record.kinds import Status
 from fusee.sdk.step import spec_of
 from fusee.wire.calls import Offer, StepReport
 
@@ -227,12 +228,13 @@ class RemoteAttempts:
             self._on_idle(remote, losses=0)
 
     def _closes_with_run(self, remote: _Remote) -> bool:
-        """Close a running attempt if its run has ended. Its function may then be killed (RP-11)."""
+        """Close a running attempt if its run was terminated or has timed out (RP-11)."""
         task = remote.attempt.task
         assert isinstance(task, AttemptState)
-        if not task.run.is_open:
+        is_cut_off = task.run.closed_status in (Status.TERMINATED, Status.TIMED_OUT)
+        if is_cut_off:
             self._give_up(remote, "closed")
-        return not task.run.is_open
+        return is_cut_off
 
     def withdraw(self, tasks: Collection[StepTask], *, with_running: bool) -> list[StepTask]:
         """Remove and return those of `tasks` that are here. Running ones go on without an owner."""

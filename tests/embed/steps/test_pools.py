@@ -389,9 +389,26 @@ async def test_a_step_worker_hears_that_an_attempt_has_ended_only_if_no_run_wait
         assert (reply.stop, reply.ended) == ([token], [] if end == "cancellation" else [token])
 
 
-@pytest.mark.parametrize("options", [{"on_cancel": "try"}, {"on_cancel": "abandon", "timeout": 60}])
 @with_manual_time
-async def test_a_step_worker_hears_of_the_end_of_an_attempt_that_has_outlived_its_run(options):
+async def test_a_function_without_a_timeout_may_finish_after_its_run_has_completed():
+    async with opened() as engine:
+        run, worker = await engine.start(leaving, "a", {"on_cancel": "try"}), ScriptedWorker(engine)
+        token, _ = await worker.take()
+
+        await let_leave(run)
+
+        for _ in range(5):
+            await pass_time(1)
+            assert not (await in_time(worker.poll(0, [token]))).ended
+        assert await worker.keep(token) == [token]
+        await in_time(worker.finish(token, value=[]))
+        await in_time(until(engine.limits.list, lambda limits: not limits[0].in_use))
+
+
+@pytest.mark.parametrize("on_cancel", ["try", "abandon"])
+@with_manual_time
+async def test_a_step_worker_hears_of_the_end_of_an_attempt_that_has_outlived_its_run(on_cancel):
+    options = {"on_cancel": on_cancel, "timeout": 60}
     async with opened() as engine:
         run, worker = await engine.start(leaving, "a", options), ScriptedWorker(engine)
         token, _ = await worker.take()
