@@ -97,8 +97,8 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
     default=f"{KILL_AFTER_S:g}s",
     show_default=True,
     metavar="DURATION",
-    help="How long a function may go on after its timeout or the end of its run. The process then"
-    " restarts itself, once its other steps have ended.",
+    help="How long a function may go on after its timeout, or after its run is terminated or times"
+    " out. The process then restarts itself, once its other steps have ended.",
 )
 @click.option(
     "--ready-file",

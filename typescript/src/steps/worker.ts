@@ -32,8 +32,8 @@ export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds"> {
   /** For how many seconds `close` waits for running steps. The default is 10. */
   drainSeconds?: number;
   /**
-   * For how many seconds a function keeps its slot after its timeout or the end of its run. The
-   * default is 60.
+   * For how many seconds a function keeps its slot after its timeout, or after its run is
+   * terminated or times out. The default is 60.
    */
   abandonSeconds?: number;
   /** With `false`, Ctrl-C and SIGTERM do not close the step worker. */
