@@ -64,8 +64,10 @@ async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
     if endings[:1] == ["upgraded"]:
         await ctx.wait_for(UPGRADED)
         endings = endings[1:]
-    for _ in range(2):  # A reset can cut between these.
-        await ctx.sleep(seconds / 2)
+    # A reset can cut between these. Each must take a position, because a reset that kept the call
+    # of a child would replay it with another ID.
+    for _ in range(2):
+        await ctx.sleep(max(seconds / 2, 1e-6))
     if endings[:1] == ["continue"]:
         return ctx.continue_as_new(seconds, endings[1:])
     if endings[:1] == ["fail"]:
