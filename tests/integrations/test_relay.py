@@ -318,6 +318,7 @@ def test_an_unsent_start_that_is_refused_for_an_expired_run_can_be_delivered(app
         await sim.deliver(app.db)
         await sim.advance("1s")
 
+    sent.clear()
     Simulator([mail], seed=1).run(scenario)
 
     assert (sent, rows_of(app)) == (["earlier", "later"], [])

@@ -17,6 +17,7 @@ from fusee.journal.machine import Machine
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.sdk.activation import Activation
 from fusee.sdk.context import Context
+from tests.support.waiting import until
 
 WATCHED = (
     Activation,
@@ -76,5 +77,5 @@ async def stored(engine: Engine) -> None:
     applied = asyncio.get_running_loop().create_future()
     runtime.feeder.store.when_applied(runtime.backend.node.committed_op, applied.set_result)
     assert await applied is None
-    while runtime.feeder.eviction._is_releasing:
-        await asyncio.sleep(0.001)  # A background job drops the runs in slices.
+    # A background job drops the runs in slices.
+    await until(lambda: not runtime.feeder.eviction._is_releasing, every_s=0.001)
