@@ -36,6 +36,8 @@ class ReadAhead:
 
     def __exit__(self, *_: object) -> None:
         self._pool.shutdown()
+        # A scan is in a reference cycle, which would keep these until the next collection.
+        self._file, self._pieces, self._prefetched = "", [], None
 
     def read(self, file: str, offset: int, size: int) -> bytes:
         """Read as the device does, and start prefetching the bytes that follow."""
