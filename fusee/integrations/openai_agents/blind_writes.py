@@ -15,7 +15,9 @@ from typing import Any
 
 _WRITES = frozenset({"add", "append", "discard", "extend", "update"})
 _NAMING = frozenset({"LOAD_ATTR", "LOAD_METHOD", "LOAD_CONST", "LOAD_GLOBAL"})
-_SKIPPED = frozenset({"BINARY_SUBSCR", "EXTENDED_ARG"})
+_VARIABLES = frozenset({"LOAD_DEREF", "LOAD_FAST", "LOAD_FAST_BORROW", "LOAD_FAST_CHECK"})
+_ANY_KEY = "[]"
+"""Follows the name of a dict whose values are written under a variable key."""
 _FUNCTIONS_MAX = 20
 
 
@@ -38,7 +40,13 @@ def blind_writes(tool: object, context_class: type) -> list[str]:
                 named.append(cell.cell_contents)
         new = [one for one in _functions(named) if one not in functions]
         functions.extend(new[: _FUNCTIONS_MAX - len(functions)])
-    return sorted(written - read)
+    return sorted(name for name in written if name.removesuffix(_ANY_KEY) not in read)
+
+
+def is_blind(path: str, names: list[str]) -> bool:
+    """Return whether a result of `blind_writes` covers the container at a dotted path."""
+    *outer, last = path.split(".")
+    return last in names or any(name + _ANY_KEY in names for name in outer)  # A key may have dots.
 
 
 def _functions(members: list[Any]) -> list[FunctionType]:
@@ -52,16 +60,36 @@ def _uses(code: CodeType) -> tuple[frozenset[str], frozenset[str]]:
     """Return the names that a writing method follows in the code, and the names used otherwise."""
     written: set[str] = set()
     read: set[str] = set()
-    # From Python 3.14 on, a subscript is a binary operation that is shown as "[]".
-    kept = [i for i in dis.get_instructions(code) if i.opname not in _SKIPPED and i.argrepr != "[]"]
-    for previous, one, following in zip(kept, kept[1:], kept[2:], strict=False):
+    kept = [one for one in dis.get_instructions(code) if one.opname != "EXTENDED_ARG"]
+    for index, one in enumerate(kept):
         if isinstance(one.argval, CodeType):
             writes, reads = _uses(one.argval)
             written |= writes
             read |= reads
         elif one.opname in _NAMING and isinstance(one.argval, str):
-            is_method = following.opname in ("LOAD_ATTR", "LOAD_METHOD")
-            is_augmented = (previous.opname, one.opname) == ("COPY", "LOAD_ATTR")  # As in `+=`.
-            is_write = is_augmented or (is_method and following.argval in _WRITES)
-            (written if is_write else read).add(one.argval)
+            after = index + 1 + _is_subscript(kept[index + 1])
+            end = _skip_variable_key(kept, after)
+            is_method = kept[end].opname in ("LOAD_ATTR", "LOAD_METHOD")
+            is_augmented = (kept[index - 1].opname, one.opname) == ("COPY", "LOAD_ATTR")  # `+=`
+            if is_augmented:
+                written.add(one.argval)
+            elif is_method and kept[end].argval in _WRITES:
+                written.add(one.argval if end == after else one.argval + _ANY_KEY)
+            else:
+                read.add(one.argval)
     return frozenset(written), frozenset(read)
+
+
+def _skip_variable_key(instructions: list[dis.Instruction], start: int) -> int:
+    """Return the index after a subscript such as `[user]` or `[user.name]`, or else `start`."""
+    if instructions[start].opname not in _VARIABLES:
+        return start
+    end = start + 1
+    while instructions[end].opname == "LOAD_ATTR":
+        end += 1
+    return end + 1 if _is_subscript(instructions[end]) else start
+
+
+def _is_subscript(one: dis.Instruction) -> bool:
+    """From Python 3.14 on, a subscript is a binary operation that is shown as "[]"."""
+    return one.opname == "BINARY_SUBSCR" or (one.opname, one.argrepr) == ("BINARY_OP", "[]")

@@ -16,6 +16,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from fusee.integrations.fingerprints import warn_once
+from fusee.integrations.openai_agents.blind_writes import is_blind
 from fusee.integrations.openai_agents.identities import digest_of
 from fusee.integrations.openai_agents.objects import (
     MISSING,
@@ -194,7 +195,7 @@ class MergeByIdentity(MergeByValue):
         return self._install(path, after)
 
     def _report_same_member(self, path: str) -> None:
-        if path.rpartition(".")[2] not in self._blind:
+        if not is_blind(path, self._blind):
             raise self._conflict(path)
         warn_or_refuse(self._same_member_text(path))
 

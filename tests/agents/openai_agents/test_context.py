@@ -31,6 +31,16 @@ class Desk:
         return bool(self.refunds)
 
 
+@dataclass
+class Site:
+    user: str = "ann@example.com"
+    visits: dict[str, list[int]] = field(default_factory=lambda: {"ann@example.com": []})
+
+    def visit(self, user):
+        self.visits[user].append(1)
+
+
+VISITED = Site(visits={"ann@example.com": [1, 1]})
 CONFLICTS = [
     lambda w, _: w.context.is_refunded or w.context.note(),
     lambda w, _: 4 in w.context.seats or w.context.seats.add(4),
@@ -46,6 +56,16 @@ def test_parallel_tools_that_add_or_remove_the_same_member_are_refused(change):
         changing(change, Desk, calls=2)
 
 
+def test_parallel_tools_that_read_a_value_of_a_dict_before_they_append_are_refused():
+    def visit_once(wrapper, _):
+        site = wrapper.context
+        if not site.visits[site.user]:
+            site.visit(site.user)
+
+    with pytest.raises(DurabilityError, match="stale value"):
+        changing(visit_once, Site, calls=2)
+
+
 @pytest.mark.parametrize(
     ("change", "make", "expected"),
     [
@@ -53,6 +73,8 @@ def test_parallel_tools_that_add_or_remove_the_same_member_are_refused(change):
         (lambda w, _: w.context.note(), Desk, Desk(refunds=["asked", "asked"])),
         (lambda w, _: w.context.count(), Desk, Desk(refunds=["asked", "asked"])),
         (lambda w, _: w.context["used"].append(1), lambda: {"used": []}, {"used": [1, 1]}),
+        (lambda w, _: w.context.visit(w.context.user), Site, VISITED),
+        (lambda w, _: w.context.visits[w.context.user].append(1), Site, VISITED),
     ],
 )
 def test_equal_changes_merge_if_the_tool_does_not_read_the_field(change, make, expected, caplog):
