@@ -19,7 +19,6 @@ import dataclasses
 import functools
 import inspect
 import io
-import logging
 import random
 import sys
 import zlib
@@ -37,6 +36,8 @@ from typing import Any
 from uuid import UUID
 
 from pydantic import BaseModel
+
+from fusee.integrations.frameworks import warn_safely
 
 _DEPTH_MAX = 8
 _VALUES_MAX = 100_000
@@ -56,8 +57,6 @@ _CLIENT_METHODS = (
     *("__enter__", "__aenter__", "aclose", "disconnect", "dispose"),
     *("getconn", "get_paginator"),  # The pools of psycopg2 and the clients of boto have only these.
 )
-
-_log = logging.getLogger("fusee")
 
 
 def captured(function: Any) -> dict[str, Any]:
@@ -115,10 +114,7 @@ def warn_once(problem: str) -> None:
 
 
 def _warn(problem: str) -> None:
-    # A log handler that raises must not fail a tool after its effect. Fusee's own safe logger is
-    # private, and the agent integrations use only public names.
-    with suppress(Exception):
-        _log.warning("%s. strict_context=True turns this warning into an error", problem)
+    warn_safely("%s. strict_context=True turns this warning into an error", problem)
 
 
 def _deep_fingerprint(root: Any) -> list[Any]:

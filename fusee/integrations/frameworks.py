@@ -124,10 +124,18 @@ def own_error(error: BaseException) -> BaseException:
 @lru_cache(maxsize=_WARNINGS_MAX)
 def warn_of_lost_usage(step: str, reason: str) -> None:
     """Log once that an attempt of a tool is missing from the usage. The program is not at fault."""
-    with suppress(Exception):  # A log handler that raises must not fail a tool after its effect.
-        _log.warning(
-            "the agent's usage lacks whatever step %r used before %s; to record every request, "
-            "run the nested agent in workflow code",
-            step,
-            reason,
-        )
+    warn_safely(
+        "the agent's usage lacks whatever step %r used before %s; to record every request, "
+        "run the nested agent in workflow code",
+        step,
+        reason,
+    )
+
+
+def warn_safely(text: str, *args: object) -> None:
+    """Log a warning. A log handler that raises must not fail a tool after its effect.
+
+    Fusee's own safe logger is private, and the agent integrations use only public names.
+    """
+    with suppress(Exception):
+        _log.warning(text, *args)
