@@ -18,7 +18,6 @@ from fusee.engine.commands.terminate import terminate
 from fusee.engine.encryption import unreadable_hold
 from fusee.engine.lifecycle import hold
 from fusee.engine.run_state import records_of
-from fusee.journal.prefix import prefix_of
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import DESCRIBES, INHERITED
 from fusee.record.kinds import Described
@@ -81,6 +80,8 @@ def finish_copy(core: Core, run: RunState) -> None:
     except UnreadableTurn as error:
         hold(core, run, unreadable_hold(run, error.unreadable))
         return
+    from fusee.journal.prefix import prefix_of  # A late import (LI-1).
+
     copy, done = prefix_of(records, run.reset).records, run.groups[1:]
     copied = [record for index in range(len(done)) for record in run.turn(index + 1)]
     if copied == copy[: sum(run.reset.groups[: len(done)])]:

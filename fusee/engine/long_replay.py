@@ -11,12 +11,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.journal_decoder import JournalDecoder
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.core import Core
+    from fusee.engine.journal_decoder import JournalDecoder
     from fusee.engine.program import Program
     from fusee.engine.run_state import RunState
 
@@ -27,6 +26,8 @@ def decoder_if_long(core: Core, run: RunState, *, is_report: bool = False) -> Jo
     is_long = len(groups) > turns_max or sum(map(len, groups)) > core.background.short_bytes_max
     if not is_long or core.background.wake is None:
         return None
+    from fusee.engine.journal_decoder import JournalDecoder  # A late import (LI-1).
+
     return JournalDecoder(run.codec, run.head, groups, turns_max, is_report=is_report)
 
 

@@ -35,7 +35,6 @@ from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import Attempt, MayNotAct, StillInDoubt, is_caused_by_shutdown
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.freed_slots import FreedSlots
-from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
 from fusee.executor.reporter import Reporter
 from fusee.executor.timeouts import TimeoutMonitor
@@ -51,7 +50,7 @@ if TYPE_CHECKING:
     from fusee.executor.attempt import Items
     from fusee.executor.database_slots import DatabaseSlots, Slots
     from fusee.executor.items import ItemAppender
-    from fusee.executor.lag_admission import MeasureLag
+    from fusee.executor.lag_admission import LagAdmission, MeasureLag
     from fusee.executor.limiter import T, TableFactory
     from fusee.executor.namespace import NamespaceWait
     from fusee.executor.pools import RemoteAttempts
@@ -177,6 +176,8 @@ class StepRunner:
 
     def admit_by_lag(self, measure: MeasureLag) -> None:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""
+        from fusee.executor.lag_admission import LagAdmission  # A late import (LI-1).
+
         clock = self._environment.clock
         self._admission = LagAdmission(measure, self._loop, clock, self.start_waiting)
 

@@ -11,7 +11,9 @@ after every turn and holds the run.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar, cast
+
+import msgspec
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, FuseeError
@@ -29,7 +31,6 @@ from fusee.base.limits import (
     STEP_INPUT_BYTES_WARN,
     STREAM_BYTES,
 )
-from fusee.journal.changed_inputs import ChangedInputs, callee_of
 from fusee.journal.history import DamagedJournal, is_handled_signal
 from fusee.journal.inputs import InputCache
 from fusee.journal.skipped_inputs import FullReplayNeeded, SkippedInputs
@@ -51,13 +52,14 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
+    from fusee.journal.changed_inputs import ChangedInputs
     from fusee.journal.history import History
     from fusee.journal.texts import RunFacts
 
 _CONTINUE = "`if ctx.should_continue_as_new: return ctx.continue_as_new(...)`"
 
 
-class JournalLimits(NamedTuple):
+class JournalLimits(msgspec.Struct, frozen=True):
     """The size limits of a journal.
 
     They apply only to new operations, so processes may differ in them. The thresholds that the code
@@ -110,7 +112,7 @@ class Machine:
         limits: JournalLimits = USUAL_LIMITS,
         checks_inputs: bool = True,
     ) -> None:
-        self._operations_max, self._bytes_max, _ = limits
+        self._operations_max, self._bytes_max = limits.operations, limits.size_bytes
         self._operations_warn = self._operations_max * JOURNAL_WARN_PERCENTS[0] // 100
         self._bytes_warn = self._bytes_max * JOURNAL_WARN_PERCENTS[0] // 100
         """The sizes at which the next warning is due; after the last warning, the limits."""
@@ -202,6 +204,8 @@ class Machine:
 
     def _has_moved(self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes) -> bool:
         """Note that the next call passes a changed input. Set `mismatch` if it has moved (J-13)."""
+        from fusee.journal.changed_inputs import ChangedInputs, callee_of  # A late import (LI-1).
+
         history, position, callee = self.history, self.next_position, callee_of(op, name, target)
         assert history is not None
         if callee is None or position <= history.accepted_to:
@@ -225,6 +229,8 @@ class Machine:
 
     def _repeats_input(self, op: OpKind, name: str, target: str, data: bytes) -> bool:
         """Set `mismatch` if a new call has a recorded input that the replay has left out (J-13)."""
+        from fusee.journal.changed_inputs import callee_of  # A late import (LI-1).
+
         assert self.changed_inputs is not None
         if not self.checks_inputs or (callee := callee_of(op, name, target)) is None:
             return False

@@ -13,7 +13,7 @@ only a `Completed` record with `delivered` set. The rules are in docs/internals/
 import uuid
 from enum import IntEnum
 from functools import reduce
-from typing import Annotated, Any, ClassVar, Literal, NamedTuple, get_args
+from typing import Annotated, Any, ClassVar, Literal, get_args
 
 import msgspec
 
@@ -47,7 +47,7 @@ class OpKind(IntEnum):
     """A schedule has started or missed runs."""
 
 
-class OpTraits(NamedTuple):
+class OpTraits(msgspec.Struct, frozen=True):
     """What code that handles all kinds of operation needs to know about one kind."""
 
     label: str

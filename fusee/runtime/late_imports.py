@@ -29,23 +29,25 @@ LATE_MODULES = _modules("""
     client.reset_source client.schedules client.start_check client.streams embed.bulk embed.queues
     embed.schedules embed.streams engine.audit_trail engine.broker engine.commands.debounce
     engine.commands.dismiss engine.commands.fork engine.commands.namespace engine.commands.reset
-    engine.commands.reset_plan engine.last_calls engine.outcome_transfer engine.queues.admitter
-    engine.queues.deadlocks engine.queues.policy engine.queues.runs engine.queues.settings
-    engine.queues.wait_graph engine.reports.journal_entries engine.reports.journal_index
-    engine.reports.journal_reader engine.reports.tree engine.reports.unread_signal
-    engine.residency.stall_reports engine.stored_keys engine.streams.append engine.streams.ends
-    engine.streams.latest engine.streams.read engine.streams.reset_markers engine.streams.tail
-    engine.streams.turn_items engine.streams.writes executor.database_slots executor.item_buffer
-    executor.items executor.namespace executor.pools executor.process_pool executor.worker
-    io.host.cpus io.host.signals record.codec.changed_types record.codec.frozen_models
-    record.codec.json_schema record.codec.model_schemas record.codec.model_snapshots
-    record.codec.schema_definitions record.failure.report record.items runtime.admin_target
-    sdk.interceptors sdk.queues sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages
-    sdk.schedules.operations sdk.schedules.planner sdk.schedules.started sdk.schedules.state
-    sdk.schedules.views sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions
-    search.group_times search.instants search.parser search.resolve search.tokenizer store.items
-    store.search.executor store.search.held store.search.hold_counts store.search.overview
-    store.search.sql wire.body wire.frame
+    engine.commands.reset_plan engine.commands.with_start engine.journal_decoder engine.last_calls
+    engine.outbox.requests engine.outcome_transfer engine.queues.admitter engine.queues.deadlocks
+    engine.queues.policy engine.queues.runs engine.queues.settings engine.queues.wait_graph
+    engine.reports.journal_entries engine.reports.journal_index engine.reports.journal_reader
+    engine.reports.tree engine.reports.unread_signal engine.residency.stall_reports engine.retry
+    engine.stored_keys engine.streams.append engine.streams.ends engine.streams.latest
+    engine.streams.read engine.streams.reset_markers engine.streams.tail engine.streams.turn_items
+    engine.streams.writes executor.database_slots executor.item_buffer executor.items
+    executor.lag_admission executor.namespace executor.pools executor.process_pool executor.worker
+    io.host.cpus io.host.signals journal.changed_inputs journal.pieces journal.prefix log.bracket
+    node.memory_log record.codec.changed_types record.codec.frozen_models record.codec.json_schema
+    record.codec.model_schemas record.codec.model_snapshots record.codec.schema_definitions
+    record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
+    sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
+    sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
+    sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.group_times
+    search.instants search.parser search.resolve search.tokenizer store.items store.search.executor
+    store.search.held store.search.hold_counts store.search.overview store.search.sql wire.body
+    wire.frame
 """)
 """`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
 METRICS_MODULES = _modules("""

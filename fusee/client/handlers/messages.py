@@ -22,7 +22,6 @@ from fusee.engine.commands import restore_pause, start
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
 from fusee.engine.commands.start import StartPolicy
-from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.finishing import RunFinishing
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_index import IndexMiss
@@ -136,6 +135,8 @@ def _start_with_message(
         message = replace(message, payload=without_undefined(message.payload))
     following = () if request.options is None else request.options.records(started.at_us)
     policy = StartPolicy(request.on_conflict, request.reuse)
+    from fusee.engine.commands.with_start import start_with_message  # A late import (LI-1).
+
     return start_with_message(local.core, request.workflow_id, started, policy, following, message)
 
 

@@ -17,7 +17,6 @@ from fusee.engine.failing_steps import WARNED_ATTEMPT_MIN
 from fusee.engine.inbox import drop_from_inbox, has_arrived, record_undelivered
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
-from fusee.engine.retry import retry_or_fail
 from fusee.engine.run_state import AttemptState, Forwarded, Relayed
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Outcome
@@ -188,6 +187,8 @@ def fail_attempt(
         if task.transfer is not None or task.run_again is not None:
             finish_attempt(core, task, None)  # The owner repeats it, and so looks its key up.
             return
+    from fusee.engine.retry import retry_or_fail  # A late import (LI-1).
+
     ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
     finish_attempt(core, task, ended)
     failed = task.run.attempts.get(task.position)

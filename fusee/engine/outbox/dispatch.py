@@ -21,7 +21,6 @@ from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.closing import send_to
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.reopening import notify_parent
-from fusee.engine.outbox.requests import check_reattached, send_request
 from fusee.engine.program import detailed
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, Hold, RunState
@@ -70,6 +69,8 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
 
 def _send_requests(core: Core, run: RunState, links: Links) -> None:
     """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
+    from fusee.engine.outbox.requests import check_reattached, send_request  # A late import (LI-1).
+
     before = run.workflow_id, run.ordinal - 1
     is_inheriting = core.remote is not None and core.remote.is_inheriting()
     if is_inheriting and run.ordinal > 1:

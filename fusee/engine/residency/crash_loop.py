@@ -29,7 +29,7 @@ the hang before the run is loaded again, and does not count it against the other
 from __future__ import annotations
 
 from itertools import islice, takewhile
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -118,7 +118,7 @@ class _Work(msgspec.Struct, frozen=True):
         return TRIAL_US if self.crashes else self.trial_us
 
 
-class TrialStart(NamedTuple):
+class TrialStart(msgspec.Struct, frozen=True):
     """When a reign resumed a run that is suspected of stalls, and until when it is alone."""
 
     at_us: int

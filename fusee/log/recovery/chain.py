@@ -13,7 +13,6 @@ import msgspec
 from fusee.base.advice import RESTORE_OR_REPLACE
 from fusee.base.limits import BLOCK_SIZE
 from fusee.log.batch import BadBatch, Batch, decode_batch
-from fusee.log.bracket import begins_write
 from fusee.log.frame import (
     BadFrame,
     Envelope,
@@ -87,6 +86,8 @@ class Chain:
         That proves that the disk lost a write (S-18). The first frame of a segment is exempt,
         because its predecessor may be anywhere in the previous segment.
         """
+        from fusee.log.bracket import begins_write  # A late import (LI-1).
+
         is_later = envelope.boot_count > self.boot_count and envelope.local_seq > self.local_seq
         follows_another = offset > DATA_START and envelope.prev_local != self.prev_local
         return is_later and follows_another and begins_write(envelope)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import date
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, NamedTuple, get_origin
+from typing import TYPE_CHECKING, Any, get_origin
 
 import msgspec
 
@@ -26,7 +26,7 @@ listeners: list[Callable[[str], None]] = []
 _examined: set[tuple[str, str]] = set()
 
 
-class _Field(NamedTuple):
+class _Field(msgspec.Struct, frozen=True):
     name: str
     keys: tuple[object, ...]
     factory: Any

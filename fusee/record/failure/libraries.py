@@ -11,7 +11,9 @@ from collections.abc import Mapping
 from contextlib import suppress
 from itertools import islice
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, cast
+
+import msgspec
 
 from fusee.record.codec.plan import class_of
 from fusee.record.failure.credentials import MASK, is_credential, is_credential_parameter, mask_text
@@ -30,7 +32,7 @@ _REQUEST_BODY_NAMES = frozenset(("body", "content", "data", "files", "form", "js
 _AWS_SIGNING_FIELDS = ("Token-", "CanonicalRequest", "StringToSign", "SignatureProvided")
 
 
-class LibraryValue(NamedTuple):
+class LibraryValue(msgspec.Struct, frozen=True):
     """Marks a value that has a size limit of its own, and whose credentials are left out."""
 
     value: Any

@@ -38,7 +38,6 @@ from fusee.io.wal.maintenance import LogMaintenance
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.superblock import BatchId
 from fusee.node.local_node import LocalNode
-from fusee.node.memory_log import MemoryLog
 from fusee.runtime.backends.interface import BackendKind
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
@@ -258,6 +257,8 @@ def open_memory_backend(clock: Clock, wake: Wake) -> StandaloneBackend:
     state = _state(group_id, view=0, head_op=0, head_hash=NO_HASH, ts_us=0)
     on_recovered(state)
     on_view_persisted(state)
+    from fusee.node.memory_log import MemoryLog  # A late import (LI-1).
+
     place = MemoryLocation()
     stored = OpenedStore(open_database(place, group_id, base_op=0), place)
     node = LocalNode(state, MemoryLog(stored.index), clock)
