@@ -14,7 +14,7 @@ import inspect
 import sys
 import types
 import typing
-from typing import Annotated, Any, Final, ForwardRef, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Final, ForwardRef, NamedTuple, TypeVar, get_args, get_origin
 
 import msgspec
 
@@ -23,7 +23,7 @@ _PARAMETERS = ("ParamSpec", "ParamSpecArgs", "ParamSpecKwargs", "TypeVarTuple")
 _NO_DEFAULT: Any = msgspec.NODEFAULT
 
 
-class ClassField(msgspec.Struct, frozen=True):
+class ClassField(NamedTuple):
     """One field of a class. `name` is its name in Python, and `key` its name in JSON."""
 
     name: str
