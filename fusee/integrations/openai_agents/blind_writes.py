@@ -15,7 +15,9 @@ from typing import Any
 
 _WRITES = frozenset({"add", "append", "discard", "extend", "update"})
 _NAMING = frozenset({"LOAD_ATTR", "LOAD_METHOD", "LOAD_CONST", "LOAD_GLOBAL"})
-_VARIABLES = frozenset({"LOAD_DEREF", "LOAD_FAST", "LOAD_FAST_BORROW", "LOAD_FAST_CHECK"})
+_VARIABLES = frozenset(
+    {"LOAD_DEREF", "LOAD_FAST", "LOAD_FAST_BORROW", "LOAD_FAST_CHECK", "LOAD_GLOBAL"}
+)
 _ANY_KEY = "[]"
 """Follows the name of a dict whose values are written under a variable key."""
 _FUNCTIONS_MAX = 20
@@ -67,7 +69,7 @@ def _uses(code: CodeType) -> tuple[frozenset[str], frozenset[str]]:
             written |= writes
             read |= reads
         elif one.opname in _NAMING and isinstance(one.argval, str):
-            after = index + 1 + _is_subscript(kept[index + 1])
+            after = index + 1 + (one.opname == "LOAD_CONST" and _is_subscript(kept[index + 1]))
             end = _skip_variable_key(kept, after)
             is_method = kept[end].opname in ("LOAD_ATTR", "LOAD_METHOD")
             is_augmented = (kept[index - 1].opname, one.opname) == ("COPY", "LOAD_ATTR")  # `+=`
