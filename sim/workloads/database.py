@@ -18,6 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+import msgspec
 import sqlalchemy as sa
 from sqlalchemy.orm import Session
 
@@ -39,6 +40,7 @@ from sim.workloads.payments import KINDS, Payments
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
+    from fusee.api.requests import SignalRequest
     from fusee.embed.engine import Engine
     from sim.checkers.ledger import Ledger
     from sim.model.upgrade import Upgrade
@@ -65,12 +67,23 @@ class Plan:
     """It was started before an upgrade, and waits for a signal before its first step."""
 
 
+class RepeatableDatabase(Database):
+    """Numbers its calls. A signal's random call ID would reach the log, and so the trace (D-5)."""
+
+    _calls = 0
+
+    def _signal_request(self, *args: Any, **kwargs: Any) -> SignalRequest:
+        request = super()._signal_request(*args, **kwargs)
+        self._calls += 1
+        return msgspec.structs.replace(request, call_id=request.call_id and f"{self._calls:016x}")
+
+
 class Bank:
     """The application: its tables, its steps and its workflows."""
 
     def __init__(self, keys: tuple[bytes, ...] = ()) -> None:
         self.engine = sa.create_engine("sqlite://", poolclass=sa.StaticPool)
-        self.db = Database(self.engine, key=keys or None)
+        self.db = RepeatableDatabase(self.engine, key=keys or None)
         metadata.create_all(self.engine)
         self.query("CREATE TABLE entries (id INTEGER PRIMARY KEY, key, name, leg)")
         failures: Counter[str] = Counter()

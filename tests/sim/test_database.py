@@ -15,5 +15,7 @@ def test_a_seed_is_clean(level, seed):
 
 
 @pytest.mark.usefixtures("without_collections")
-def test_a_seed_repeats_exactly():
-    assert database.run_seed(3) == database.run_seed(3)
+@pytest.mark.parametrize("level", [database, database_cluster])
+def test_a_seed_repeats_exactly(level):
+    """Only a group's trace has the checksums of the batches, and so shows a random ID."""
+    assert level.run_seed(3) == level.run_seed(3)
