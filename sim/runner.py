@@ -174,7 +174,8 @@ class Campaign:
         self._job = job
         self._next_seed, self._end_seed = seeds.start, seeds.stop
         self._worker_count = workers
-        self._recheck_every = recheck_every
+        self._to_recheck = seeds[::recheck_every] if recheck_every else range(0)
+        """These include the first seed, because a slow level may run only a few."""
         self._recheck_pythons = dict.fromkeys(recheck_pythons)
         self._on_outcome = on_outcome
         self._left: deque[range] = deque()
@@ -240,7 +241,7 @@ class Campaign:
         if self.is_stopping:
             return
         self._on_outcome(outcome)
-        if outcome.is_clean and self._recheck_every and outcome.seed % self._recheck_every == 0:
+        if outcome.is_clean and outcome.seed in self._to_recheck:
             for python in self._recheck_pythons:
                 if python not in self._checkers:
                     self._checkers[python] = Worker(self._job, OTHER_HASH_SEED, python)

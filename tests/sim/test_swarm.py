@@ -79,11 +79,12 @@ def test_a_worker_that_is_lost_is_a_finding_and_the_other_seeds_are_run(capsys, 
         assert "last words" in out
 
 
-def test_a_trace_that_depends_on_the_hash_seed_is_a_violation(capsys):
-    code, out = swarm(capsys, "leaks")
+@pytest.mark.parametrize("first", [0, 4])
+def test_a_trace_that_depends_on_the_hash_seed_is_a_violation(capsys, first):
+    code, out = swarm(capsys, "leaks", seeds=f"{first}:20")
 
     assert code == FAILED
-    assert "seed 0: violation\n  not deterministic: trace hash" in out
+    assert f"seed {first}: violation\n  not deterministic: trace hash" in out
 
 
 def test_each_python_reruns_the_seeds_and_one_that_differs_is_named(capsys, tmp_path):
