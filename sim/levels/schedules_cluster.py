@@ -41,10 +41,13 @@ class Seed(cluster.Seed):
         return [schedules.make_job(RETENTION_S), *workflows(service)]
 
     def make_clients(self) -> list[Any]:
-        """Return the clients that manage the schedules."""
+        """Return the clients that manage the schedules.
+
+        They use the true time. One machine's clock may be an hour ahead, and the group ignores it.
+        """
         ledger, without = self.group.ledger, self.options.without
         self.workload = schedules.ScheduleClients(
-            self.seed, self.callers, self.world.wall_us, ledger, without, life_s=LIFE_S
+            self.seed, self.callers, lambda: self.world.now_us, ledger, without, life_s=LIFE_S
         )
         return [self.workload]
 
