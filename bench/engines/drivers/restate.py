@@ -7,18 +7,16 @@ SDK would otherwise look up in the function's signature at every call.
 from __future__ import annotations
 
 import asyncio
-import json
-import re
 import sys
 from functools import partial
-from typing import Any
 
 import hypercorn
 import hypercorn.asyncio
 import restate
 
 from bench.engines.drivers import Driver
-from bench.engines.servers import HOST, ServerError, Servers, restate_settings, start_restate
+from bench.engines.json_client import JsonClient
+from bench.engines.servers import HOST, Servers, restate_settings, start_restate
 from bench.engines.step import ORDER, count_down_async, pay_async
 from bench.payloads import Order, State
 from cluster.local.ports import free_ports
@@ -46,32 +44,6 @@ async def order_chain(ctx: restate.Context, request: list[int]) -> int:
         order = await ctx.run_typed("pay", pay_async, RETURNS_ORDER, run, left - steps, order)
         steps += 1
     return steps
-
-
-class JsonClient:
-    """A minimal HTTP/1.1 client that reuses connections, so that little client CPU is counted."""
-
-    def __init__(self, port: int) -> None:
-        self._port = port
-        self._idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
-
-    async def post(self, path: str, document: object) -> Any:
-        """Send a JSON document and return the decoded answer."""
-        connection = self._idle.pop() if self._idle else None
-        reader, writer = connection or await asyncio.open_connection(HOST, self._port)
-        body = json.dumps(document)
-        writer.write(
-            f"POST {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Type: application/json\r\n"
-            f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
-        )
-        head = await reader.readuntil(b"\r\n\r\n")
-        length = re.search(rb"(?i)content-length: *(\d+)", head)
-        answer = await reader.readexactly(int(length[1])) if length else b""
-        if length is None or not head.startswith(b"HTTP/1.1 2"):
-            writer.close()
-            raise ServerError(f"POST {path}: {(head + answer).decode()!r}")
-        self._idle.append((reader, writer))
-        return json.loads(answer)
 
 
 class RestateDriver(Driver):

@@ -1,0 +1,46 @@
+"""The client of the engines that start their runs over HTTP."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from typing import Any
+
+from bench.engines.servers import HOST, ServerError
+
+
+class JsonClient:
+    """A minimal HTTP/1.1 client that reuses connections, so that little client CPU is counted."""
+
+    def __init__(self, port: int) -> None:
+        self._port = port
+        self._idle: list[tuple[asyncio.StreamReader, asyncio.StreamWriter]] = []
+
+    async def post(self, path: str, document: object) -> Any:
+        """Send a JSON document and return the decoded answer."""
+        connection = self._idle.pop() if self._idle else None
+        reader, writer = connection or await asyncio.open_connection(HOST, self._port)
+        body = json.dumps(document)
+        writer.write(
+            f"POST {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Type: application/json\r\n"
+            f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
+        head = await reader.readuntil(b"\r\n\r\n")
+        answer = await _read_body(reader, head)
+        if not answer or not head.startswith(b"HTTP/1.1 2"):
+            writer.close()
+            raise ServerError(f"POST {path}: {(head + answer).decode()!r}")
+        self._idle.append((reader, writer))
+        return json.loads(answer)
+
+
+async def _read_body(reader: asyncio.StreamReader, head: bytes) -> bytes:
+    if length := re.search(rb"(?i)content-length: *(\d+)", head):
+        return await reader.readexactly(int(length[1]))
+    body = b""
+    if re.search(rb"(?i)transfer-encoding: *chunked", head):
+        while size := int(await reader.readline(), 16):
+            body += (await reader.readexactly(size + 2))[:-2]
+        await reader.readline()
+    return body
