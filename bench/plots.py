@@ -21,6 +21,7 @@ COLOURS = {  # Okabe and Ito's palette, which colour-blind readers can tell apar
     "dbos": "#0072b2",
     "absurd": "#cc79a7",
     "restate": "#009e73",
+    "obelisk": "#e69f00",
     "temporal": "#444444",
 }
 
@@ -177,16 +178,22 @@ def load_plot(results: Results) -> str:
 
 
 def _legend(engines: Sequence[EngineResult], top: float) -> list[str]:
-    """Return a column for each engine, with a line for each of its configurations."""
+    """Return columns of two lines: the configurations of one engine, or two other engines."""
+    families = [_family(engine) for engine in engines]
+    columns: dict[str, list[EngineResult]] = {}
+    for engine, family in zip(engines, families, strict=True):
+        columns.setdefault(family if families.count(family) > 1 else "", []).append(engine)
     parts: list[str] = []
     x = 24.0
-    for family in dict.fromkeys(map(_family, engines)):
-        titles = [engine.title for engine in engines if _family(engine) == family]
-        for row, title in enumerate(titles):
-            y = top + 22 * row
-            parts += _series([(x, y), (x + 22, y)], [(x + 11, y)], family, is_second=row > 0)
-            parts.append(_text(x + 27, y + 4, title, font_size=13))
-        x += 44 + 7 * max(map(len, titles))
+    for family, members in columns.items():
+        for first in range(0, len(members), 2):
+            column = members[first : first + 2]
+            for row, engine in enumerate(column):
+                y, is_second = top + 22 * row, bool(family and row)
+                line = [(x, y), (x + 22, y)]
+                parts += _series(line, [(x + 11, y)], _family(engine), is_second=is_second)
+                parts.append(_text(x + 27, y + 4, engine.title, font_size=13))
+            x += 44 + 7 * max(len(engine.title) for engine in column)
     return parts
 
 

@@ -1,8 +1,8 @@
-"""Compare Fusee with DBOS, Absurd, Restate and Temporal at matched durability (Linux only).
+"""Compare Fusee with DBOS, Absurd, Restate, Obelisk and Temporal at matched durability (Linux).
 
-The first run installs pinned versions with pip, npm and micromamba (or mamba or conda). An engine
-that cannot be installed is reported as missing. The exit code is 1 if a trial failed, or if
-Fusee's p99 under load is not the lowest.
+The first run installs pinned versions with pip, npm and micromamba (or mamba or conda), and
+compiles Obelisk. An engine that cannot be installed is reported as missing. The exit code is 1 if a
+trial failed, or if Fusee's p99 under load is not the lowest.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ class Component:
     """Packages from one registry, installed into `<cache>/<name>`."""
 
     name: str
-    registry: Literal["PyPI", "npm", "conda-forge"]
+    registry: Literal["PyPI", "npm", "conda-forge", "crates.io"]
     pins: tuple[str, ...]
 
 
@@ -79,6 +79,13 @@ RESTATE = Component(
         f"@restatedev/restatectl-{RESTATE_PLATFORM}@1.7.12",
     ),
 )
+OBELISK_TOOLS = Component(
+    "obelisk-tools",
+    "conda-forge",
+    ("rust=1.96.0", "rust-std-wasm32-unknown-unknown=1.96.0", "libprotobuf=7.35.1"),
+)
+"""These compile Obelisk and its workflows."""
+OBELISK = Component("obelisk", "crates.io", ("obelisk@0.41.5",))
 
 _IN_POSTGRESQL = "PostgreSQL, `synchronous_commit=on`"
 _IN_SQLITE_WAL = "SQLite WAL, `synchronous=FULL`"
@@ -90,6 +97,7 @@ CONTENDERS = (
     Contender("dbos-postgresql", "DBOS, PostgreSQL", _IN_POSTGRESQL, DBOS_SDK, POSTGRESQL),
     Contender("absurd-postgresql", "Absurd", _IN_POSTGRESQL, ABSURD_SDK, POSTGRESQL),
     Contender("restate-single", "Restate, one node", "its log, flushed", RESTATE_SDK, RESTATE),
+    Contender("obelisk-sqlite", "Obelisk", _IN_SQLITE_WAL, server=OBELISK),
     Contender("temporal-tuned", "Temporal, tuned", _IN_SQLITE_WAL, TEMPORAL_SDK, TEMPORAL),
     Contender(
         "temporal-default",

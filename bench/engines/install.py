@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import platform
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-from bench.engines.catalog import Component
+from bench.deployment import ROOT
+from bench.engines.catalog import OBELISK, OBELISK_TOOLS, Component
 
 TIMEOUT_S = 600
+COMPILE_TIMEOUT_S = 7200
 STAMP = "installed-pins.txt"
 
 
@@ -20,6 +23,17 @@ class Missing(Exception):
 
 def require(component: Component, cache: Path, *, may_install: bool) -> None:
     """Make sure that the cache holds the component's pinned versions, or raise `Missing`."""
+    compiles = component is OBELISK and may_install
+    if compiles:
+        _require_pins(OBELISK_TOOLS, cache, may_install=True)
+    _require_pins(component, cache, may_install=may_install)
+    if compiles:
+        target = f"--target-dir={cache / component.name / 'programs'}"
+        command = [*_cargo(cache), "build", "--release", "--locked", "--examples", target]
+        _run(command, component, ROOT / "rust" / "bench" / "obelisk")
+
+
+def _require_pins(component: Component, cache: Path, *, may_install: bool) -> None:
     target = cache / component.name
     wanted = "\n".join(component.pins)
     if component.registry == "PyPI":  # The SDKs must run on the same Python as Fusee.
@@ -56,6 +70,13 @@ def _commands(component: Component, target: Path) -> list[list[str]]:
             client = _client(component, "micromamba", "mamba", "conda")
             channel = ["--override-channels", "--channel", "conda-forge"]
             return [[client, "create", "--yes", "--quiet", "--prefix", prefix, *channel, *pins]]
+        case "crates.io":
+            return [[*_cargo(target.parent), "install", "--locked", "--root", prefix, *pins]]
+
+
+def _cargo(cache: Path) -> list[str]:
+    """Return the command that runs the cache's Cargo with its own compilers."""
+    return ["env", f"PATH={cache / OBELISK_TOOLS.name / 'bin'}:{os.environ['PATH']}", "cargo"]
 
 
 def _client(component: Component, *names: str) -> str:
@@ -67,9 +88,12 @@ def _client(component: Component, *names: str) -> str:
     )
 
 
-def _run(command: list[str], component: Component) -> None:
+def _run(command: list[str], component: Component, cwd: Path | None = None) -> None:
+    timeout_s = COMPILE_TIMEOUT_S if component.registry == "crates.io" else TIMEOUT_S
     try:
-        subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=True)
+        subprocess.run(
+            command, capture_output=True, text=True, cwd=cwd, timeout=timeout_s, check=True
+        )
     except subprocess.CalledProcessError as error:
         reason = " ".join((error.stderr or error.stdout).strip().splitlines()[-3:])
         raise Missing(f"could not install {component.name}: {reason}") from error

@@ -25,3 +25,9 @@ class TestProgram(ProgramChecks):
         run_build(
             FUSEE, "cargo", "clippy", "--workspace", f"--target-dir={TARGET}", "--", "-Dwarnings"
         )
+
+
+def test_the_components_for_obelisk_pass_clippy():
+    """Outside their folder, Cargo checks them for this machine, and needs no WebAssembly target."""
+    paths = "--manifest-path=bench/obelisk/Cargo.toml", f"--target-dir={TARGET}"
+    run_build(SDK, "cargo", "clippy", "--locked", "--examples", *paths, "--", "-Dwarnings")

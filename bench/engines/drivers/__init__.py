@@ -8,7 +8,7 @@ from bench.engines.servers import Servers
 
 
 class Driver(ABC):
-    """An engine that runs the workflows of `bench.engines.step`, with its steps in this process.
+    """An engine that runs the workflows of `bench.engines.step`, and fills its `recording`.
 
     A driver has no method to stop: the trial ends its servers and then exits.
     """
