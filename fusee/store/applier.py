@@ -71,6 +71,12 @@ MARK_S = 5.0
 """How long to wait for a checkpoint mark when another replica needs a checkpoint."""
 HASTE_BYTES = 16 * MIB
 """A store that is this far behind is no longer paced."""
+OLD_WAL_BYTES = MIB
+"""If the store opens with a larger WAL, a savepoint is due as soon as it delays no caller.
+
+Otherwise the WAL would grow while processes keep dying within `SAVEPOINT_S`, and each of them would
+rewrite all of it (RS-29).
+"""
 WRITE_BACK_S_MAX = 3.0
 """The longest write-back of one transaction. It is shorter than `STORE_STUCK_S`."""
 CLOSE_S_MAX = 10.0
@@ -169,6 +175,7 @@ class BatchApplier:
         self._at_mark = at_mark
         self._pacer, self._scrub = pacer or NoPacer(), scrub
         self._write_back = WriteBack(database, place) if isinstance(place, FileLocation) else None
+        self._has_old_wal = isinstance(place, FileLocation) and place.wal_bytes > OLD_WAL_BYTES
         self._queue: deque[Batch] = deque()
         self._queue_bytes = 0
         applied_op = database.state.applied_op
@@ -316,6 +323,7 @@ class BatchApplier:
         is_savepoint = (
             self._monotonic_ns() - self._saved_ns >= SAVEPOINT_S * 1e9
             or self.fed_bytes - self._saved_bytes >= SAVEPOINT_BYTES
+            or (self._has_old_wal and not self._waiting)
         )
         if batches or self._is_mark_due or (is_savepoint and self._taken_op > self._saved_op):
             self._work(batches, is_savepoint=is_savepoint)
@@ -444,6 +452,7 @@ class BatchApplier:
         if done.is_mark:
             self._mark_by_ns = None
         if done.is_savepoint:
+            self._has_old_wal = False
             self._saved_op, self._saved_ns = state.applied_op, self._monotonic_ns()
             self._saved_bytes = self._applied_bytes
             self._on_savepoint(OpNumber(state.applied_op), state.applied_hash)

@@ -225,6 +225,13 @@ class FileLocation:
                 raise OSError("another program has it open") from error
             yield
 
+    @property
+    def wal_bytes(self) -> int:
+        """The size of the WAL's file, or 0 if it is unknown."""
+        with suppress(OSError), self.open_wal() as wal:
+            return wal.seek(0, os.SEEK_END)
+        return 0
+
     def open_wal(self) -> BinaryIO:
         """Open the WAL. SQLite holds no lock on it that a close would release."""
         return self._side("-wal").open("r+b", buffering=0)

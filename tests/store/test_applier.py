@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+import shutil
 import sqlite3
 from typing import TYPE_CHECKING, Any
 
@@ -9,7 +11,16 @@ import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, Overloaded, RunStoreDamaged, StorageFull
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
-from fusee.store.applier import MARK_S, PACE_S, PACE_S_MAX, RETRY_S, SAVEPOINT_S, BatchApplier
+from fusee.store.applier import (
+    MARK_S,
+    OLD_WAL_BYTES,
+    PACE_S,
+    PACE_S_MAX,
+    RETRY_S,
+    SAVEPOINT_S,
+    BatchApplier,
+)
+from fusee.store.location import FileLocation
 from fusee.store.reader import Reader
 from fusee.store.validation import open_database
 from fusee.testing.world.host_loop import HostLoop
@@ -30,9 +41,9 @@ APPLY_US = 1_000
 class Kept:
     """A keeper in virtual time, with the log that it is fed from."""
 
-    def __init__(self, database: Any = None, apply_us: int = APPLY_US) -> None:
+    def __init__(self, database: Any = None, apply_us: int = APPLY_US, place: Any = None) -> None:
         self.scheduler = Scheduler()
-        self.disk = StoreDisk()
+        self.disk = place or StoreDisk()
         self.log = RunLog()
         self.saved: list[int] = []
         self.marks: list[int] = []
@@ -53,6 +64,7 @@ class Kept:
             on_savepoint=lambda op, batch_hash: self.saved.append(op),
             at_mark=lambda state: self.marks.append(state.applied_op),
             scrub=lambda: self.scrubbed.append(self.scheduler.now_us),
+            place=place,
         )
 
     def wall_us(self) -> int:
@@ -168,6 +180,25 @@ def test_a_savepoint_comes_some_time_after_the_last_batch() -> None:
     kept.run_for(2 * SAVEPOINT_S)
 
     assert kept.saved == [1]
+
+
+def test_the_wal_stays_short_while_processes_die_before_their_savepoints(tmp_path):
+    log, payload = RunLog(), random.Random(0).randbytes(OLD_WAL_BYTES // 8)
+    (tmp_path / "0").mkdir()
+    for life in range(12):
+        kept = Kept(place=FileLocation(tmp_path / f"{life}"))
+        for number in range(3):
+            log.start(f"{life}-{number}")
+            log.work(f"{life}-{number}", payload)
+            kept.keeper.feed([log.seal()])
+            kept.run_for(SAVEPOINT_S / 5)
+
+        assert kept.keeper.index.applied_op == 3 * (life + 1)
+        assert len(kept.saved) <= min(life, 1)
+        shutil.copytree(tmp_path / f"{life}", tmp_path / f"{life + 1}")  # As a kill leaves it.
+        kept.keeper.close()
+
+    assert (tmp_path / "12" / "runs.db-wal").stat().st_size < 2 * OLD_WAL_BYTES
 
 
 @pytest.mark.parametrize("is_busy", [False, True])
