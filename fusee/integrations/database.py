@@ -20,6 +20,7 @@ from fusee.embed.engine import Engine
 from fusee.embed.options import StartOptions
 from fusee.engine.commands.start import unknown_queue
 from fusee.integrations.connection import run_inline
+from fusee.integrations.origins import tied_to_id
 from fusee.integrations.outbox import Outbox
 from fusee.integrations.relay import Relay
 from fusee.integrations.steps import TransactionalCall
@@ -166,12 +167,17 @@ class BaseDatabase(StartView):
             sent = workflow.queue._as_default(options.run_options)  # pyright: ignore[reportPrivateUsage]
         if sent is not None and sent.queue is not None and not sent.queue.name:
             raise unknown_queue("", ())
+        workflow_id = _checked_id(workflow_id)
+        request_id = hash128((options.request_id or _new_id()).encode())
+        may_run_again = options.policy.reuse == "allow" or options.run_options.debounce_us
+        if not (options.request_id or may_run_again):
+            request_id = tied_to_id(request_id, workflow_id)
         request = StartRequest(
-            _checked_id(workflow_id),
+            workflow_id,
             workflow.name,
             options.version or workflow.version,
             workflow.signature.check(args, kwargs),
-            hash128((options.request_id or _new_id()).encode()),
+            request_id,
             options.policy.on_conflict,
             options.policy.reuse,
             options.attributes,

@@ -10,6 +10,10 @@ A result with another origin or place belongs to another run, so the step uses a
 its own origin and place. A repeated start may get another ordinal than the first time, so a step of
 a restored engine also searches the keys of the neighbouring ordinals.
 
+If an outbox row has no request ID, and its workflow ID may complete only once, its origin ends with
+a hash of that ID. Two such rows probably ask for the same work, so an equal call under the same key
+returns the stored result, with a warning.
+
 A result at a neighbouring position, or of a child with another ordinal, may be that of the same
 call or of an equal one. The step cannot tell, so it does its work and warns.
 """
@@ -19,6 +23,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.api.run_options import origin_in
+from fusee.base.checksum import hash128
 from fusee.engine.run_state import AttemptState
 
 if TYPE_CHECKING:
@@ -30,6 +35,8 @@ SEARCHED_DISTANCE = 100
 _TAGGED: Final = b"\xff"
 """No other stored value begins with this byte."""
 _PLACE_END, _TAG_BYTES = 21, 37
+_RANDOM_BYTES = 8
+"""The part of a generated request ID that stays random. The run store indexes its beginning."""
 _INHERITED: Final = 2**32 - 1
 """The place of a run that another request has started, such as a child. It identifies no run,
 because one origin may start several children of one ID."""
@@ -82,6 +89,11 @@ class Origin:
             return None
         return bytes(stored[:_PLACE_END]) == self.tag[:_PLACE_END]
 
+    def may_repeat(self, stored: bytes) -> bool:
+        """Return whether a tagged result has this place, and an origin tied to the same ID."""
+        shared = slice(len(_TAGGED) + _RANDOM_BYTES, _PLACE_END)
+        return bytes(stored[shared]) == self.tag[shared]
+
     def may_be_of_another_message(self, stored: bytes) -> bool:
         """Return whether a result may follow a forgotten signal or update. Those have no origin."""
         if not self._is_restored or (self.tag and bytes(stored[:_TAG_BYTES]) == self.tag):
@@ -112,6 +124,11 @@ class Origin:
             tag=self.tag,
         )
         return [(key, stored) for key, stored in found.rows]
+
+
+def tied_to_id(request_id: bytes, workflow_id: str) -> bytes:
+    """Return a generated request ID with the end that `Origin.may_repeat` compares."""
+    return request_id[:_RANDOM_BYTES] + hash128(b"\0", workflow_id.encode())[_RANDOM_BYTES:]
 
 
 def without_tag(stored: bytes) -> bytes:

@@ -328,6 +328,8 @@ class TransactionalCall:
             place = self._place_of(self._row["key"])
             data = from_stored(without_tag(rows[0][0]), self._attempt.cipher, place)
             self._passes_equal_call = data.startswith(self._digest)
+        if self._passes_equal_call and self._origin.may_repeat(rows[0][0]):
+            return False
         self._row["key"] = self._origin.own_key
         return await self._insert(connection, self._row)
 
@@ -423,7 +425,7 @@ class TransactionalCall:
             LOGGER.warning(
                 "step %s was not called, and returns a stored result, which may be the result of"
                 " another start. After a restore, check whether its work is missing. To let Fusee"
-                " tell starts apart, give each a request_id, or write it to the outbox",
+                " tell starts apart, give each a request_id",
                 key,
             )
         elif self._written is None and self._origin.may_be_of_another_message(stored):

@@ -64,8 +64,11 @@ async def test_request_ids_tell_new_starts_from_repeated_ones_in_any_order(app, 
 
 @on_sqlite
 @with_one_driver
+@pytest.mark.parametrize(("reuse", "times"), [("allow", 2), ("allow_failed_only", 1)])
 @in_loop
-async def test_a_new_row_of_the_outbox_does_its_work_in_children_and_continued_runs(app, tmp_path):
+async def test_the_origin_of_a_row_applies_to_children_and_continued_runs(
+    app, tmp_path, reuse, times
+):
     step = entering(app, [])
     child = calling(step)
 
@@ -78,33 +81,97 @@ async def test_a_new_row_of_the_outbox_does_its_work_in_children_and_continued_r
         return await ctx.child(child, "child", "of a child")
 
     for directory in await copied_before_any_run(app, tmp_path):
-        await app.transact(lambda sql: sql.start(parent, "a", "first"))
+        with app.engine.begin() as connection:
+            app.db.options(reuse=reuse).start(connection, parent, "a", "first")
         async with Engine.open(directory, workflows=[parent, child]) as engine:
             await app.db.relay(engine).drain()
             await engine.get(parent, "a").result()
 
-    assert app.entries() == sorted(2 * ["first", "second", "of a child"])
+    assert app.entries() == sorted(times * ["first", "second", "of a child"])
+
+
+async def run_row(app, engine, workflow, workflow_id, name, **options):
+    with app.engine.begin() as connection:
+        app.db.options(**options).start(connection, workflow, workflow_id, name)
+    await app.db.relay(engine).drain()
+    return await engine.get(workflow, workflow_id).result()
+
+
+@with_one_driver
+@pytest.mark.parametrize("options", [{}, {"on_conflict": "use_existing", "reuse": "reject"}])
+@in_loop
+async def test_a_row_that_is_written_again_for_an_id_that_completes_once_is_not_applied_twice(
+    app, tmp_path, caplog, options
+):
+    app.db = app.database(key=KEY)
+    workflow = calling(entering(app, []))
+
+    for opened in (forgetting, restored):
+        async with opened(tmp_path, workflow, key=KEY) as engine:
+            assert await run_row(app, engine, workflow, "order", "a", **options) == "a 1"
+
+    assert (app.entries(), caplog.text.count(WARNING)) == (["a"], 1)
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_rows_of_different_ids_both_do_their_work_in_a_child_of_one_id(app, tmp_path):
+    child = calling(entering(app, []))
+
+    @fusee.workflow
+    async def parent(ctx: Context, name: str) -> None:
+        await ctx.options(reuse="allow").child(child, "balance", name)
+
+    for opened, workflow_id in ((forgetting, "order-1"), (restored, "order-2")):
+        async with opened(tmp_path, parent, child) as engine:
+            await run_row(app, engine, parent, workflow_id, "a")
+
+    assert app.entries() == ["a", "a"]
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_row_that_follows_a_failed_run_does_its_work_in_a_restored_engine(app, tmp_path):
+    step = entering(app, [])
+
+    @fusee.workflow
+    async def order(ctx: Context, name: str) -> None:
+        if await ctx.step(step, name) == "a 1":
+            raise ValueError("declined")
+
+    async with forgetting(tmp_path, order) as engine:
+        with pytest.raises(fusee.WorkflowFailed):
+            await run_row(app, engine, order, "order", "a")
+    async with restored(tmp_path, order) as engine:
+        with pytest.raises(fusee.WorkflowFailed):
+            await run_row(app, engine, order, "order", "a")
+        await run_row(app, engine, order, "order", "a")
+
+    assert app.entries() == ["a", "a"]
 
 
 @on_sqlite
 @with_one_driver
 @pytest.mark.parametrize(
-    ("second", "request_id", "entries", "warnings"),
-    [("x", None, ["x", "x"], 1), ("y", None, ["x", "y"], 0), ("x", "given", ["x"], 0)],
+    ("second", "options", "entries", "warnings"),
+    [
+        ("x", {"reuse": "allow"}, ["x", "x"], 1),
+        ("x", {"debounce": 0.001}, ["x", "x"], 1),
+        ("y", {}, ["x", "y"], 0),
+        ("x", {"request_id": "given"}, ["x"], 0),
+    ],
 )
 @in_loop
 async def test_a_row_that_may_repeat_a_forgotten_one_is_logged_with_its_run(
-    app, tmp_path, caplog, second, request_id, entries, warnings
+    app, tmp_path, caplog, second, options, entries, warnings
 ):
     workflow, directories = calling(entering(app, [])), await copied_before_any_run(app, tmp_path)
-    view = app.db.options(request_id=request_id)
 
     for directory, name in zip(directories, ("x", second), strict=True):
-        with app.engine.begin() as connection:
-            view.start(connection, workflow, "a", name)
         async with Engine.open(directory, workflows=[workflow]) as engine:
-            await app.db.relay(engine).drain()
-            await engine.get(workflow, "a").result()
+            await run_row(app, engine, workflow, "a", name, **options)
 
     assert (app.entries(), caplog.text.count("of run a/1 is called")) == (entries, warnings)
 
