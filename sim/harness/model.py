@@ -168,7 +168,8 @@ class ModelServerHarness(ModelHarness):
     """The same with a standalone server and its workers. `turns_withheld` is not available."""
 
     def _make_seed(self) -> Any:
-        seed = _ScriptedServerSeed(0, model_server.Options(frozenset(server.FAMILIES)))
+        options = model_server.Options(frozenset(server.FAMILIES) - {server.ENCRYPTION})
+        seed = _ScriptedServerSeed(self.seed_number, options)
         for worker in seed.group.workers:
             worker.settings = replace(worker.settings, restart_us_max=1_000, async_steps=2)
         return seed
@@ -214,3 +215,9 @@ class ModelServerHarness(ModelHarness):
             await self.world.sleep(0.005)
         await self.send(self.calls.describe("a", None))  # A call marks the time of a fault.
         callers.is_peace = True
+
+
+class ModelEncryptedServerHarness(ModelServerHarness):
+    """The same with a key, which only the workers and the client have."""
+
+    seed_number = 3

@@ -138,7 +138,7 @@ class _Translator:
                 yield events.Configured(*head, record.start_us, record.deadline_us, record.grace_us)
             case kinds.Controlled():
                 action = kinds.Action(record.action).name.lower()
-                yield events.Controlled(*head, action, record.reason)
+                yield events.Controlled(*head, action, record.reason, record.request_id)
             case kinds.Heartbeat():
                 yield events.Heartbeat(*head, record.position, _value(record.details).value)
             case kinds.CompletionStarted():

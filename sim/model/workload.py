@@ -19,6 +19,7 @@ from sim.model import coverage, queues, schedules, step_workers, upgrade
 from sim.model.application import Application
 from sim.model.caller import Caller
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
+from sim.model.dropped_reasons import restore_reasons
 from sim.model.history import events_of
 from sim.model.programs import FEATURES, ProgramGenerator
 from sim.model.semantics import old_runs
@@ -157,6 +158,8 @@ class ModelWorkload:
         """Compare the finished seed with the model. The ledger gets the first difference."""
         events, requests = events_of(self._ledger.facts), self.caller.requests
         reports = Reports(list(self._application.service.world.log), self.caller.calm_periods())
+        if has_workers:
+            restore_reasons(events, requests, reports.lines)
         rules = self._schedule_client.rules() if self._schedule_client else ScheduleRules()
         system = SystemModel(
             events,

@@ -149,6 +149,7 @@ class Controlled(Event):
 
     action: str
     reason: str
+    request_id: bytes = field(default=b"", repr=False)
 
 
 @dataclass
