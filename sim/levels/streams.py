@@ -30,6 +30,7 @@ class Seed(full.Seed):
         without, keys = options.without | LEFT_OUT, self.workload.keys
         super().__init__(seed, full.Options(without, options.events_max, keys=keys))
         self.world.settings = replace(self.world.settings, format_level=self.workload.first_level)
+        self.workload.enlarge_segments([self.world])
 
     def make_workflows(self) -> list[Workflow[Any, Any]]:
         """Return the workflow that writes."""

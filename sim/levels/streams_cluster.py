@@ -41,6 +41,7 @@ class Seed(cluster.Seed):
             without, options.events_max, keys=workload.keys, format_level=level
         )
         super().__init__(seed, chosen)
+        workload.enlarge_segments(self.group.machines)
         if (starvation := self.group.service.starvation) is not None:
             starvation.may_repeat = True  # No outcome of a writer is forwarded (SW-4).
 

@@ -34,6 +34,7 @@ class Seed(server.Seed):
         )
         options = replace(options, without=options.without | LEFT_OUT)
         super().__init__(seed, options, workload.keys, workload.first_level)
+        workload.enlarge_segments(self.group.machines)
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Return the workflow that writes, beside those that the level expects."""

@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING, Any, Final
 import fusee.client.streams  # noqa: F401 - a planted bug needs its module loaded
 from fusee.base.errors import FuseeError, RunNotFound, WorkflowFinished
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
+from fusee.base.limits import MIB
 from fusee.executor.items import CROWD
 from fusee.io.encryption.keys import cipher_of
+from fusee.log.segment import SegmentSizes
 from fusee.record.failure.encode import decode_failure
 from fusee.record.items import place_of
 from fusee.record.kinds import Status
@@ -41,7 +43,7 @@ from sim.workloads.stream_writers import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Iterable
 
     from fusee.embed.engine import Engine
     from fusee.embed.run_handle import Run
@@ -78,6 +80,13 @@ class StreamWorkload:
         self._has_large = seed % 7 == 5 and "large" not in without
         self._count = 0
         self._is_upgraded = self.first_level == NEWEST_LEVEL
+
+    def enlarge_segments(self, machines: Iterable[Any]) -> None:
+        """Let the large items of several writers fit one segment, as they do at the real sizes."""
+        for machine in machines if self._has_large else ():
+            old = machine.settings.sizes
+            sizes = SegmentSizes(old.first_bytes, max(old.next_bytes, 2 * MIB), old.kept_bytes)
+            machine.settings = replace(machine.settings, sizes=sizes)
 
     def workflows(self, service: Service) -> list[Workflow[Any, Any]]:
         """Create the application, and return its workflows."""

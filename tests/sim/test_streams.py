@@ -15,6 +15,12 @@ def test_a_seed_with_encryption_remote_steps_and_large_items_is_clean(level):
     assert all(outcome.counters[name] >= level.WORK[name] for name in ("items", "restarts", "read"))
 
 
+def test_the_large_items_of_several_workers_fit_a_simulated_segment():
+    outcome = streams_server.run_seed(438414273694)
+
+    assert outcome.violations == ()
+
+
 @pytest.mark.usefixtures("without_collections")
 def test_a_seed_with_an_upgrade_is_clean_and_repeats_exactly():
     outcome = streams.run_seed(7)
