@@ -9,13 +9,15 @@ import asyncio
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.errors import Overloaded
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import WAITING_CALLS_MAX
 from fusee.base.logging import logger
 from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.latest import find_latest
-from fusee.engine.streams.read import MissingRun, find_page, open_page
+from fusee.engine.streams.read import MissingRun, find_page, is_chain, open_page
 from fusee.record.encryption.turns import NO_KEYS
 
 if TYPE_CHECKING:
@@ -111,6 +113,11 @@ async def read_items(local: LocalDispatcher, request: ReadItemsRequest) -> ItemP
         await local.confirmed()
     elif page.has_more:
         await asyncio.sleep(0)  # A reader of a long stream must not keep the event loop.
+    if page.status and not request.is_latest:
+        # A server learns of a reset or a retry only at its commit, which may just have come.
+        local.check_usable()
+        if is_chain(core.table, request.workflow_id, page.ordinal, page.ordinal + 1):
+            page = replace(page, status=0, has_more=True)
     return opened(page, core.table, request)
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.format_levels import FormatLevel
 from sim.checkers.streams import Cursor
-from sim.levels import cluster, full, streams, streams_cluster
+from sim.levels import cluster, full, server, streams, streams_cluster, streams_server
 from sim.scenarios import ScenarioFailed
 from sim.workloads.stream_writers import STEP_PLAN, STREAMS
 
@@ -37,6 +37,14 @@ class _ScriptedClusterSeed(streams_cluster.Seed):
     script: Coroutine[Any, Any, None]
 
     async def story(self) -> None:
+        await self._come_to_the_end([asyncio.ensure_future(self.script)])
+
+
+class _ScriptedServerSeed(streams_server.Seed):
+    script: Coroutine[Any, Any, None]
+
+    async def story(self) -> None:
+        await self.group.client.serving()
         await self._come_to_the_end([asyncio.ensure_future(self.script)])
 
 
@@ -126,3 +134,17 @@ class StreamClusterHarness(StreamHarness):
         while not any(one.process.leads for one in group.machines if one is not old.world):
             await self.sleep(0.005)
         group.network.change(set())
+
+
+class StreamServerHarness(StreamHarness):
+    """The same with a standalone server and its workers. `restart` is not available."""
+
+    def _make_seed(self) -> Any:
+        seed = _ScriptedServerSeed(0, streams_server.Options(frozenset(server.FAMILIES)))
+        self.group = seed.group
+        for machine in self.group.machines:
+            machine.settings = replace(machine.settings, flush_ns=3_000_000)
+        return seed
+
+    def _dismantle(self) -> None:
+        """Do nothing: a seed of this level frees itself."""
