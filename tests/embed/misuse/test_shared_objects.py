@@ -331,6 +331,29 @@ async def test_a_run_stays_in_memory_only_if_it_has_given_its_object_out(
 
 
 @in_loop
+async def test_an_error_of_another_task_does_not_keep_a_run_in_memory():
+    errors = []
+
+    async def fail():
+        try:
+            raise ValueError("declined")
+        except ValueError as error:
+            errors.append(error)  # From Python 3.12 on, it keeps the frames of the whole turn.
+
+    @workflow
+    async def flow(ctx: Context) -> None:
+        await asyncio.create_task(fail())
+        event = asyncio.Event()
+        ctx.on_signal("go")(lambda _: event.set())
+        await event.wait()
+
+    async with opened(flow) as world:
+        await started(world, flow, "a")
+
+        assert can_park(world.run_of("a"), world.clock.now_us)
+
+
+@in_loop
 async def test_an_error_that_quotes_the_refusal_in_a_step_fails_its_run():
     async def load() -> None:
         raise RuntimeError("Task got Future attached to a different loop")
