@@ -12,7 +12,7 @@
     <dependency>
       <groupId>invalid.fusee</groupId>
       <artifactId>fusee</artifactId>
-      <version>0.4.0</version>
+      <version>0.5.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
