@@ -254,7 +254,7 @@ PUBLIC_API := $(addprefix tests/embed/,children control group hooks messages mis
 	tests/encryption tests/worker tests/test_run_level_option.py
 
 levels: $(DEV) ## run the tests of the public API on runs of each earlier format level, and on workers at the first
-	@for level in 1 2 3 4 5; do \
+	@for level in 1 2 3 4 5 6; do \
 		$(PYTEST) --run-level $$level -m 'not real and not slow' $(PUBLIC_API) || exit; done
 	@$(PYTEST) --run-level 1 --server -m 'not real and not slow' $(SERVED:%=tests/embed/%.py)
 

@@ -169,6 +169,8 @@ class FormatLevel(IntEnum):
     """A run records the request ID that its caller has given, and a start can be a late repeat."""
     PINGS = 6
     """Backup replicas that both read this level ping each other, at any level of their group."""
+    UNKNOWN_KEYS = 7
+    """A hosted run's signal may have keys that its type lacks."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -14,6 +14,7 @@ from tests.support.clusters import NAMES
 from tests.support.order_group import HANG_S, OrderGroup, order_group
 from tests.support.order_replica import STEPS
 from tests.support.release import (
+    FIVE_LANGUAGES_RELEASE,
     RELEASE,
     SERVER_RELEASE,
     TYPESCRIPT_RELEASE,
@@ -70,7 +71,12 @@ def levels(group: OrderGroup) -> tuple[int, list[int]]:
 
 @pytest.mark.parametrize(
     ("commit", "old"),
-    [pytest.param(RELEASE, 1, marks=BEFORE_3_14), (SERVER_RELEASE, 4), (TYPESCRIPT_RELEASE, 5)],
+    [
+        pytest.param(RELEASE, 1, marks=BEFORE_3_14),
+        (SERVER_RELEASE, 4),
+        (TYPESCRIPT_RELEASE, 5),
+        (FIVE_LANGUAGES_RELEASE, 6),
+    ],
 )
 def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_path, commit, old):
     release = release_environment(unpack_release(tmp_path / "release", commit))

@@ -14,6 +14,7 @@ from fusee.cli.main import cli
 from tests.support.clusters import NAMES
 from tests.support.order_group import OrderGroup
 from tests.support.release import (
+    FIVE_LANGUAGES_RELEASE,
     SERVER_RELEASE,
     TYPESCRIPT_RELEASE,
     release_environment,
@@ -24,8 +25,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 RELEASES = {
     SERVER_RELEASE: (4, "tests.support.order_worker"),
     TYPESCRIPT_RELEASE: (5, "tests.compat.level_5_worker"),
+    FIVE_LANGUAGES_RELEASE: (6, "tests.compat.level_5_worker"),
 }
-"""The format level of each release, and a program that uses the features of that level."""
+"""The format level of each release, and a program that uses that release's features."""
 
 
 class Deployment(OrderGroup):
@@ -116,6 +118,7 @@ def site(tmp_path, servers, commit):
         pytest.param(SERVER_RELEASE, NAMES[:1], id=f"{SERVER_RELEASE}-standalone"),
         pytest.param(SERVER_RELEASE, NAMES, id=f"{SERVER_RELEASE}-replicated"),
         pytest.param(TYPESCRIPT_RELEASE, NAMES[:1], id=f"{TYPESCRIPT_RELEASE}-standalone"),
+        pytest.param(FIVE_LANGUAGES_RELEASE, NAMES[:1], id=f"{FIVE_LANGUAGES_RELEASE}-standalone"),
     ],
 )
 def test_both_releases_work_together_until_the_operator_finalizes(site, old):

@@ -184,7 +184,10 @@ async def test_the_runs_of_level_5_finish(stored, kind):
 
 @pytest.mark.parametrize(
     "stored",
-    [FIXTURES / f"format-{name}.tar.xz" for name in ("5", f"5-{TYPESCRIPT_RELEASE}", "6")],
+    [
+        *(FIXTURES / f"format-{name}.tar.xz" for name in ("5", f"5-{TYPESCRIPT_RELEASE}")),
+        *sorted(FIXTURES.glob("format-[6-9]*")),
+    ],
     indirect=True,
     ids=lambda path: path.name.split(".")[0],
 )

@@ -18,7 +18,7 @@ from tests.compat.surface import (
     recorded_facts,
     setting_facts,
 )
-from tests.support.release import TYPESCRIPT_RELEASE, unpack_release
+from tests.support.release import FIVE_LANGUAGES_RELEASE, TYPESCRIPT_RELEASE, unpack_release
 
 
 def test_everything_that_was_released_is_still_offered():
@@ -26,10 +26,11 @@ def test_everything_that_was_released_is_still_offered():
 
 
 @pytest.mark.real
-def test_the_surface_of_the_last_release_is_offered_even_if_its_record_was_edited(tmp_path):
+@pytest.mark.parametrize("commit", [TYPESCRIPT_RELEASE, FIVE_LANGUAGES_RELEASE])
+def test_the_surface_of_a_release_is_offered_even_if_its_record_was_edited(tmp_path, commit):
     snapshot = "tests/compat/surface.txt"
 
-    released = (unpack_release(tmp_path, TYPESCRIPT_RELEASE, snapshot) / snapshot).read_text()
+    released = (unpack_release(tmp_path, commit, snapshot) / snapshot).read_text()
 
     assert breaks(set(released.splitlines()), current_facts()) == []
 

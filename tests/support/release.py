@@ -15,6 +15,8 @@ SERVER_RELEASE = "ae4dc75d"
 """The release of format level 4, which is the first with server mode."""
 TYPESCRIPT_RELEASE = "37b37ff3"
 """The release of format level 5, which is the first with the TypeScript SDK."""
+FIVE_LANGUAGES_RELEASE = "dbf1cead"
+"""The release of format level 6, which is the first with the SDKs for Go, Java and Rust."""
 
 
 def unpack_release(directory: Path, commit: str = RELEASE, *more: str) -> Path:
