@@ -7,17 +7,13 @@ import (
 
 // StepOptions are the options of a step. Without any, it has one attempt and no time limit.
 type StepOptions struct {
-	Retry     *Retry
-	Timeout   time.Duration // For each attempt. It cancels the function's context.
-	Heartbeat time.Duration // The longest time between two calls of [Heartbeat].
-	Limits    []Limit       // An attempt begins once it has a permit of each.
-	ReadOnly  bool          // The step has no effect, so it may begin before its call is durable.
-	OnCancel  OnCancel      // By default, a cancelled run stays open until the function has returned.
-
-	// FixedOrder promises that the loop around this call has the same order in every replay, unlike a
-	// loop over a map. Without it, the SDK holds a run whose loop repeats a step's name and input with
-	// a new closure, because a replay could not tell those calls apart.
-	FixedOrder bool
+	Retry      *Retry
+	Timeout    time.Duration // For each attempt. It cancels the function's context.
+	Heartbeat  time.Duration // The longest time between two calls of [Heartbeat].
+	Limits     []Limit       // An attempt begins once it has a permit of each.
+	ReadOnly   bool          // The step has no effect, so it may begin before its call is durable.
+	OnCancel   OnCancel      // By default, a cancelled run stays open until the function has returned.
+	FixedOrder bool          // It has no effect.
 }
 
 // Attempts returns the options of a step with n attempts. It panics unless n
@@ -127,11 +123,10 @@ type ContinueOptions struct {
 
 // CompletionOptions are the options of [AwaitCompletion].
 type CompletionOptions struct {
-	Timeout   time.Duration // After this time, the wait fails with [ErrTimeout].
-	Heartbeat time.Duration // The longest time between two calls of [Client.Heartbeat].
-	Retry     *Retry        // For the function that hands out the token.
-
-	FixedOrder bool // As in [StepOptions].
+	Timeout    time.Duration // After this time, the wait fails with [ErrTimeout].
+	Heartbeat  time.Duration // The longest time between two calls of [Client.Heartbeat].
+	Retry      *Retry        // For the function that hands out the token.
+	FixedOrder bool          // It has no effect.
 }
 
 // SignalOptions are the options of [Signal.Send].

@@ -19,7 +19,7 @@ type stepCode = bridge.StepCode
 // calls, so that its effect happens once. The function runs on a goroutine of its own, and must not
 // use the workflow's variables. A panic in it counts as an error.
 //
-// In a loop, pass the item as the input. See [StepOptions.FixedOrder].
+// In a loop, pass the item as the input. A replay checks that, but cannot see a captured variable.
 func Step[I, O any](
 	ctx *Context, name string, function func(context.Context, I) (O, error), input I, options ...StepOptions,
 ) (O, error) {
@@ -34,19 +34,14 @@ func StartStep[I, O any](
 	if function == nil {
 		x.refuse("a step %q whose function is nil", name)
 	}
-	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(function), closureOf(function), input, merged(options))
+	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(function), input, merged(options))
 }
 
-func startStep[O, I any](
-	x *execution, command *wire.StepCommand, code stepCode, function *closure, input I, options StepOptions,
-) *Future[O] {
+func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode, input I, options StepOptions) *Future[O] {
 	x.require(cmp.Or(checkTypes[I, O](), toWire(command, options)), "the step", command.Name)
 	var err error
 	if command.Input, err = encoded(values.EncodeInput(input)); err != nil {
 		return &Future[O]{p: x.refused(err, command.Name)}
-	}
-	if function != nil && !options.FixedOrder {
-		x.checkRepeat(command.Name, command.Input, function)
 	}
 	return &Future[O]{p: x.begin(command, code), name: command.Name}
 }
@@ -80,7 +75,7 @@ func (r RemoteStep[I, O]) Start(ctx *Context, input I, options ...StepOptions) *
 	if r.Pool == "" {
 		x.refuse("a remote step %q without a pool", r.Name)
 	}
-	return startStep[O](x, &wire.StepCommand{Name: r.Name, Pool: r.Pool}, nil, nil, input, merged(options))
+	return startStep[O](x, &wire.StepCommand{Name: r.Name, Pool: r.Pool}, nil, input, merged(options))
 }
 
 // A Completion is what the outside world needs to complete an operation. The token is a credential.
@@ -107,9 +102,6 @@ func StartCompletion[O any](
 	x.require(cmp.Or(checkTypes[None, O](), toWire(command, merged(options))), "the completion", name)
 	if handOut == nil {
 		x.refuse("a completion %q whose function is nil", name)
-	}
-	if !merged(options).FixedOrder {
-		x.checkRepeat(name, nil, closureOf(handOut))
 	}
 	code := codeOf(func(ctx context.Context, c Completion) (None, error) { return None{}, handOut(ctx, c) })
 	return &Future[O]{p: x.begin(command, code), name: name}

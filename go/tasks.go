@@ -33,8 +33,6 @@ type root struct {
 	tasks map[*task]bool
 	end   wire.Command // It reports how the first task has ended.
 
-	functions map[uint64]*closure // The function of each call so far, for checkRepeat.
-
 	event       string // The type of the event that has called a handler.
 	isCancelled bool
 }
@@ -124,7 +122,7 @@ func (x *execution) spawn(r *root, parent *scope, code func() error) *task {
 
 // spawnRoot adds the first task of a root. Its code returns the command that reports its end.
 func (x *execution) spawnRoot(code func() wire.Command) *root {
-	r := &root{tasks: map[*task]bool{}, functions: map[uint64]*closure{}}
+	r := &root{tasks: map[*task]bool{}}
 	r.first = x.spawn(r, nil, func() error {
 		r.end = code()
 		if r != x.main && len(r.tasks) == 1 {

@@ -224,11 +224,9 @@ impl Branch {
             }
             "wait" => handle!(it, ctx.wait_for(signal), json),
             "completion" => {
-                let completion = ctx
-                    .completion::<Value, _>(&name, move |step, token| {
-                        steps::hand_out(step, plan.clone(), token)
-                    })
-                    .fixed_order();
+                let completion = ctx.completion::<Value, _>(&name, move |step, token| {
+                    steps::hand_out(step, plan.clone(), token)
+                });
                 handle!(
                     it,
                     with_options!(completion, it.options(), [timeout heartbeat: duration, retry: retry]),
@@ -257,7 +255,6 @@ impl Branch {
             ctx.remote(RemoteStep::named(given.text("pool"), it.text("name")), input)
         } else {
             ctx.step(&it.text("name"), move |step, input| steps::run(step, plan.clone(), json(input)), input)
-                .fixed_order()
         };
         let limit_of = |given: &Fields| {
             let limit = Limit::new(&given.text("name"), given.get("size")).key(ctx.info().id);

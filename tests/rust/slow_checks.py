@@ -1,6 +1,7 @@
 """What `make test-rust-slow` checks besides `cargo test`."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -72,3 +73,25 @@ def test_the_lints_for_users_find_a_clock_and_a_hash_container(tmp_path):
     done = subprocess.run(command, env=env, capture_output=True, text=True, check=True)
     assert "use ctx.now()" in done.stderr
     assert "use BTreeSet" in done.stderr
+
+
+def test_the_lints_for_users_find_loops_over_a_map_whose_type_the_code_never_names(tmp_path):
+    """A replay cannot see the key that a step's closure captures, so only clippy finds these."""
+    source = tmp_path / "workflows.rs"
+    source.write_text(
+        """#![warn(clippy::iter_over_hash_type)]
+        #[allow(clippy::disallowed_types)]
+        fn accounts() -> std::collections::HashMap<u8, u8> { Default::default() }
+        fn step(function: impl Fn() -> u8) { function(); }
+        fn main() {
+            for (account, _) in accounts() { step(move || account); }
+            accounts().into_keys().for_each(|account| step(move || account));
+        }"""
+    )
+    command = ["clippy-driver", "--emit=metadata", "--out-dir", tmp_path, source]
+    env = os.environ | {"CLIPPY_CONF_DIR": str(CRATE / "lints")}
+    done = subprocess.run(command, env=env, capture_output=True, text=True, check=True)
+    assert re.findall(r"workflows.rs:(\d+)", done.stderr.replace("workflows.rs:1:", "")) == [
+        "6",
+        "7",
+    ]

@@ -66,6 +66,15 @@ func order[M ~map[string]int](_ *fusee.Context, m map[string]int, generic M) {
 	_, _ = json.Marshal(fmt.Sprint(m))
 }
 
+func pay(ctx *fusee.Context, owed map[string]int, accounts []string) {
+	for account := range owed { // want map
+		fusee.Step(ctx, "pay", func(context.Context, int) (string, error) { return account, nil }, 5)
+	}
+	for _, account := range accounts {
+		fusee.Step(ctx, "pay", func(context.Context, int) (string, error) { return account, nil }, 5)
+	}
+}
+
 func stamp(context.Context, int) (time.Time, error) { return time.Now(), nil }
 
 func newStep() func(context.Context, int) (int, error) {

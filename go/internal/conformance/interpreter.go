@@ -179,7 +179,7 @@ func (b branch) begin(it fields) handle {
 		}}
 	case "completion":
 		options := optionsOf[fusee.CompletionOptions](get[fields](it, "options"))
-		f := fusee.StartCompletion[value](b.ctx, it.text("name"), it.handOut, options, fusee.CompletionOptions{FixedOrder: true})
+		f := fusee.StartCompletion[value](b.ctx, it.text("name"), it.handOut, options)
 		return handle{f.Get, f.Cancel, nil}
 	}
 	if it.has("input") {
@@ -207,7 +207,7 @@ func beginWith[I any](b branch, it fields, input I) handle {
 	f := fusee.StartStep(b.ctx, it.text("name"), func(ctx context.Context, input I) (value, error) {
 		raw, _ := any(input).(value)
 		return it.runStep(ctx, raw)
-	}, input, options, fusee.StepOptions{FixedOrder: true})
+	}, input, options)
 	return handle{f.Get, f.Cancel, nil}
 }
 

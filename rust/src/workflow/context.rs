@@ -4,7 +4,6 @@ use super::execution::{Execution, current};
 use super::handle::Handle;
 use super::operation::{Child, Completion, Condition, ContinueAsNew, Operation, StepCall};
 use super::polls::Plan;
-use super::repeats;
 use super::scheduler::MAIN;
 use crate::fields::Fields;
 use crate::incoming::{Event, Recorded};
@@ -151,10 +150,8 @@ impl<S: 'static> Ctx<S> {
         function: impl Fn(Step<S>, I) -> F + Send + Sync + 'static,
         input: &I,
     ) -> StepCall<O> {
-        let input = values::encode_input(input);
-        let digest = repeats::digest(&function, name, input.as_ref().map_or("", |json| &json.0));
-        let command = input.map(|input| outgoing::step_command(name).input(input));
-        StepCall::new(self.plan(command, Some(step_code(function))).with_digest(digest))
+        let command = values::encode_input(input).map(|input| outgoing::step_command(name).input(input));
+        StepCall::new(self.plan(command, Some(step_code(function))))
     }
 
     /// Like [`Self::step`], but a step worker runs the function.
@@ -171,9 +168,7 @@ impl<S: 'static> Ctx<S> {
         name: &str,
         hand_out: impl Fn(Step<S>, CompletionToken) -> F + Send + Sync + 'static,
     ) -> Completion<O> {
-        let digest = repeats::digest(&hand_out, name, "");
-        let handle = self.plan(Ok(outgoing::completion_command(name)), Some(step_code(hand_out)));
-        Completion::new(handle.with_digest(digest))
+        Completion::new(self.plan(Ok(outgoing::completion_command(name)), Some(step_code(hand_out))))
     }
 
     /// Waits for a duration, which counts from this call. The timer survives a restart. The name may be empty.

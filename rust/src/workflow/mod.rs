@@ -9,7 +9,6 @@ mod handle;
 mod messages;
 pub mod operation;
 mod polls;
-mod repeats;
 mod scheduler;
 
 pub use context::{Ctx, Info, ScheduledStart};

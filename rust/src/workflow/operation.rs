@@ -98,11 +98,9 @@ operations! {
 }
 
 impl<T> StepCall<T> {
-    /// Declares that the calls of this line have the same order in every replay.
-    ///
-    /// Otherwise the SDK holds a run that repeats a name and an input with a closure that captures variables.
+    /// Has no effect.
     pub fn fixed_order(self) -> Self {
-        Self::new(self.handle.with_digest(None))
+        self
     }
 
     /// Sets the number of attempts, including the first. `None` means no limit.
@@ -117,9 +115,9 @@ impl<T> StepCall<T> {
 }
 
 impl<T> Completion<T> {
-    /// See [`StepCall::fixed_order`].
+    /// Has no effect.
     pub fn fixed_order(self) -> Self {
-        Self::new(self.handle.with_digest(None))
+        self
     }
 
     pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {

@@ -137,7 +137,6 @@ impl Execution {
                 state = self.state();
             }
             Plan::Command(command, ref mut code) => {
-                state.check_repeat(id, task);
                 state.pass_interruption(id);
                 if state.can_cancel(id) && !state.take_unclaimed_signal(id) {
                     let operation = state.begin(id, command);

@@ -48,8 +48,6 @@ pub(super) struct Promise {
     pub cancelled_at: Option<u64>,
     /// The counter when a channel last won against it, or 0.
     pub passed_over_at: u64,
-    /// Identifies a call whose function has captured variables.
-    pub closure_digest: Option<u64>,
     /// It is a child with the close policy `Abandon`.
     pub is_abandoned: bool,
     /// No handle will take the outcome.
@@ -86,8 +84,6 @@ pub(super) struct Task {
     pub members: BTreeSet<Id>,
     pub cancellation: Option<Failure>,
     pub branches: Branches,
-    /// For the workflow or a handler, the digests of the calls that it and its tasks have begun.
-    pub closure_digests: BTreeSet<u64>,
 }
 
 pub(super) struct TaskWaker {
@@ -140,7 +136,6 @@ impl Execution {
             members,
             cancellation: None,
             branches: Branches::default(),
-            closure_digests: BTreeSet::new(),
             has_acted: false,
         };
         state.tasks.insert(id, task);
@@ -286,7 +281,6 @@ impl State {
             waker: None,
             cancelled_at: None,
             passed_over_at: 0,
-            closure_digest: None,
             is_abandoned: false,
             is_detached: false,
             signal: None,

@@ -16,18 +16,6 @@ async fn a_mistake_holds_its_run_with_its_line() -> Result<()> {
         ("only a step may use", script!(|_| tokio::spawn(async {}).await?)),
         ("of a client", script!(|ctx| CLIENT.get().unwrap().count(&ctx.info().id).await?)),
         ("NaN", script!(|ctx| ctx.write(Stream::new("a"), &f64::NAN))),
-        (
-            "captured variables",
-            script!(|ctx| for to in std::collections::HashSet::from([1, 2]) {
-                ctx.step("pay", move |step, _| echo(step, to), &100).await?;
-            }),
-        ),
-        (
-            "captured variables",
-            script!(|ctx| ctx
-                .map([1, 2], 1, move |to| ctx.step("pay", move |s, ()| echo(s, to), &()))
-                .await?),
-        ),
         ("without tasks", script!(|ctx| ctx.race::<()>([]).await?)),
         ("has not begun", script!(|ctx| ctx.wait_for(POKE).is_finished())),
         ("limit 0", script!(|ctx| ctx.map([1], 0, async |item| Ok(item)).await?)),

@@ -20,7 +20,7 @@ cases!(
     the_oldest_outcome_is_ready_before_a_later_branch,
     a_shared_future_outlives_one_of_its_readers,
     a_lost_result_is_logged,
-    closures_may_repeat_with_other_inputs_or_in_other_handlers
+    a_loop_may_repeat_a_call_with_another_closure
 );
 
 async fn a_map_keeps_its_limit_and_the_order_of_its_items(engine: &TestEngine) -> Result<()> {
@@ -202,17 +202,12 @@ async fn a_shared_future_outlives_one_of_its_readers(engine: &TestEngine) -> Res
     Ok(())
 }
 
-async fn closures_may_repeat_with_other_inputs_or_in_other_handlers(engine: &TestEngine) -> Result<()> {
-    const PAY: Update<i64, i64> = Update::new("pay");
+async fn a_loop_may_repeat_a_call_with_another_closure(engine: &TestEngine) -> Result<()> {
     let script = script!(|ctx| {
-        ctx.on_update(PAY, move |to| ctx.step("pay", move |step, ()| echo(step, to), &()));
-        let fee = ctx.wait_for(POKE).await?;
-        ctx.map([1, 2], 1, move |to| ctx.step("add", move |step, to: i64| echo(step, to + fee), &to)).await?
+        let pay = move |to| ctx.step("pay", move |step, _| echo(step, to), &100);
+        (pay(1).await?, pay(2).await?, pay(3).fixed_order().await?, ctx.map([4, 5], 1, pay).await?)
     });
-    let run = start(engine, script).await?;
-    assert_eq!([run.update(PAY, &1).await?, run.update(PAY, &2).await?], [1, 2]);
-    run.signal(POKE, &10).await?;
-    assert_eq!(run.result().await?, json!([11, 12]));
+    assert_eq!(result_of(engine, script).await?, json!([1, 2, 3, [4, 5]]));
     Ok(())
 }
 
