@@ -1,42 +1,45 @@
-//! Holds a run if a branch of a cancelled task goes on without having got the cancellation.
+//! Passes a cancellation on to the branches of a task that have missed it.
 //!
 //! A cancellation reaches a task once, and later operations count as cleanup. But the branches of `join!`
-//! or `buffer_unordered` are one task, so one branch can take the cancellation from the others. The SDK
-//! cannot tell their further work from cleanup. Performing it could ship a cancelled order, and failing it
-//! could lose a refund, so the SDK does neither.
+//! or `buffer_unordered` are one task, so one branch can take the cancellation from the others. Each of
+//! those gets it at its next operation, as if it were a task of its own.
 
 use super::execution::State;
 use super::scheduler::{Id, Role};
+use crate::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 
-/// What the SDK knows of a task's branches since its newest cancellation.
+/// What the SDK knows of a task's branches since its newest cancellation. A *member* of a combinator such
+/// as `FuturesUnordered` has its own waker. The other branches share the task's, so the SDK only counts them.
 #[derive(Default)]
 pub(super) struct Branches {
     /// The promises that the task awaited at the cancellation.
     awaited: BTreeSet<Id>,
-    /// One of those has given the task another outcome than a cancellation.
-    has_other_outcome: bool,
+    /// How many of those have given another outcome than a cancellation to a branch, and whether to a member.
+    resumed: usize,
+    has_resumed_member: bool,
     /// A channel or a lock had the task's waker at the cancellation.
     awaited_channel: bool,
-    /// A channel or a lock has caused the task's present poll.
-    pub is_woken: bool,
-    /// By address, the waker of each member of a combinator that has got the cancellation. Keeping the
-    /// waker keeps a new member from getting the same address.
+    /// How many wakes of channels and locks have caused the task's present poll.
+    pub wakes: usize,
+    /// By address, the waker of each member that has got the cancellation. Keeping the waker keeps a new
+    /// member from getting the same address.
     informed: BTreeMap<usize, Waker>,
 }
 
 impl Branches {
-    /// Reports whether the running branch may have resumed without the cancellation.
-    pub fn may_have_missed(&self) -> bool {
-        // A combinator with wakers of its own holds and wakes the task's waker just as a channel does.
-        self.has_other_outcome || self.awaited_channel && self.is_woken && self.informed.is_empty()
+    /// Reports whether the running code may have resumed without the cancellation.
+    pub fn may_have_missed(&self, may_be_member: bool) -> bool {
+        // A combinator with members holds and wakes the task's waker just as a channel does.
+        let is_woken = self.awaited_channel && self.wakes > 0 && self.informed.is_empty();
+        is_woken || self.resumed > 0 || may_be_member && self.has_resumed_member
     }
 
     /// Notes that the running branch knows of the cancellation.
     pub fn inform(&mut self) {
-        (self.has_other_outcome, self.is_woken) = (false, false);
+        (self.resumed, self.has_resumed_member, self.wakes) = (0, false, 0);
     }
 }
 
@@ -52,31 +55,31 @@ impl State {
 
     /// Notes the outcome that a branch takes.
     pub fn note_outcome(&mut self, id: Id, task: Id, waker: &Waker, is_cancellation: bool) {
-        let member = self.member_of(task, waker);
-        let task = self.task(task);
-        if !is_cancellation {
-            task.branches.has_other_outcome |= task.branches.awaited.contains(&id);
-        } else if task.cancellation.is_some() {
-            task.branches.informed.extend(member.map(|address| (address, waker.clone())));
+        if self.tasks[&task].cancellation.is_none() {
+            return;
+        }
+        let (member, branches) = (self.member_of(task, waker), &mut self.task(task).branches);
+        match (member, is_cancellation, branches.awaited.contains(&id)) {
+            (Some(address), true, _) => _ = branches.informed.insert(address, waker.clone()),
+            (Some(_), false, true) => branches.has_resumed_member = true,
+            (None, false, true) => branches.resumed += 1,
+            (None, true, false) if branches.resumed > 0 => branches.resumed -= 1,
+            (None, true, false) => branches.wakes = branches.wakes.saturating_sub(1),
+            _ => {}
         }
     }
 
-    /// Holds the run if the branch that begins a promise may have missed the cancellation.
-    pub fn check_branch(&mut self, id: Id, task: Id) {
-        if self.interrupted.contains_key(&task) || self.tasks[&task].role == Role::Group {
-            return;
-        }
-        let (promise, branches) = (&self.promises[&id], &self.tasks[&task].branches);
-        let member = promise.waker.as_ref().and_then(|waker| self.member_of(task, waker));
-        let may_have_missed = match member.filter(|_| !branches.informed.is_empty()) {
+    /// Returns the task's cancellation if the branch that begins a promise has missed it.
+    pub fn missed_cancellation(&self, id: Id, task: Id) -> Option<Failure> {
+        let (cancellation, branches) =
+            (self.tasks[&task].cancellation.as_ref()?, &self.tasks[&task].branches);
+        let member = self.promises[&id].waker.as_ref().and_then(|waker| self.member_of(task, waker));
+        let has_missed = match member.filter(|_| !branches.informed.is_empty()) {
             Some(address) => !branches.informed.contains_key(&address),
-            None => branches.may_have_missed(),
+            None => branches.may_have_missed(member.is_some()),
         };
-        if may_have_missed {
-            let mistake = "a call after a cancellation that its branch of a join may have missed. Put cleanup \
-                           into `ctx.shield`, and run other branches with `ctx.all` or `ctx.map`. The call is";
-            self.refuse(mistake, promise.site);
-        }
+        let is_exempt = self.interrupted.contains_key(&task) || self.tasks[&task].role == Role::Group;
+        (has_missed && !is_exempt).then(|| cancellation.clone())
     }
 
     /// Returns the address of a waker, unless it is the task's own.

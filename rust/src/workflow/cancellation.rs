@@ -16,7 +16,7 @@ impl State {
         );
     }
 
-    fn cancel_with(&mut self, top: Id, cancellation: &Failure, reason: &str) {
+    pub fn cancel_with(&mut self, top: Id, cancellation: &Failure, reason: &str) {
         self.counter += 1;
         let now = self.counter;
         let is_reached = |&id: &Id| {

@@ -267,7 +267,7 @@ impl<S: 'static> Ctx<S> {
         let is_interrupted = state.interrupted.remove(&id).is_some();
         let task = state.task(id);
         let cancellation =
-            task.cancellation.clone().filter(|_| is_interrupted || task.branches.may_have_missed());
+            task.cancellation.clone().filter(|_| is_interrupted || task.branches.may_have_missed(true));
         task.branches.inform();
         cancellation.map_or(Ok(()), |error| Err(Error(error)))
     }

@@ -125,12 +125,15 @@ impl Execution {
             return;
         }
         state.set_owner(id, Some(task));
-        if !matches!(plan, Plan::Task(Role::Shield, _)) {
-            state.check_branch(id, task);
-        }
+        let missed = state.missed_cancellation(id, task);
         // An outcome that is there at once becomes due. A wake would send the task to the end of the queue.
         let waker = state.promise(id).waker.take();
         match plan {
+            Plan::Command(..) | Plan::Task(Role::Spawned | Role::Group, _)
+                if let Some(cancellation) = &missed =>
+            {
+                state.cancel_with(id, cancellation, "");
+            }
             Plan::Task(role, code) => {
                 drop(state);
                 self.begin_task(id, role, code);

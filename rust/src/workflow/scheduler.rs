@@ -101,7 +101,7 @@ impl Wake for TaskWaker {
         if let Some(execution) = current().filter(is_own) {
             if execution.is_in_users_code() {
                 execution.woken.borrow_mut().insert(self.task);
-                execution.state().tasks.entry(self.task).and_modify(|task| task.branches.is_woken = true);
+                execution.state().tasks.entry(self.task).and_modify(|task| task.branches.wakes += 1);
             } else if !self.is_queued.swap(true, Relaxed) {
                 execution.ready.borrow_mut().push_back(self.task);
             }
@@ -246,7 +246,9 @@ impl Execution {
         let mut state = self.state();
         (state.current, state.due, state.granted) = outer;
         state.polls = outer_polls;
-        state.task(id).branches.is_woken &= self.woken.borrow().contains(&id);
+        if !self.woken.borrow().contains(&id) {
+            state.task(id).branches.wakes = 0;
+        }
         let (task, has_ended) = (state.task(id), outcome.is_some());
         (task.code, task.outcome) = (code, outcome);
         if has_ended && id != MAIN && state.may_end(id) {

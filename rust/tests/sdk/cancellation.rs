@@ -1,7 +1,8 @@
 //! Cancellation, cleanup and shields.
 
 use crate::support::*;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
+use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
 
 cases!(
@@ -22,7 +23,8 @@ cases!(
     a_task_that_waits_for_the_lock_of_another_can_still_clean_up,
     only_the_close_policy_applies_to_an_abandoned_child,
     an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run,
-    a_branch_that_has_missed_the_cancellation_holds_the_run,
+    a_branch_that_has_missed_the_cancellation_gets_it_and_can_clean_up,
+    a_cancelled_batch_begins_no_item_in_any_combinator,
     branches_that_know_of_the_cancellation_can_clean_up,
     a_loser_that_has_only_waited_ends_at_once,
     a_cancelled_workflow_gets_its_lock_after_the_steps_of_a_handler
@@ -243,31 +245,53 @@ async fn an_earlier_cancellation_of_a_task_does_not_use_up_that_of_the_run(
     Ok(())
 }
 
-async fn a_branch_that_has_missed_the_cancellation_holds_the_run(engine: &TestEngine) -> Result<()> {
+async fn a_branch_that_has_missed_the_cancellation_gets_it_and_can_clean_up(
+    engine: &TestEngine,
+) -> Result<()> {
     async fn item(ctx: Ctx, index: u32) -> Result<()> {
-        if index == 0 { hours(ctx, 2).await } else { mark(ctx, "ship").await }
+        if index == 0 { hours(ctx, 2).await } else { mark(ctx, "ship").await.and(mark(ctx, "undo").await) }
     }
     let scripts: [Script; 3] = [
-        script!(|ctx| join!(ctx.shield(move || hours(ctx, 1)).then(|_| item(ctx, 1)), item(ctx, 0)).1?),
-        script!(|ctx| stream::iter([0, 0, 1])
-            .map(|index| item(ctx, index))
-            .buffer_unordered(2)
-            .count()
-            .await),
+        script!(|ctx| join!(ctx.shield(move || hours(ctx, 1)).then(|_| item(ctx, 1)), item(ctx, 0)).0?),
+        script!(|ctx| {
+            let items = stream::iter([0, 0, 1]).map(|index| item(ctx, index)).buffer_unordered(2);
+            Result::<()>::from_iter(items.collect::<Vec<_>>().await)?
+        }),
         script!(|ctx| {
             let mutex = tokio::sync::Mutex::new(());
             let locked = async |index| (mutex.lock().await, item(ctx, index).await).1;
-            join!(locked(0), locked(1)).0?
+            join!(locked(0), locked(1)).1?
         }),
     ];
     for script in scripts {
-        let run = start(engine, script).await?;
-        run.cancel("").await?;
-        engine.skip(HOUR * 3 / 2).await;
-        assert_has(held_text(&run).await, &["may have missed", "cancellation.rs:"]);
-        run.terminate("").await?;
+        assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: undo");
     }
-    assert_eq!(engine.calls::<()>("ship").await.len(), 0);
+    Ok(())
+}
+
+async fn a_cancelled_batch_begins_no_item_in_any_combinator(engine: &TestEngine) -> Result<()> {
+    for combinator in 0..7 {
+        let script = script!(|ctx| {
+            let permits = &tokio::sync::Semaphore::new(2);
+            let item = async |_| {
+                let _permit = permits.acquire().await?;
+                hours(ctx, 1).await?;
+                mark(ctx, "ship").await
+            };
+            let outcomes: Vec<_> = match combinator {
+                0 => stream::iter(0..100).map(item).buffer_unordered(2).collect().await,
+                1 => stream::iter(0..9).map(item).buffered(3).collect().await,
+                2 => stream::iter(0..9).map(|_| hours(ctx, 1)).buffered(1).collect().await,
+                3 => FuturesUnordered::from_iter((0..9).map(item)).collect().await,
+                4 => join_all((0..9).map(item)).await,
+                5 => join_all((0..40).map(item)).await, // From 31 futures on, each has its own waker.
+                _ => <[_; 5]>::from(join!(item(0), item(1), item(2), item(3), item(4))).into(),
+            };
+            assert!(outcomes.iter().all(|outcome| outcome.as_ref().is_err_and(|error| error.is_cancelled())));
+            mark(ctx, "undo").await.and(Result::<()>::from_iter(outcomes))?
+        });
+        assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: undo", "combinator {combinator}");
+    }
     Ok(())
 }
 
