@@ -11,12 +11,12 @@ the value `after` it. The `path` names the value in errors.
 from __future__ import annotations
 
 import copy
+from collections.abc import Iterable
 from typing import Any
 
 from pydantic import BaseModel
 
 from fusee.integrations.fingerprints import warn_once
-from fusee.integrations.openai_agents.blind_writes import is_blind
 from fusee.integrations.openai_agents.identities import digest_of
 from fusee.integrations.openai_agents.objects import (
     MISSING,
@@ -31,6 +31,9 @@ from fusee.integrations.openai_agents.objects import (
     set_field,
 )
 from fusee.integrations.openai_agents.scope import DurabilityError, warn_or_refuse
+
+_ALL_BELOW = "[]"
+"""Follows a name in `merged_names` to cover every container below it."""
 
 
 class MergeByValue:
@@ -117,14 +120,14 @@ class MergeByIdentity(MergeByValue):
     """
 
     def __init__(
-        self, tool: str, snapshot: Copies, origins: Copies, touched: list[str], blind: list[str]
+        self, tool: str, snapshot: Copies, origins: Copies, touched: list[str], merged: list[str]
     ) -> None:
         """`origins` leads from `after` to `before`, and `snapshot` from there to `current`."""
         super().__init__(tool)
         self._snapshot, self._origins, self._touched = snapshot, origins, set(touched)
         self._stale = {id(x) for x in snapshot if not snapshot.match(x, snapshot.original(x))}
-        self._blind = blind
-        """The names of the containers that the tool changes without reading them."""
+        self._merged = merged
+        """The record's `merged_names`. Release 0.4.0 listed fewer, and refused the others."""
         self._installed: dict[int, Any] = {}
 
     def merge(self, path: str, current: Any, before: Any, after: Any) -> Any:
@@ -195,9 +198,19 @@ class MergeByIdentity(MergeByValue):
         return self._install(path, after)
 
     def _report_same_member(self, path: str) -> None:
-        if not is_blind(path, self._blind):
+        *outer, last = path.split(".")
+        if last not in self._merged and all(one + _ALL_BELOW not in self._merged for one in outer):
             raise self._conflict(path)
         warn_or_refuse(self._same_member_text(path))
+
+
+def merged_names(changed: Iterable[str]) -> list[str]:
+    """Return the names under which equal changes of parallel tools are merged: all that changed.
+
+    Release 0.4.0 reads this list too, so both releases replay a record alike.
+    """
+    names = {field.partition(".")[0] for field in changed}  # The key of a dict may have dots.
+    return sorted(names | {name + _ALL_BELOW for name in names})
 
 
 def touched_names(fields: dict[str, Any], copies: Copies) -> list[str]:

@@ -33,6 +33,7 @@ from fusee.integrations.openai_agents.merge import (
     MergeByIdentity,
     MergeByValue,
     assign,
+    merged_names,
     touched_names,
 )
 from fusee.integrations.openai_agents.notes import Notes
@@ -179,6 +180,7 @@ class ContextState:
             return record, None
         record["context"] = changed
         record["touched"] = touched_names({n: fields_of(context).get(n) for n in changed}, copies)
+        record["blind"] = merged_names(changed)
         fields, notes = fields_of(context), Notes(self._before, copies)
         record["notes"] = {
             name: notes.write(repr(name), fields[name], *self._loaded_and_held(name, change))
@@ -236,8 +238,8 @@ class ContextState:
         notes = None
         if "notes" in record:
             before, (after, notes) = self._before, self._read(record)
-            touched, blind = record.get("touched", []), record.get("blind", [])
-            merge = MergeByIdentity(self.tool, self._snapshot, notes.origins, touched, blind).merge
+            touched, merged = record.get("touched", []), record.get("blind", [])
+            merge = MergeByIdentity(self.tool, self._snapshot, notes.origins, touched, merged).merge
         else:
             changes = record.get("context", {})
             before = {n: self._load(n, self.recorded[n]) for n in changes if n in self.recorded}

@@ -33,7 +33,6 @@ from fusee.integrations.fingerprints import (
     warn_unrecorded,
 )
 from fusee.integrations.frameworks import own_error, warn_of_lost_usage
-from fusee.integrations.openai_agents.blind_writes import blind_writes
 from fusee.integrations.openai_agents.objects import Copies
 from fusee.integrations.openai_agents.order import workflow_context
 from fusee.integrations.openai_agents.scope import (
@@ -335,9 +334,6 @@ class _ToolStep:
         changes, lost = call.state.changes(context.context, fields, copies)
         self._report(lost)
         record = self._dump(output, context, agent) | changes
-        function = getattr(self._tool, "__wrapped__", self._invoke)
-        if "notes" in changes and (blind := blind_writes(function, context.context.__class__)):
-            record["blind"] = blind
         if added := call.usage_records():
             record["usage"] = added
         if custom_data := getattr(context, "_custom_data", None):

@@ -51,25 +51,26 @@ CONFLICTS = [
 
 
 @pytest.mark.parametrize("change", CONFLICTS)
-def test_parallel_tools_that_add_or_remove_the_same_member_are_refused(change):
+def test_parallel_tools_that_add_or_remove_the_same_member_are_refused_on_request(change):
     with pytest.raises(DurabilityError, match="stale value.*sequential_tools=True"):
-        changing(change, Desk, calls=2)
+        changing(change, Desk, calls=2, strict_context=True)
 
 
-def test_parallel_tools_that_read_a_value_of_a_dict_before_they_append_are_refused():
-    def visit_once(wrapper, _):
-        site = wrapper.context
-        if not site.visits[site.user]:
-            site.visit(site.user)
-
-    with pytest.raises(DurabilityError, match="stale value"):
-        changing(visit_once, Site, calls=2)
+def visit_once(wrapper, _):
+    site = wrapper.context
+    if not site.visits[site.user]:
+        site.visit(site.user)
 
 
 @pytest.mark.parametrize(
     ("change", "make", "expected"),
     [
         (lambda w, _: w.context.seats.add(4), Desk, Desk(seats={1, 2, 3, 4})),
+        (CONFLICTS[0], Desk, Desk(refunds=["asked", "asked"])),
+        (CONFLICTS[1], Desk, Desk(seats={1, 2, 3, 4})),
+        (CONFLICTS[3], Desk, Desk(seats={2, 3})),
+        (visit_once, Site, VISITED),
+        (lambda w, _: w.context["a.b"].append(1), lambda: {"a.b": []}, {"a.b": [1, 1]}),
         (lambda w, _: w.context.note(), Desk, Desk(refunds=["asked", "asked"])),
         (lambda w, _: w.context.count(), Desk, Desk(refunds=["asked", "asked"])),
         (lambda w, _: w.context["used"].append(1), lambda: {"used": []}, {"used": [1, 1]}),
@@ -77,7 +78,7 @@ def test_parallel_tools_that_read_a_value_of_a_dict_before_they_append_are_refus
         (lambda w, _: w.context.visits[w.context.user].append(1), Site, VISITED),
     ],
 )
-def test_equal_changes_merge_if_the_tool_does_not_read_the_field(change, make, expected, caplog):
+def test_equal_changes_merge_with_a_warning(change, make, expected, caplog):
     warn_once.cache_clear()
 
     assert changing(change, make, calls=2).result == repr(expected)
