@@ -27,9 +27,6 @@ LOADS = {
     Gain("pydantic", "CPU of a step with the pydantic order", *NO_LOSS):
         Load(step="pydantic", runs=60),
     Gain("retry", "CPU of that step with a retry policy", 1.1): Load(step="retry", runs=60),
-    Gain("frozen", "CPU of a step with frozen models of 1 KB", 1.15): Load(step="frozen", runs=60),
-    Gain("frozen_100kb", "CPU of a step with frozen models of 100 KB", 1.8):
-        Load(step="frozen", runs=2, lines=1150),
     Gain("shipment", "CPU of a step with another pydantic model", *NO_LOSS):
         Load(step="shipment", runs=40),
     Gain("dataclass", "CPU of a step with the dataclass", *NO_LOSS):

@@ -34,7 +34,7 @@ import msgspec
 import fusee
 from bench import payloads
 from bench.deployment import FUSEE_COMMAND, BenchmarkError
-from bench.payloads import Message, Order, OrderOfFrozenLines, PlainOrder, Priority, Shipment, State
+from bench.payloads import Message, Order, PlainOrder, Priority, Shipment, State
 from fusee import Context, Engine, Query, Signal, workflow
 
 GC_THRESHOLDS = (50_000, 20, 100)
@@ -96,10 +96,6 @@ async def pay_with_retries(order: Order) -> Order:
     return order.model_copy(update={"state": State.PAID})
 
 
-async def pay_frozen(order: OrderOfFrozenLines) -> OrderOfFrozenLines:
-    return order.model_copy(update={"state": State.PAID})
-
-
 async def pay_dataclass(order: PlainOrder) -> PlainOrder:
     return dataclasses.replace(order, state=State.PAID)
 
@@ -122,7 +118,6 @@ STEPS: dict[str, tuple[Callable[[Any], Any], Callable[[int], Any]]] = {
     "thread": (in_thread, lambda _: 0),
     "pydantic": (pay_model, payloads.order),
     "retry": (pay_with_retries, payloads.order),
-    "frozen": (pay_frozen, payloads.order_of_frozen_lines),
     "dataclass": (pay_dataclass, payloads.plain_order),
     "dict": (pay_dict, payloads.order_dict),
     "shipment": (expedite, lambda _: payloads.shipment()),

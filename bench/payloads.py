@@ -14,7 +14,7 @@ from enum import IntEnum, StrEnum
 from typing import Any, Literal
 from uuid import UUID
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, Field
 
 ORDER_LINES = 10
 """The lines of an order of about 1 KB."""
@@ -40,14 +40,6 @@ class Order(BaseModel):
     coupon: str | None = None
     note: str
     lines: list[Line]
-
-
-class FrozenLine(Line):
-    model_config = ConfigDict(frozen=True)
-
-
-class OrderOfFrozenLines(Order):
-    lines: list[FrozenLine]
 
 
 @dataclass(frozen=True)
@@ -80,11 +72,6 @@ def order(lines: int = ORDER_LINES) -> Order:
     """Return an order as a pydantic model."""
     items = [Line(**line) for line in _lines(lines)]
     return Order(id=UUID(int=7), placed=NOW, note="n" * 100, lines=items)
-
-
-def order_of_frozen_lines(lines: int = ORDER_LINES) -> OrderOfFrozenLines:
-    """Return the same order with lines that cannot change."""
-    return OrderOfFrozenLines(**order(lines).model_dump(exclude_unset=True))
 
 
 def plain_order(lines: int = ORDER_LINES) -> PlainOrder:

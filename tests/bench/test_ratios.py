@@ -24,14 +24,14 @@ needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="pins processes
 @pytest.mark.parametrize(
     ("baseline_us", "is_reference", "verdict"),
     [
-        (179, True, "NOT REACHED"),
-        (180, True, "reached"),
+        (109, True, "NOT REACHED"),
+        (111, True, "reached"),
         (96, False, "NOT REACHED"),
         (97, False, "reached"),
     ],
 )
 def test_the_bound_depends_on_the_other_commit(baseline_us, is_reference, verdict) -> None:
-    row = GAINS["frozen_100kb"].row(100, baseline_us, is_reference=is_reference)
+    row = GAINS["retry"].row(100, baseline_us, is_reference=is_reference)
 
     assert row.verdict == verdict
     assert ("aim" in GAINS["empty"].row(1, 1, is_reference=is_reference).figures) == is_reference

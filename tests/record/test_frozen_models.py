@@ -1,7 +1,6 @@
-"""Which frozen models are shared, and that workflow code cannot tell (PV-2)."""
+"""Frozen models are copied and checked like any other (PV-1)."""
 
-import functools
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any, Generic, TypeVar
 
 import pydantic
@@ -11,7 +10,7 @@ from fusee.base.errors import EncodeError
 from fusee.record.codec.model_snapshots import analyse
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.signature import step_signature
-from fusee.record.codec.source import NotSimple, Sharing
+from fusee.record.codec.source import NotSimple
 
 T = TypeVar("T")
 
@@ -36,41 +35,7 @@ class Order(pydantic.BaseModel, Generic[T], frozen=True):
     note: Any = None
 
 
-class Cached(Line):
-    @functools.cached_property
-    def notes(self):
-        return []
-
-
-class Private(Line):
-    _notes: list = pydantic.PrivateAttr(default_factory=list)
-
-
-class Extra(Line, extra="allow"):
-    pass
-
-
 class Thawed(Line, frozen=False):
-    pass
-
-
-class Memo(Line):
-    def note(self):
-        self._is_noted = True
-
-
-class Forced(Line):
-    def empty(self):
-        object.__setattr__(self, "quantity", 0)
-
-
-class Validated(Line):
-    @pydantic.model_validator(mode="after")
-    def check(self):
-        return self
-
-
-class Inherited(Cached):
     pass
 
 
@@ -86,14 +51,6 @@ def result(annotation, value):
     return codec_for(annotation, where="result").roundtrip(value)[1]
 
 
-def test_a_step_gets_the_frozen_models_themselves():
-    line = Line(sku="tea")
-    order = result(Order[Line], Order[Line](lines=(line,), placed=datetime(2026, 1, 1, tzinfo=UTC)))
-
-    assert argument(list[Line], [line])[0] is line
-    assert argument(Order[Line], order) is order
-
-
 def test_a_result_has_new_instances_as_in_a_replay():
     line = Line(sku="tea")
     order = Order[Line](lines=(line, line))
@@ -102,7 +59,6 @@ def test_a_result_has_new_instances_as_in_a_replay():
 
     assert live == order
     assert len({*map(id, (order, live, line, *live.lines))}) == 5
-    assert vars(live.lines[0]) is vars(line)
 
 
 def test_a_changed_copy_of_a_result_leaves_the_original_alone():
@@ -114,13 +70,10 @@ def test_a_changed_copy_of_a_result_leaves_the_original_alone():
 
 
 @pytest.mark.parametrize("passed", [argument, result])
-@pytest.mark.parametrize(
-    "cls", [Cached, Private, Extra, Thawed, Memo, Forced, Validated, Inherited]
-)
-def test_a_model_that_can_change_is_copied(cls, passed):
-    line = cls(sku="tea")
+def test_a_frozen_model_is_copied(passed):
+    line = Line(sku="tea")
 
-    (copied,) = passed(Order[cls], Order[cls](lines=(line,))).lines
+    (copied,) = passed(Order[Line], Order[Line](lines=(line,))).lines
 
     assert copied == line
     assert vars(copied) is not vars(line)
@@ -143,9 +96,8 @@ def test_a_frozen_model_is_still_checked(passed, value):
         passed(Line, value)
 
 
-@pytest.mark.parametrize("sharing", Sharing)
 @pytest.mark.parametrize("cls", [Line, Thawed])
-def test_each_item_of_a_container_keeps_its_own_unset_fields(cls, sharing):
+def test_each_item_of_a_container_keeps_its_own_unset_fields(cls):
     class Basket(pydantic.BaseModel):
         listed: list[cls]
         fixed: tuple[cls, ...]
@@ -155,11 +107,11 @@ def test_each_item_of_a_container_keeps_its_own_unset_fields(cls, sharing):
     basket = Basket(listed=lines, fixed=lines, named=dict(zip("abc", lines, strict=True)))
     schema = analyse(Basket.__pydantic_core_schema__, by_alias=False)
 
-    copy, patch = schema.copy_and_patch[sharing](basket)
+    copy, patch = schema.copy_and_patch(basket)
 
     assert copy == basket
     second = {"items": {"1": {"set": ["sku"]}}}
     assert patch == {"fields": dict.fromkeys(["listed", "fixed", "named"], second)}
-    basket.listed.append(Cached(sku="ham"))
+    basket.listed.append(Order(lines=()))
     with pytest.raises(NotSimple):
-        schema.copy_and_patch[sharing](basket)
+        schema.copy_and_patch(basket)

@@ -327,9 +327,6 @@ def mutable_parts(value):
     parts, todo = {}, [value]
     while todo:
         part = todo.pop()
-        if isinstance(part, pydantic.BaseModel) and part.model_config.get("frozen"):
-            todo += (*vars(part).values(), part.model_extra)  # Only these can change (PV-2).
-            continue
         is_record = dataclasses.is_dataclass(part) or isinstance(part, RECORDS)
         is_record |= attrs.has(type(part))
         if id(part) not in parts and not isinstance(part, type):

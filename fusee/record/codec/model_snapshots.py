@@ -18,17 +18,15 @@ from functools import cache
 from importlib import import_module
 from inspect import getattr_static, isdatadescriptor
 from itertools import combinations
-from operator import is_
 from typing import TYPE_CHECKING, Any, NamedTuple
 from uuid import UUID
 
 import msgspec
 
-from fusee.record.codec.frozen_models import never_changes
 from fusee.record.codec.model_patches import Patch, replacement
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import is_detached, write
-from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Sharing, Source, require, unless
+from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, require, unless
 from fusee.record.codec.tags import ANY
 from fusee.record.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, is_validator
 from fusee.record.codec.zones import zone_details, zone_info_class
@@ -74,8 +72,8 @@ _CONFIG_KEYS = frozenset(_SETTINGS.split())
 class SimpleSchema(NamedTuple):
     """What is known about a simple schema."""
 
-    copy_and_patch: list[Callable[[Any], tuple[Any, Patch | None]]]
-    """The function for each `Sharing`. It raises if the value is not simple."""
+    copy_and_patch: Callable[[Any], tuple[Any, Patch | None]]
+    """Raises if the value is not simple."""
     has_validators: bool
     """Whether the results hold only for a reader without validators and constraints."""
     is_direct: bool
@@ -102,18 +100,15 @@ class _Part(NamedTuple):
 
 def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
     """Return what is known about a core schema, or None if it is not simple."""
-    builder = _Builder(by_alias, Sharing.NOTHING)
+    builder = _Builder(by_alias)
     try:
         part = builder.part(dict(schema), {})
-        functions = [builder.source.compile(part.pair)] * len(Sharing)
-        for sharing in (Sharing.STATE, Sharing.INSTANCE) if builder.has_frozen else ():
-            other = _Builder(by_alias, sharing)
-            functions[sharing] = other.source.compile(other.part(dict(schema), {}).pair)
+        function = builder.source.compile(part.pair)
     except Exception:  # `NotSimple`, or a schema of an unknown shape
         return None
     tags = {} if builder.converts_input or builder.has_aliases else part.tags or {}
     is_direct = builder.is_direct and not (builder.has_sets or (by_alias and builder.has_aliases))
-    return SimpleSchema(functions, builder.has_validators, is_direct, builder.has_sets, tags)
+    return SimpleSchema(function, builder.has_validators, is_direct, builder.has_sets, tags)
 
 
 def have_distinct_tags(one: Tags, other: Tags) -> bool:
@@ -124,14 +119,13 @@ def have_distinct_tags(one: Tags, other: Tags) -> bool:
 class _Builder:
     """Generates the function. Most methods take a node, and the config of the class around it."""
 
-    def __init__(self, by_alias: bool, sharing: Sharing) -> None:
+    def __init__(self, by_alias: bool) -> None:
         self.source = Source()
         self.is_direct = True
-        self.has_sets = self.has_aliases = self.has_validators = self.has_frozen = False
+        self.has_sets = self.has_aliases = self.has_validators = False
         self.converts_input = False
         """Whether a validator sees the JSON before pydantic does."""
         self._by_alias = by_alias
-        self._sharing = sharing
         self._definitions: dict[str, _Node] = {}
         self._classes: dict[int, _Part] = {}
         """The parts of the classes by the ID of their node, since a class may refer to itself."""
@@ -222,7 +216,7 @@ class _Builder:
             # The order of insertion decides the order of iteration.
             copy = f"{cls.__name__}(sorted(copies, key={self.source.name(write)}))"
         else:
-            copy = "copies" if cls is list else self._tuple_of_copies()
+            copy = "copies" if cls is list else "tuple(copies)"
         return self._container(cls, [], "value", item, copy)
 
     def _fixed_tuple(self, items: list[_Part]) -> _Part:
@@ -231,16 +225,9 @@ class _Builder:
         for index, item in enumerate(items):
             body += _steps_at(f"copies[{index}]", item, str(index))
         self.source.define(
-            name,
-            tuple,
-            [*body, f"return {self._tuple_of_copies()}, patches and {{'items': patches}}"],
+            name, tuple, [*body, "return (*copies,), patches and {'items': patches}"]
         )
         return _Part(f"{name}(item, depth)", tuple)
-
-    def _tuple_of_copies(self) -> str:
-        if self._sharing is not Sharing.INSTANCE:
-            return "tuple(copies)"
-        return f"(value if all(map({self.source.name(is_)}, copies, value)) else tuple(copies))"
 
     def _dict(self, node: _Node, config: _Node) -> _Part:
         keys = self._unwrap(node["keys_schema"])
@@ -333,10 +320,6 @@ class _Builder:
         if is_model:
             require(list(fields) == list(cls.model_fields) and not cls.model_config.get("table"))
             body += self._model_state(cls, fields, allows_extra=extra == "allow")
-            is_mutable = any(item.cls in (list, dict, set) for item in items.values())
-            if extra != "allow" and not is_mutable and never_changes(cls):
-                self.has_frozen = True
-                body = self._frozen_model(cls, items) if self._sharing else body
         else:
             require(list(fields) == list(cls.__dataclass_fields__) and extra != "allow")
             require(not any(isdatadescriptor(getattr_static(cls, name, None)) for name in fields))
@@ -346,33 +329,6 @@ class _Builder:
         if all(item.test for item in items.values()):
             part = self._classes[id(node)] = part._replace(body=body)
         return part
-
-    def _frozen_model(self, cls: type, items: dict[str, _Part]) -> list[str]:
-        """Return the lines that share a model if each of its fields is its own copy (PV-2)."""
-        name = self.source.name
-        known, is_flat = name({*items}), all(item.test for item in items.values())
-        body = ["fields = state = value.__dict__", f"patches = {None if is_flat else {}}"]
-        body.append(unless(f"[*fields] == {name([*items])}"))
-        for key, item in items.items():
-            body += [f"item = state[{key!r}]", *_steps(item, repr(key))]
-            if not item.test:
-                body.append(f"if item is not state[{key!r}]: fields = fields | {{{key!r}: item}}")
-        body += [
-            "if patches: patches = {'fields': patches}",
-            "given = value.__pydantic_fields_set__",
-            unless("value.__pydantic_extra__ is value.__pydantic_private__ is None"),
-            unless("type(given) is set"),
-            f"if given != {known}:",
-            f"    {unless(f'given < {known}')}",
-            "    patches = {**(patches or {}), 'set': sorted(given)}",
-        ]
-        if self._sharing is Sharing.INSTANCE:
-            if is_flat:
-                return [*body, "copy = value"]
-            body.append("if fields is state: return value, patches")
-        if not is_flat:
-            body.append("if fields is not state: given = given.copy()")
-        return [*body, f"copy = new({name(cls)})", *self._set_state(cls, "None")]
 
     def _field(self, node: _Node, outer: _Node, config: _Node) -> _Part:
         part = self.part(node, config)
@@ -409,12 +365,9 @@ class _Builder:
         else:
             body += [unless("extra is None"), f"known = {name({*fields})}"]
         body.append("if given != known: patches['set'] = sorted(given); given &= known")
-        return body + self._set_state(cls, "extra")
-
-    def _set_state(self, cls: type, extra: str) -> list[str]:
         setters = (self.source.name(getattr_static(cls, slot).__set__) for slot in MODEL_STATE)
-        states = ("fields", "given", extra, "None")
-        return [f"{put}(copy, {state})" for put, state in zip(setters, states, strict=True)]
+        states = ("fields", "given", "extra", "None")
+        return body + [f"{put}(copy, {state})" for put, state in zip(setters, states, strict=True)]
 
 
 def _immutable(test: str, cls: Any) -> _Part:

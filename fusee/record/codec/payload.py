@@ -29,7 +29,6 @@ from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, re
 from fusee.record.codec.pydantic_models import PydanticPlan
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.snapshots import Snapshotter
-from fusee.record.codec.source import Sharing
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
 
@@ -55,8 +54,7 @@ class Codec:
     `encode(value)` returns the payload, and raises `EncodeError` or `PayloadTooLarge`.
     `decode(data)` returns the value, and raises `DecodeError`. `roundtrip(value)` returns the
     payload and its decoded value, and raises the errors of `encode`. `snapshot(value)` returns
-    the JSON and the copy of a simple value, and None for any other. `snapshot_argument` does the
-    same, but its copy may hold the original's frozen models (PV-2).
+    the JSON and the copy of a simple value, and None for any other.
 
     `decode_stored(data)` is `decode` for a payload that Fusee has written from an instance. The
     validators of attrs do not refuse it, because they check only input. If it no longer fits, it
@@ -75,7 +73,6 @@ class Codec:
         "plan",
         "roundtrip",
         "snapshot",
-        "snapshot_argument",
         "where",
     )
 
@@ -87,17 +84,14 @@ class Codec:
         self.label = label_of(annotation)
         self.plan = plan
         self.where = where
-        snapshotter = Snapshotter(plan)
-        self.snapshot = snapshotter.take
-        self.snapshot_argument = snapshotter.sharing(Sharing.INSTANCE).take
-        self.encode = _encoder(plan, self.snapshot_argument, where, limit)
+        self.snapshot = Snapshotter(plan).take
+        self.encode = _encoder(plan, self.snapshot, where, limit)
         read, read_tagged = _readers(annotation, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
         self.decode_stored = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
-        snapshot_result = snapshotter.sharing(Sharing.STATE).take
-        self.roundtrip = _roundtripper(read, read_tagged, plan, snapshot_result, where, limit)
+        self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
 
     def check_legacy(self) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.

@@ -44,7 +44,7 @@ from fusee.record.codec.plan import (
     json_source,
 )
 from fusee.record.codec.scalars import NAIVE, NOT_FINITE, NULL, write
-from fusee.record.codec.source import NotSimple, Sharing
+from fusee.record.codec.source import NotSimple
 from fusee.record.codec.tags import ALL_KINDS, ANY
 from fusee.record.codec.validators import (
     NO_CONSTRAINTS,
@@ -124,12 +124,12 @@ class PydanticPlan(Plan):
             node["type"] in ("set", "frozenset") for node in self.schema_nodes()
         )
 
-    def snapshot(self, sharing: Sharing, value: Any) -> tuple[Any, Any]:
+    def snapshot(self, value: Any) -> tuple[Any, Any]:
         """Return the lowered value and its copy. Raises if the schema or value is not simple."""
         simple, reader = self.simple, self._readers[0]
         if simple is None or (simple.has_validators and reader != NO_VALIDATORS):
             raise NotSimple
-        copy, patch = simple.copy_and_patch[sharing](value)
+        copy, patch = simple.copy_and_patch(value)
         if simple.is_direct:
             data = _write_fields(copy)
         elif simple.has_sets:
@@ -143,7 +143,7 @@ class PydanticPlan(Plan):
     def lower(self, value: Any) -> Any:
         if self.simple:
             with suppress(Exception):  # The general path stores the value, or names the fault.
-                return self.snapshot(Sharing.INSTANCE, value)[0]
+                return self.snapshot(value)[0]
         return self._lower_by_reading(value)
 
     def _lower_by_reading(self, value: Any) -> Any:

@@ -309,7 +309,7 @@ class CallSignature:
         """Return the arguments for one attempt, such that others do not see its changes."""
         if type(args) is _RetriedArguments:
             return _restored(args, kwargs) if next(args.calls) else (args[:], kwargs)
-        if not kwargs and (simple := self._simple_call(args, shares=False)):
+        if not kwargs and (simple := self._simple_call(args)):
             return simple[1], kwargs
         placed = self._place(args, kwargs)
         return _as_given([(p, self._copy(p, value)) for p, value in placed], kwargs)
@@ -458,9 +458,7 @@ class CallSignature:
         """Return the parameters that a record may name, in the order of a call."""
         return self._params
 
-    def _simple_call(
-        self, args: Sequence[Any], shares: bool = True
-    ) -> tuple[bytes, tuple[Any, ...]] | None:
+    def _simple_call(self, args: Sequence[Any]) -> tuple[bytes, tuple[Any, ...]] | None:
         """Return the payload and the copy of positional arguments, if all fit and are simple."""
         if not self._least <= len(args) <= self._most:
             return None
@@ -471,7 +469,7 @@ class CallSignature:
             if type(value) in param.plain:
                 lowered[param.key] = value
                 copies += (value,)
-            elif taken := _snapshot(param, value, shares):
+            elif taken := _snapshot(param, value):
                 lowered[param.key] = msgspec.Raw(taken[0])
                 copies += (taken[1],)
             else:
@@ -544,7 +542,7 @@ class CallSignature:
 
     def _copy(self, param: _Param, value: Any) -> Any:
         try:
-            if taken := _snapshot(param, value, shares=False):
+            if taken := _snapshot(param, value):
                 return taken[1]
             return self._decoded(param, value, param.codec.plan.lower(value))
         except BaseException as raised:
@@ -720,10 +718,9 @@ def _restored(
     return _as_given(placed, kwargs)
 
 
-def _snapshot(param: _Param, value: Any, shares: bool = True) -> tuple[bytes, Any] | None:
+def _snapshot(param: _Param, value: Any) -> tuple[bytes, Any] | None:
     """Return the JSON and the copy of a simple argument, and None for any other."""
-    take = param.codec.snapshot_argument if shares else param.codec.snapshot
-    taken = None if param.refusal else take(value)
+    taken = None if param.refusal else param.codec.snapshot(value)
     if taken is None or param.annotated:
         return taken
     # Without annotation, a part that occurs twice stays one object, as with `deepcopy`.

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import UTC, date, datetime
-from functools import partial
 from inspect import getattr_static, isdatadescriptor, ismemberdescriptor
 from itertools import combinations
 from typing import TYPE_CHECKING, Any
@@ -34,16 +33,7 @@ from fusee.record.codec.scalars import (
     is_detached,
     write,
 )
-from fusee.record.codec.source import (
-    IS_FLOAT,
-    IS_INT,
-    NotSimple,
-    Sharing,
-    Source,
-    give_up,
-    require,
-    unless,
-)
+from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, give_up, require, unless
 from fusee.record.codec.tags import AnyPlan
 
 if TYPE_CHECKING:
@@ -58,19 +48,12 @@ if TYPE_CHECKING:
 class Snapshotter:
     """Takes the snapshots of one plan's values."""
 
-    def __init__(
-        self, plan: Plan, sharing: Sharing = Sharing.NOTHING, *, skips_validators: bool = False
-    ) -> None:
+    def __init__(self, plan: Plan, *, skips_validators: bool = False) -> None:
         """With `skips_validators`, an attrs class is simple even if it has validators."""
         self._plan = plan
-        self._sharing = sharing
         self._skips_validators = skips_validators
         self._is_built = self._has_models = False
         self._take: _Take | None = None
-
-    def sharing(self, sharing: Sharing) -> Snapshotter:
-        """Return the snapshotter of the same plan whose copies share this much."""
-        return Snapshotter(self._plan, sharing) if _has_models(self._plan) else self
 
     def take(self, value: Any) -> tuple[bytes, Any] | None:
         """Return the JSON and the copy of a simple value, and None for any other."""
@@ -79,9 +62,7 @@ class Snapshotter:
         try:
             if not self._is_built:  # Not earlier, because many codecs never write a value.
                 self._is_built, self._has_models = True, _has_models(self._plan)
-                self._take = _build(
-                    self._plan, self._sharing, skips_validators=self._skips_validators
-                )
+                self._take = _build(self._plan, skips_validators=self._skips_validators)
             if self._take is None:
                 return None
             lowered, copy = self._take(value)
@@ -96,27 +77,27 @@ def _has_models(plan: Plan) -> bool:
     return any(isinstance(node, ModelPlan) for node in reachable(plan))
 
 
-def _build(plan: Plan, sharing: Sharing, *, skips_validators: bool = False) -> _Take:
+def _build(plan: Plan, *, skips_validators: bool = False) -> _Take:
     """Return the function for a simple plan. Raises `NotSimple`."""
     require(not (plan.constrained or plan.hooked))
     if isinstance(plan, ModelPlan):
         require(plan.simple)
-        return partial(plan.snapshot, sharing)
+        return plan.snapshot
     if not _has_models(plan):
         builder = _Builder(skips_validators=skips_validators)
         return builder.source.compile(f"(copy := {builder.copy(plan)}), copy")
     # A model is not written as it is, so neither is a container of models.
     if isinstance(plan, ListPlan):
-        return _list_of_models(plan, sharing)
+        return _list_of_models(plan)
     if isinstance(plan, DictPlan) and plan.key_type is None:
-        return _dict_of_models(plan, sharing)
+        return _dict_of_models(plan)
     if isinstance(plan, UnionPlan):
-        return _union_of_models(plan, sharing)
+        return _union_of_models(plan)
     raise NotSimple
 
 
-def _list_of_models(plan: ListPlan, sharing: Sharing) -> _Take:
-    take_item = _build(plan.item, sharing)
+def _list_of_models(plan: ListPlan) -> _Take:
+    take_item = _build(plan.item)
 
     def take(value: Any) -> tuple[Any, Any]:
         require(type(value) in plan.accepted)
@@ -126,8 +107,8 @@ def _list_of_models(plan: ListPlan, sharing: Sharing) -> _Take:
     return take
 
 
-def _dict_of_models(plan: DictPlan, sharing: Sharing) -> _Take:
-    take_values = _list_of_models(ListPlan(plan.label, plan.value, list, (list,)), sharing)
+def _dict_of_models(plan: DictPlan) -> _Take:
+    take_values = _list_of_models(ListPlan(plan.label, plan.value, list, (list,)))
 
     def take(value: Any) -> tuple[Any, Any]:
         keys = [*value] if class_of(value) is dict else give_up()
@@ -138,17 +119,17 @@ def _dict_of_models(plan: DictPlan, sharing: Sharing) -> _Take:
     return take
 
 
-def _union_of_models(plan: UnionPlan, sharing: Sharing) -> _Take:
+def _union_of_models(plan: UnionPlan) -> _Take:
     from fusee.record.codec.model_snapshots import have_distinct_tags  # A late import (LI-1).
 
     by_class: dict[type, _Take] = {}
     for member in plan.members:
         if isinstance(member, ModelPlan):
-            by_class[member.cls] = _build(member, sharing)
+            by_class[member.cls] = _build(member)
         elif isinstance(member, ListPlan) and _has_models(member):
-            by_class[list] = _build(member, sharing)
+            by_class[list] = _build(member)
         elif member.plain:
-            by_class |= dict.fromkeys(member.plain, _build(member, sharing))
+            by_class |= dict.fromkeys(member.plain, _build(member))
     for one, other in combinations(plan.members, 2):
         if one.kinds & other.kinds:  # The reader takes the first member that can read the JSON.
             tags = (

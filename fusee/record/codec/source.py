@@ -8,7 +8,6 @@ generated names.
 
 from __future__ import annotations
 
-from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 if TYPE_CHECKING:
@@ -22,16 +21,6 @@ _INT_BITS_MAX: Final = 3321
 IS_INT: Final = f"type(item) is int and item.bit_length() <= {_INT_BITS_MAX}"
 IS_FLOAT: Final = "type(item) is float and item - item == 0.0"
 """The difference is NaN for NaN and for infinity."""
-
-
-class Sharing(IntEnum):
-    """What the copy of a frozen model with immutable fields has in common with it (PV-2)."""
-
-    NOTHING = 0
-    STATE = 1
-    """A new instance gets the same `__dict__`. `is` then gives the same answers as in a replay."""
-    INSTANCE = 2
-    """The model is its own copy. Workflow code never gets such a copy."""
 
 
 class NotSimple(Exception):
