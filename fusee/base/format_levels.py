@@ -171,6 +171,8 @@ class FormatLevel(IntEnum):
     """Backup replicas that both read this level ping each other, at any level of their group."""
     UNKNOWN_KEYS = 7
     """A hosted run's signal may have keys that its type lacks."""
+    MIXED_STEP_FAILURES = 7
+    """An error with bases such as `RuntimeError` and `OSError` is also a `StepFailed`."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -61,10 +61,39 @@ class Overdue(RuntimeError, TimeoutError):
     pass
 
 
-def test_a_class_with_two_built_in_bases_arrives_as_itself():
-    error = decode_failure(encode_failure(Overdue("late", 3)))
+def test_a_class_with_two_built_in_bases_arrives_as_itself_at_level_6():
+    error = decode_failure(call_at_level(6, encode_failure, Overdue("late", 3)))
 
     assert (type(error), error.args) == (Overdue, ("late", 3))
+
+
+def test_from_level_7_on_it_is_also_a_step_failed_however_often_it_is_recorded():
+    error = Overdue("late")
+    for _ in range(3):
+        error = decode_failure(encode_failure(error))
+
+        assert type(error).__bases__ == (Overdue, StepFailed)
+        assert (error.args, str(error)) == (("late",), "late")
+        assert (error.type, error.message) == (f"{__name__}:Overdue", "late")
+
+
+class Declined(ValueError, OSError):
+    type = "card"
+
+
+class Final(ValueError, OSError):
+    def __init_subclass__(cls):
+        raise TypeError
+
+
+def test_such_a_class_keeps_its_own_attributes_and_may_refuse_subclasses():
+    declined = Declined("no")
+    declined.message = "ask the bank"
+
+    error = decode_failure(encode_failure(declined))
+
+    assert (error.type, error.message) == ("card", "ask the bank")
+    assert type(decode_failure(encode_failure(Final()))) is Final
 
 
 def test_the_stand_in_for_such_a_class_has_both_bases():

@@ -124,7 +124,8 @@ class _ExactRebuilder:
 
     def _class_of(self, node: ExceptionRecord) -> type[Exception] | None:
         if not node.run_time_class:
-            return find_class(node.type)
+            cls = find_class(node.type)
+            return _with_step_failed(cls) if cls is not None and node.is_step_failed else cls
         try:
             return stand_in_for((node.type, *node.bases), _existing_bases(node.bases))
         except Exception:  # The bases are incompatible, or one of them allows no subclass.
@@ -299,6 +300,33 @@ def _stand_in(bases: tuple[type[Exception], ...]) -> type[StepFailed]:
         return StepFailed
     stand_in: type[StepFailed] = made
     return stand_in
+
+
+@lru_cache(maxsize=256)
+def _with_step_failed(cls: type[Exception]) -> type[Exception]:
+    """Return a class of the same name that `except` clauses for `StepFailed` catch too.
+
+    Below format level 6, an error with mixed bases arrived as a bare `StepFailed`, so programs
+    catch it in either way.
+    """
+
+    def missing_attribute(error: Exception, name: str) -> Any:
+        # The fields of StepFailed must not hide attributes of the same name on the real class.
+        if name in ("type", "message"):
+            return name_of_class(cls) if name == "type" else text_of(error)
+        inherited = getattr(cast("Any", super(made, error)), "__getattr__", error.__getattribute__)
+        return inherited(name)
+
+    members = {
+        "__module__": cls.__module__,
+        "__qualname__": cls.__qualname__,
+        "__getattr__": missing_attribute,
+    }
+    try:
+        made: Any = type(cls.__name__, (cls, StepFailed), members)
+    except Exception:  # The class allows no subclass.
+        return cls
+    return cast("type[Exception]", made)
 
 
 def _allocator(cls: type, node: ExceptionRecord) -> type:

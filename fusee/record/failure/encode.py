@@ -172,6 +172,8 @@ class _ExactRecorder:
         )
         if len(node.bases) > 1 and write_level() >= FormatLevel.MIXED_ERROR_BASES:
             node.mixed_bases = not issubclass(first_builtin(cls), layout_base(cls))
+            if node.mixed_bases and write_level() >= FormatLevel.MIXED_STEP_FAILURES:
+                node.is_step_failed = True
         if issubclass(cls, BaseExceptionGroup):
             self._add_group(cast("BaseExceptionGroup[BaseException]", exc), node)
         if values.is_full:

@@ -78,6 +78,8 @@ class ExceptionRecord(msgspec.Struct, omit_defaults=True, rename={"number": "n"}
     mixed_bases: bool = False
     """Whether `layout_base` creates the instance. It is set from format level 6 on, if that is not
     the first built-in base. Without it, such a class may arrive as `StepFailed`."""
+    is_step_failed: bool = False
+    """Whether the instance is also a `StepFailed`. From level 7 on, `mixed_bases` implies it."""
 
 
 FrameOrigin = Literal["application", "library", "fusee"]
