@@ -840,6 +840,19 @@ class KeysInUseRequest(Request[list[bool]], frozen=True, tag="keys-in-use"):
     )
 
 
+class DeletedEndRequest(Request[int], frozen=True, tag="deleted-end"):
+    """Return a time by which a deleted run and all before it had ended, or 0 if that is unknown."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+
+    traits = replace(
+        KeysInUseRequest.traits,
+        level=FormatLevel.DELETED_RUN_ENDS,
+        feature="asking for the end of a deleted run",
+    )
+
+
 class ListQueuesRequest(Request[list[QueueInfo]], frozen=True, tag="queues"):
     """List the queues."""
 

@@ -173,6 +173,8 @@ class FormatLevel(IntEnum):
     """A hosted run's signal may have keys that its type lacks."""
     MIXED_STEP_FAILURES = 7
     """An error with bases such as `RuntimeError` and `OSError` is also a `StepFailed`."""
+    DELETED_RUN_ENDS = 7
+    """The primary answers the request for the time by which the deleted runs of an ID had ended."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -148,6 +148,10 @@ class RunIndex(Protocol):
         """Return the ordinal of the newest run that an ID ever had, deleted ones included; or 0."""
         ...
 
+    def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
+        """Return a time by which a deleted run and all before it had ended, or 0 if unknown."""
+        ...
+
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
         """Return the newest run of an ID up to an ordinal that is not deleted, 0 if none."""
         ...
@@ -196,6 +200,10 @@ class NothingStored:
     items = None
 
     def last_ordinal(self, workflow_id: str) -> int:
+        """Return 0."""
+        return 0
+
+    def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
         """Return 0."""
         return 0
 

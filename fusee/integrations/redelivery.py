@@ -2,12 +2,13 @@
 
 The engine recognizes a repeated request only while it keeps the run that has got it. So the `error`
 of a row whose outcome is unknown ends with a *mark*: the time of the first such attempt. If a run
-can have expired since then, and the ID has lost one, only an operator can tell whether the row has
-arrived.
+can have expired since then, and the ID has lost one that was open after the mark, only an operator
+can tell whether the row has arrived.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from fusee.api import requests
@@ -25,6 +26,8 @@ MARK: Final = "; it may have arrived after "
 LAPSED: Final = f"OutcomeUnknown: a relay has not reported back{MARK}"
 CHECKED_RUNS_MAX = 100
 """The engine searches no more runs of an ID for a repeated signal."""
+CLOCK_MARGIN_US = 60_000_000
+"""How far the clock that has written a mark may be ahead of the engine's."""
 _UNKNOWN_OUTCOMES: Final = ("", "OutcomeUnknown", "TimeoutError")
 """After these errors, a relay of an earlier release has left no mark."""
 
@@ -54,9 +57,10 @@ def may_have_arrived(error: Exception) -> bool:
 
 
 async def check_repeat(
-    caller: requests.Caller, registry: Registry, request: OutboxRequest, age_s: float
+    caller: requests.Caller, registry: Registry, request: OutboxRequest, sent_us: int, now_us: int
 ) -> None:
-    """Raise `MayBeDelivered` unless the engine would recognize a request of this age."""
+    """Raise `MayBeDelivered` if the engine may have forgotten a request since `sent_us`."""
+    age_s = (now_us - sent_us) / 1e6
     retention_s: float = RETENTION_S_MIN
     if isinstance(request, requests.StartRequest):
         own = _retention_s(registry, request.workflow, request.version)
@@ -69,17 +73,22 @@ async def check_repeat(
     try:
         newest = await caller.call(requests.NewestRequest(workflow_id))
     except errors.RunNotFound as error:
-        if not error.gone:
+        if not (gone := error.gone):
             return
     else:
         runs = [(workflow_id, n) for n in range(max(newest - CHECKED_RUNS_MAX, 0) + 1, newest + 1)]
         are_kept = await caller.call(requests.KeysInUseRequest(runs))
-        if all(are_kept):
+        gone = max((n for (_, n), kept in zip(runs, are_kept, strict=True) if not kept), default=0)
+        if not gone:
             return
         if isinstance(request, requests.SignalRequest):
             run, _ = await caller.call(requests.ShowRequest(workflow_id, newest, hides_data=True))
             if age_s < (_retention_s(registry, run.workflow, run.version) or 0):
                 return
+    with suppress(errors.UpgradeRequired):
+        ended_us = await caller.call(requests.DeletedEndRequest(workflow_id, gone))
+        if 0 < ended_us < sent_us - CLOCK_MARGIN_US:
+            return
     raise MayBeDelivered(
         "an earlier attempt may have reached a run of this ID that has been deleted since, and the"
         " engine would not recognize another. Delete the row if its work was done, and otherwise"

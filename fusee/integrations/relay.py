@@ -298,8 +298,9 @@ class Relay:
                 request = await self._checked_request(row)
                 if sent_us is not None:
                     caller, registry = self._client(), self._engine.runtime.registry
-                    age_s = (batch.until_us - sent_us) / 1e6
-                    await redelivery.check_repeat(caller, registry, request, age_s)
+                    await redelivery.check_repeat(
+                        caller, registry, request, sent_us, batch.until_us
+                    )
                 if self._environment.clock.wall_us() >= batch.until_us:
                     return _End.WAITING  # Another relay may have the row by now.
                 is_sent = True

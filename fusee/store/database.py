@@ -195,7 +195,7 @@ class Database:
         for row in rows:
             self._hot.pop((row.id, row.ordinal), None)
         if left:
-            write_gone(self.connection, left.values())
+            write_gone(self.connection, left.values(), rows)
         return state
 
     def _remember(self, changes: Iterable[Change]) -> None:

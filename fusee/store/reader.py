@@ -25,6 +25,7 @@ from fusee.store.rows import (
     PAGE,
     check_row,
     decoded,
+    end_of_gone_us,
     first_expiry_us,
     last_closed_us,
     read_journals,
@@ -73,6 +74,7 @@ SELECT {_twice("max(ordinal)")},
     ordinal, (SELECT ordinal FROM gone INDEXED BY gone_twin WHERE id_hash = :hash), checksum
 FROM (SELECT 1) LEFT JOIN gone NOT INDEXED ON id_hash = :hash
 """
+_GONE_END = "SELECT ordinal, checksum, ended FROM gone WHERE id_hash = ?"
 _HAS = f"SELECT {_twice('number', 'ordinal = :value')}"
 _KEPT = f"SELECT {_twice('max(ordinal)', 'ordinal <= :value')}"
 _OF_REQUEST = f"SELECT {_twice('json_group_array(ordinal)', 'request = :value')}"
@@ -177,6 +179,15 @@ class Reader:
         if gone is not None:
             self._read(check_row, GoneRow(id_hash, gone), checksum)
         return max(newest or 0, gone or 0)
+
+    def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
+        """Return a time by which a deleted run and all before it had ended, or 0 if unknown."""
+        id_hash = hash_of_id(workflow_id)
+        if (found := self._ask(_GONE_END, (id_hash,))) is None:
+            return 0
+        gone, checksum, ended = found
+        self._read(check_row, GoneRow(id_hash, gone), checksum)
+        return end_of_gone_us(ended, checksum) if ordinal <= gone and type(ended) is int else 0
 
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
         """Return the number of the ID's newest retained run up to `ordinal_max`, or 0."""

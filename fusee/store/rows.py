@@ -16,6 +16,7 @@ from zlib import crc32
 import msgspec
 from msgspec.structs import astuple
 
+from fusee.base.checksum import hash_of_id
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import COMMIT_TRIES_MAX, MIB
 from fusee.engine.projection.fold import (
@@ -55,7 +56,8 @@ _GROWN = RowPacker(
 _CHUNKS = RowPacker(
     "INSERT OR FAIL INTO chunks (number, start, data) {rows}", 3, (8, ROWS_AT_ONCE_MAX)
 )
-_GONE = RowPacker("INSERT OR REPLACE INTO gone (id_hash, ordinal, checksum) {rows}", 3)
+_GONE = RowPacker("INSERT OR REPLACE INTO gone (id_hash, ordinal, checksum, ended) {rows}", 4)
+_END_CHECK_BITS = 24
 
 _RUN = f"json_array({', '.join(f'runs.{name}' for name in RunRow.__struct_fields__)})"
 _READ = (
@@ -288,12 +290,30 @@ def read_all_gone(
     return _checked(decoded(_decode_gone, found))
 
 
-def write_gone(connection: sqlite3.Connection, rows: Iterable[tuple[GoneRow, int]]) -> None:
-    """Write the last run numbers of IDs whose runs were deleted."""
+def write_gone(
+    connection: sqlite3.Connection,
+    rows: Iterable[tuple[GoneRow, int]],
+    deleted: Iterable[RunRow] = (),
+) -> None:
+    """Write the last run numbers of IDs, and the ends of those runs that are among `deleted`."""
+    ends_us = {(hash_of_id(run.id), run.ordinal): run.closed_us for run in deleted}
     values: list[Value] = []
     for row, digest in rows:
-        values += row.id_hash, row.ordinal, checksum_of(digest)
+        end_s = -(-ends_us.get((row.id_hash, row.ordinal), 0) // 1_000_000)
+        checksum = checksum_of(digest)
+        values += row.id_hash, row.ordinal, checksum, end_s and _checked_end(end_s, checksum)
     _GONE.execute(connection, values)
+
+
+def end_of_gone_us(ended: int, checksum: int) -> int:
+    """Return the time in the column `ended`, rounded up. It is 0 if it is unknown or damaged."""
+    end_s = ended >> _END_CHECK_BITS
+    return end_s * 1_000_000 if end_s > 0 and ended == _checked_end(end_s, checksum) else 0
+
+
+def _checked_end(end_s: int, checksum: int) -> int:
+    """Append check bits to a time, because the row's checksum covers only what replicas share."""
+    return end_s << _END_CHECK_BITS | (crc32(end_s.to_bytes(8)) ^ checksum) % (1 << _END_CHECK_BITS)
 
 
 _Item = TypeVar("_Item")

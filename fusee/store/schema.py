@@ -49,6 +49,13 @@ CREATE TABLE item_pieces (
 store of an older release gets them when it is opened (IT-6)."""
 HAS_ITEMS = "SELECT 1 FROM streams UNION ALL SELECT 1 FROM item_pieces LIMIT 1"
 
+GONE_END = "ended INTEGER NOT NULL DEFAULT 0"
+"""The column of `gone` with the end of the row's run, or 0 if this store does not know it.
+
+Replicas neither compare nor exchange it, so it needs no format level. An older release replaces
+whole rows, which resets it.
+"""
+
 TABLES = (
     f"""
 CREATE TABLE state (
@@ -88,7 +95,8 @@ CREATE TABLE chunks (
 CREATE TABLE gone (
     id_hash INTEGER PRIMARY KEY,
     ordinal INTEGER NOT NULL,
-    checksum INTEGER NOT NULL
+    checksum INTEGER NOT NULL,
+    {GONE_END}
 ) {STRICT};
 CREATE INDEX runs_by_id ON runs (id, ordinal, request);
 CREATE INDEX runs_by_id_twin ON runs (id, ordinal, request);

@@ -98,6 +98,10 @@ class RemoteIndex(NothingStored):
         """See `RunIndex.last_ordinal`."""
         return self._answers(workflow_id, _NEWEST).last_ordinal
 
+    def deleted_end_us(self, workflow_id: str, ordinal: int) -> int:
+        """Return 0, because only the server knows it."""
+        return 0
+
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
         """See `RunIndex.kept_ordinal`."""
         return self._ordinal(workflow_id, (ordinal_max, None)) if ordinal_max > 0 else 0

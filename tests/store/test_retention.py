@@ -169,3 +169,24 @@ def test_marks_are_wanted_when_a_run_is_over_and_not_all_the_time() -> None:
 
 def test_a_mark_that_could_not_take_all_is_followed_soon() -> None:
     assert next_mark_us(T0, T0) == next_mark_us(T0 - HOUR_US, T0) == T0 + MORE_US < T0 + MARK_US_MIN
+
+
+def test_the_end_of_a_deleted_run_is_known_until_an_older_release_deletes_another(log):
+    log.start("a", retention_s=1)
+    log.close("a")
+    ended_us = log.now_us
+    log.now_us += HOUR_US
+    log.mark()
+    database = open_database(place := MemoryLocation(), GROUP_ID, base_op=0)
+    database.apply(log.batches)
+    reader = Reader(place.connect(), database.state)
+
+    assert 0 <= reader.deleted_end_us("a", 1) - ended_us <= 1_000_000
+    assert (reader.deleted_end_us("a", 2), reader.deleted_end_us("b", 1)) == (0, 0)
+
+    database.connection.execute("UPDATE gone SET ended = ended - (1 << 30)")  # A flipped bit.
+    assert reader.deleted_end_us("a", 1) == 0
+    database.connection.execute("UPDATE gone SET ended = ended + (1 << 30)")
+    columns = "id_hash, ordinal, checksum"
+    database.connection.execute(f"REPLACE INTO gone ({columns}) SELECT {columns} FROM gone")
+    assert reader.deleted_end_us("a", 1) == 0

@@ -56,6 +56,7 @@ HANDLERS: HandlerTable = {
     requests.PollStepsRequest: steps.call_broker,
     requests.NamespaceRequest: steps.get_namespace,
     requests.KeysInUseRequest: steps.keys_in_use,
+    requests.DeletedEndRequest: steps.deleted_end,
     requests.OutcomesRequest: steps.accept_outcomes,
     requests.ListLimitsRequest: admin.list_limits,
     requests.ChangeLimitRequest: admin.override_limit,

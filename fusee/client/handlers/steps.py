@@ -82,6 +82,13 @@ async def keys_in_use(local: LocalDispatcher, request: requests.KeysInUseRequest
     return answers
 
 
+async def deleted_end(local: LocalDispatcher, request: requests.DeletedEndRequest) -> int:
+    """Return when a deleted run had ended. The run store has only committed facts."""
+    local.check_usable()
+    request.check_level(local.format_level)
+    return local.core.table.index.deleted_end_us(request.workflow_id, request.ordinal)
+
+
 async def accept_outcomes(local: LocalDispatcher, request: requests.OutcomesRequest) -> None:
     """Record the step outcomes of an earlier primary, for the steps that are still pending.
 
