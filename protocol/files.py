@@ -1,4 +1,4 @@
-"""The generated files: the three schemas, and what each emitter makes of them."""
+"""The generated files: the three schemas, what each emitter makes of them, and a manual page."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from protocol.emitters import go, java, rust, typescript
 from protocol.reader import read_model
+from protocol.sources.diagnostics import diagnostics_page
 from protocol.sources.errors import error_list
 from protocol.sources.host import host_schema
 from protocol.sources.http_api import api_document
@@ -39,6 +40,7 @@ def generated_files() -> dict[str, str]:
     }
     files = {path: _json_text(_ordered(schema)) + "\n" for path, schema in schemas.items()}
     model = read_model(*map(json.loads, files.values()))  # Emitters see only what is published.
+    files["docs/diagnostic-codes.md"] = diagnostics_page()
     for folder, emit in EMITTERS.items():
         files |= {f"{folder}/{name}": text for name, text in emit(model).items()}
     return files

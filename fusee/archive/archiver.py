@@ -507,7 +507,8 @@ class Archiver:
             add = _with_base_after_break if self._broken_segment else _with_base
             head = self._update(archive, partial(add, base))
             if base.at == head.end and (gap_after := head.bases[-1].gap_after) is not None:
-                LOGGER.warning(
+                LOGGER.diagnose(
+                    "backup-gap",
                     "the backup has a gap between %s and %s, because the log or the store no longer"
                     " had those batches. It continues with a new base; no point in the gap can be"
                     " restored",
@@ -552,7 +553,7 @@ class Archiver:
             archive.delete_unreferenced(head, lambda: self._is_closing or self._is_aborted)
         except ArchiveUnavailable as error:
             self._measurements.failures[error.operation] += 1
-            LOGGER.warning("expired backups could not be deleted: %s", error)
+            LOGGER.diagnose("backup-not-pruned", "expired backups could not be deleted: %s", error)
         finally:
             self._is_sweeping = False
 
@@ -563,7 +564,7 @@ class Archiver:
         others = {name: known for name, known in self._errors.items() if name != activity}
         if error is None:
             if self._log_due_s.pop(activity, None) is not None and not others:
-                LOGGER.warning("the backup works again")
+                LOGGER.diagnose("backup-works-again", "the backup works again")
             self._errors = others
             return
         is_expected = isinstance(error, ArchiveError)

@@ -7,7 +7,7 @@ after it has committed the addition's level, which it does only when every membe
 To add a level, add a member to `FormatLevel`, and guard each use of the addition:
 
     if log.format_level < FormatLevel.FORWARDED_OUTCOMES:
-        _log.warning(level_needed("forwarding a step's outcome", FormatLevel.FORWARDED_OUTCOMES))
+        raise UpgradeRequired(level_needed("forwarding", FormatLevel.FORWARDED_OUTCOMES))
 
 A run keeps the level at which it was started (`Started.format_level`), so its code behaves the same
 live and on replay. Codecs are shared by all engines of a process, so they ask `write_level()`.

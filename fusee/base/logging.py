@@ -3,22 +3,49 @@
 An application's handler or filter may raise, for example because its log server is down. The code
 after a log call may open a gate or record a result, and a run would wait forever if it were
 skipped. Such an error is therefore printed on stderr, as `logging` does with errors in `emit`.
+
+Every warning is a diagnostic. Code that has no `Core` reports one with its logger's `diagnose`. The
+finding goes to the engine whose turn or step is calling, or else to the one that was opened last.
 """
 
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
+import time
+from contextlib import contextmanager, suppress
 from traceback import format_exception, print_exc
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
+from weakref import ref
 
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, stop_text
+from fusee.base.diagnostics.tracker import Tracker
+from fusee.base.errors import ConfigError
 from fusee.base.escapes import escape_message
 from fusee.base.exits import pass_on_exit
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
     _Adapter = logging.LoggerAdapter[logging.Logger]
 else:
     _Adapter = logging.LoggerAdapter
+
+CODE_FIELD: Final = "fusee_code"
+"""The attribute of a log record that has the code of its diagnostic."""
+DEFINITIONS_MAX: Final = 100
+
+
+def _wall_us() -> int:
+    return time.time_ns() // 1000
+
+
+PROCESS: Final = Tracker(DEFAULT_POLICY, _wall_us)
+"""Takes the findings while no engine is open. The next engine counts those about its settings."""
+_open: list[ref[Tracker]] = []
+"""The trackers of the open engines, oldest first. An engine that is never closed may be freed."""
+_definitions: dict[Finding, None] = {}
+"""The findings about what this process has imported and defined. Each opening reports them."""
 
 
 class _SafeLogger(_Adapter):
@@ -32,6 +59,97 @@ class _SafeLogger(_Adapter):
             if logging.raiseExceptions:
                 with suppress(Exception):  # There may be no stderr either.
                     print_exc()
+
+    def diagnose(
+        self,
+        code: str,
+        text: str,
+        *args: object,
+        subject: object = "",
+        run_key: str = "",
+        quota: str = "",
+    ) -> None:
+        """Report a diagnostic. If it is an error in a turn or a step, the engine holds that run."""
+        finding = Finding(
+            code, text, subject, run_key, args=args, quota=quota, logger=self.logger.name
+        )
+        if not any(tracker.claim(finding) for tracker in _trackers()):
+            emit(_newest().note(finding))
+
+    def diagnose_or_refuse(
+        self,
+        code: str,
+        text: str,
+        *args: object,
+        subject: object = "",
+        error: type[Exception] = ConfigError,
+        policy: Policy | None = None,
+    ) -> None:
+        """Report a diagnostic about an opening or a call, and raise `error` if it is an error.
+
+        `policy` is that of an engine that is not open yet.
+        """
+        finding = Finding(code, text, subject, args=args, logger=self.logger.name)
+        tracker = _newest() if policy is None else PROCESS
+        emit(tracker.note(finding, policy))
+        if (policy or tracker.policy).stops(code):
+            raise error(stop_text(finding))
+
+
+def emit(line: Finding | None) -> None:
+    """Log what `Tracker.note` has returned. The record has the location of the caller's caller."""
+    if line is not None:
+        text, extra = f"{line.text} [{line.code}]", {CODE_FIELD: line.code}
+        logger(line.logger).log(line.level, text, *line.args, extra=extra, stacklevel=4)
+
+
+def _trackers() -> list[Tracker]:
+    return [tracker for one in _open.copy() if (tracker := one()) is not None]
+
+
+def _newest() -> Tracker:
+    return (_trackers() or [PROCESS])[-1]
+
+
+def diagnose_definition(code: str, text: str) -> None:
+    """Report a diagnostic that may come before any setting is known, as at an import."""
+    finding = Finding(code, text, subject=text, logger="fusee")
+    if len(_definitions) < DEFINITIONS_MAX:
+        _definitions[finding] = None
+    if _trackers():
+        emit(_newest().note(finding))
+
+
+def attach(tracker: Tracker) -> None:
+    """Give findings to an engine that begins to open. Raises `ConfigError` for a definition."""
+    tracker.take_opening(PROCESS)
+    for finding in _definitions.copy():
+        emit(tracker.note(finding))
+        if tracker.policy.stops(finding.code):
+            raise ConfigError(stop_text(finding))
+    _open.append(ref(tracker, _forget))
+
+
+def detach(tracker: Tracker) -> None:
+    """Give no further findings to an engine. Idempotent."""
+    _forget(ref(tracker))
+
+
+@contextmanager
+def claiming(claim: Callable[[Finding], bool]) -> Generator[None]:
+    """Let a replay without an engine take the findings of its turns."""
+    tracker = Tracker(_newest().policy, _wall_us)
+    tracker.claim = claim
+    _open.insert(0, ref(tracker))  # Other findings still go to the newest engine.
+    try:
+        yield
+    finally:
+        detach(tracker)
+
+
+def _forget(tracker: ref[Tracker]) -> None:
+    with suppress(ValueError):
+        _open.remove(tracker)
 
 
 def _escape_record(record: logging.LogRecord) -> bool:

@@ -165,6 +165,8 @@ class Measurements:
         names = [*sorted(set(workflow_names))[:WORKFLOW_LABELS_MAX], OTHER_WORKFLOW]
         self.workflows = {name: WorkflowMeasurements() for name in names}
         self.open_runs: int | None = None
+        self.diagnostics: dict[str, int] = {}
+        """How often each code has occurred. It is replaced as a whole, never changed."""
         self.stall_suspects = 0
         """How many runs a primary suspects of stalling its predecessors."""
         self.deadlocks: tuple[str, ...] = ()

@@ -41,7 +41,7 @@ def check() -> None:
     Exits with 0 if an engine can work with the configuration, and with 2 otherwise.
     """
     loaded = loaded_config()
-    for warning in loaded.warnings:
+    for warning in (f"{one.text} [{one.code}]" for one in loaded.findings):
         click.echo(f"fusee: warning: {warning}", err=True)
     _check_directory(loaded)
     resolve_cipher(None, loaded.config)

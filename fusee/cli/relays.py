@@ -70,7 +70,12 @@ class Relays:
                     # Another relay of the application may have been told to keep results longer.
                     relay = only.relay(engine, keep=None)
                 except Exception as error:  # The workflows may not need the outbox.
-                    LOGGER.warning("this process delivers no rows of db.start: %s", error)
+                    LOGGER.diagnose(
+                        "outbox-without-relay",
+                        "this process delivers no rows of db.start: %s",
+                        error,
+                        subject=str(error),
+                    )
                 else:
                     task = asyncio.create_task(_deliver_when_possible(relay))
                     stack.push_async_callback(asyncio.wait, (task,))
@@ -80,17 +85,15 @@ class Relays:
 
 async def _deliver_when_possible(relay: Relay) -> None:
     """Run a relay until cancelled. A migration may create its tables after the command's start."""
-    delay_s, reported = _RETRY_S_MIN, None
+    delay_s = _RETRY_S_MIN
     async with AsyncExitStack() as stack:
         while True:
             try:
                 await stack.enter_async_context(relay)
                 break
             except Exception as error:
-                if str(error) != reported:
-                    reported = str(error)
-                    text = "this process delivers no rows of db.start yet, and tries again: %s"
-                    LOGGER.warning(text, reported)
+                text = "this process delivers no rows of db.start yet, and tries again: %s"
+                LOGGER.diagnose("outbox-without-relay", text, error, subject=str(error))
             await asyncio.sleep(delay_s)
             delay_s = min(2 * delay_s, _RETRY_S_MAX)
         LOGGER.info("delivering the outbox; with --relay, old results are deleted too")
@@ -108,7 +111,13 @@ def _only_database() -> BaseDatabase | None:
         return next(iter(found))
     if found:
         why = "there are several Databases" if len(found) > 1 else "the outbox has a name"
-        LOGGER.warning("this process delivers no rows of db.start, because %s; %s", why, _ADVICE)
+        LOGGER.diagnose(
+            "outbox-without-relay",
+            "this process delivers no rows of db.start, because %s; %s",
+            why,
+            _ADVICE,
+            subject=why,
+        )
     return None
 
 

@@ -87,7 +87,8 @@ def run(
         from fusee.cli.run_workers import run_workers
 
         split_target(target)
-        _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
+        logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
+        loaded.report()
         arguments = [target, f"--log-level={log_level}", *relay_arguments(relays, no_relay)]
         arguments += interceptors_arguments(interceptors)
         ctx.exit(run_workers(loaded, arguments, workers, worker_health))
@@ -97,10 +98,12 @@ def run(
     workflows, loaded_interceptors = load_workflows(target), load_interceptors(interceptors)
     relayed = Relays(relays, no_relay)
     if supervisor_fd is None:
-        _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
+        logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
+        loaded.report()
     else:  # All workers write to one stream, and the supervisor has logged the warnings.
         name = str(loaded.config.worker.name).replace("%", "%%")
-        _set_up_logging(log_level, f"%(asctime)s %(levelname)s {name}: %(message)s", ())
+        line_format = f"%(asctime)s %(levelname)s {name}: %(message)s"
+        logging.basicConfig(level=log_level.upper(), format=line_format)
     # The engine is all that this process runs, so exit when it stops and do not wait for the group.
     config = replace(loaded.config, on_stop="exit", wait="listening")
     config = replace(config, worker=replace(config.worker, exit_after=exit_after_s(config)))
@@ -132,9 +135,3 @@ def run(
             run_until_stopped(engine, report_open, supervisor_fd, relayed.running(engine))
         ):
             ctx.exit(ExitCode.INTERRUPTED)
-
-
-def _set_up_logging(level: str, line_format: str, warnings: tuple[str, ...]) -> None:
-    logging.basicConfig(level=level.upper(), format=line_format)
-    for warning in warnings:
-        LOGGER.warning("%s", warning)

@@ -60,8 +60,7 @@ def server(ctx: click.Context, directory: Path | None, listen: str | None, log_l
     loaded = loaded_config()
     cluster = cluster_of(loaded)
     logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
-    for warning in loaded.warnings:
-        LOGGER.warning("%s", warning)
+    loaded.report()
     config = replace(
         loaded.config, dir=directory or loaded.config.dir, on_stop="exit", wait="listening"
     )

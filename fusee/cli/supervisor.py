@@ -206,7 +206,9 @@ class Supervisor:
     def _kill_remaining(self) -> None:
         for number, worker in self._workers.items():
             if worker.process.returncode is None:
-                LOGGER.warning("worker %d has not stopped in time, and is killed", number)
+                LOGGER.diagnose(
+                    "worker-restarted", "worker %d has not stopped in time, and is killed", number
+                )
                 worker.kill()
 
     async def _spawn(self, number: int) -> _Worker:
@@ -234,7 +236,9 @@ class Supervisor:
             began_s = loop.time()
             ending = await self._run_once(number)
             delay_s = restart_delay_s(delay_s, loop.time() - began_s)
-            LOGGER.warning("worker %d %s; it restarts in %g s", number, ending, delay_s)
+            LOGGER.diagnose(
+                "worker-restarted", "worker %d %s; it restarts in %g s", number, ending, delay_s
+            )
             await asyncio.sleep(delay_s)
 
     async def _run_once(self, number: int) -> str:

@@ -20,13 +20,14 @@ from fusee.base.addresses import WEB_PORT
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
 from fusee.base.limits import STEP_SLOTS_MAX
-from fusee.base.logging import logger
+from fusee.base.logging import PROCESS, logger
 from fusee.base.text import decode_text, has_control_characters, stripped_lines
 from fusee.cli.app_loader import interceptors_option, load_interceptors, load_module
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
+from fusee.runtime.config_loader import load_policy
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
@@ -155,6 +156,7 @@ def work(
         if "NOTIFY_SOCKET" in os.environ:
             SystemdNotifier(asyncio.get_running_loop(), lambda: False).report_ready()
 
+    PROCESS.policy = load_policy()
     reset_stop_signals_in_children()
     for stop in STOP_SIGNALS:
         signal.signal(stop, on_signal)
@@ -212,7 +214,7 @@ def _restart(directory: Path, variables: dict[str, str]) -> CommandFailed:
 
     This returns only if it fails.
     """
-    LOGGER.warning("the step worker restarts itself, to end its hung functions")
+    LOGGER.diagnose("hung-step", "the step worker restarts itself, to end its hung functions")
     _flush_streams()
     try:
         os.chdir(directory)

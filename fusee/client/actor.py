@@ -6,12 +6,11 @@ action that leaves no run, it logs them, and `client.audit` adds them to the aud
 
 from __future__ import annotations
 
-import logging
 import os
 import sys
 from contextlib import contextmanager
 from contextvars import ContextVar
-from functools import cache
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.logging import logger
@@ -86,6 +85,8 @@ def log_action(text: str, by: str, reason: str) -> None:
     The audit trail is bounded, so the line is a warning, which Python prints even if logging is not
     set up. A program's routine calls have its own name and no reason, and stay quiet.
     """
-    level = logging.INFO if by == _default_name() and not reason else logging.WARNING
+    log = logger("fusee.audit")
+    is_routine = by == _default_name() and not reason
+    write = log.info if is_routine else partial(log.diagnose, "operator-action")
     why = f", with the reason {reason!r}" if reason else ""
-    logger("fusee.audit").log(level, "audit: %r has %s%s", by or "an unnamed client", text, why)
+    write("audit: %r has %s%s", by or "an unnamed client", text, why)

@@ -83,7 +83,9 @@ def append(local: LocalDispatcher, kind: AuditKind, entry: AuditEntry) -> None:
     try:
         local.guarded(audit_trail.append_entry, local.core, kind, entry)
     except RunStoreDamaged as error:
-        LOGGER.warning("an action could not be added to the audit trail: %s", error)
+        LOGGER.diagnose(
+            "store-unreadable", "an action could not be added to the audit trail: %s", error
+        )
 
 
 def bounds_text(bounds: Mapping[str, int | None]) -> str:
@@ -112,7 +114,7 @@ async def read(local: LocalDispatcher, request: ReadAuditRequest) -> list[list[A
     try:
         found = audit_trail.find_entries(core.table, request.kind, request.subjects)
     except RunStoreDamaged as error:
-        LOGGER.warning("the audit trail could not be read: %s", error)
+        LOGGER.diagnose("store-unreadable", "the audit trail could not be read: %s", error)
         found = {}
     if any(found.values()):
         await local.committed(core.log.appended)

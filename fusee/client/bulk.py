@@ -251,9 +251,10 @@ async def _open_rows(
         if row.id not in listed:
             yield row
         if (read := read + 1) > RELISTED_FACTOR_MAX * len(listed):
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "incomplete-bulk-call",
                 "runs start or continue as new faster than a bulk call can list them, so the call"
-                " may miss some of them. Repeat it, with the same ID if it is a signal"
+                " may miss some of them. Repeat it, with the same ID if it is a signal",
             )
             return
 

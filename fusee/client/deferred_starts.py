@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import PayloadTooLarge
+from fusee.base.errors import PayloadTooLarge, UnknownQueue
 from fusee.base.language import worded
 from fusee.base.limits import DEBOUNCED_INPUT_BYTES_MAX
 from fusee.base.logging import logger
@@ -20,12 +20,10 @@ if TYPE_CHECKING:
     from fusee.api.requests import StartRequest
 
 LOGGER = logger("fusee")
-WARNINGS_MAX = 100
 _SIMILARITY = 0.8
 """From here on, a name counts as a misspelling of another."""
 _LANE_ERRORS = ("Overloaded", "StorageFull", "UnknownQueue", "UpgradeRequired")
 _OUTAGES = ("NoQuorum", "NotPrimary", "OutcomeUnknown", "TimeoutError")
-_warned: set[str] = set()
 
 
 def check_debounce(request: StartRequest) -> None:
@@ -71,13 +69,14 @@ def check_queue(name: str, known: Collection[str] | None) -> None:
         error = unknown_queue(name, defined)
         advice = worded("pass its fusee.Queue instead of its name", "list it here too")
         raise type(error)(f"{error}. If they have it, {advice}")
-    if name not in _warned and len(_warned) < WARNINGS_MAX:
-        _warned.add(name)
-        LOGGER.warning(
-            "no engine has reported its queues yet, so a start in queue %r is accepted unchecked."
-            " It waits until that queue exists",
-            name,
-        )
+    LOGGER.diagnose_or_refuse(
+        "unchecked-queue",
+        "no engine has reported its queues yet, so a start in queue %r is accepted unchecked."
+        " It waits until that queue exists",
+        name,
+        subject=name,
+        error=UnknownQueue,
+    )
 
 
 def lane_of(request: StartRequest) -> str:

@@ -40,7 +40,6 @@ class OutcomeForwarder:
         self._core = core
         self._roles = roles
         self._sender = OutcomeSender(loop, send, self._on_refused)
-        self._has_warned = False
 
     @property
     def queued(self) -> int:
@@ -58,7 +57,6 @@ class OutcomeForwarder:
         `running` are the attempts whose outcomes were wanted and whose functions have not ended.
         `stalled` is set if the reign has ended because this process stood still (CL-5).
         """
-        self._has_warned = False
         forward_late_results((attempt.task for attempt in running), self._ended_late)
         for outcome in ended:
             self._enqueue(outcome)
@@ -88,7 +86,7 @@ class OutcomeForwarder:
             accept(self._core, self._sender.remove(self._sender.unsent()))
         elif self._core.log.format_level < FormatLevel.FORWARDED_OUTCOMES:
             feature = "sending the outcomes of finished steps to the next primary"
-            self._warn_once(level_needed(feature, FormatLevel.FORWARDED_OUTCOMES))
+            _warn(level_needed(feature, FormatLevel.FORWARDED_OUTCOMES))
         else:
             self._sender.start()
 
@@ -98,16 +96,20 @@ class OutcomeForwarder:
 
     def _on_refused(self, error: FuseeError) -> None:
         """Drop the queue: the primary refuses, or this replica was replaced."""
-        self._warn_once(f"their outcomes did not reach the primary: {error}")
+        _warn(f"their outcomes did not reach the primary: {error}")
         self._sender.remove(self._sender.unsent())
 
     def _enqueue(self, outcome: StepOutcome) -> None:
         self._sender.add(Unsent(outcome))
         while self._sender.is_overfull:
             self._sender.remove([next(self._sender.unsent())])
-            self._warn_once("too many outcomes wait for the next primary; the oldest are dropped")
+            _warn("too many outcomes wait for the next primary; the oldest are dropped")
 
-    def _warn_once(self, reason: str) -> None:
-        if not self._has_warned:
-            self._has_warned = True
-            LOGGER.warning("steps that this replica has finished may run again: %s", reason)
+
+def _warn(reason: str) -> None:
+    LOGGER.diagnose(
+        "step-may-repeat",
+        "steps that this replica has finished may run again: %s",
+        reason,
+        subject=reason,
+    )

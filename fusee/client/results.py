@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.durations import seconds
 from fusee.base.errors import (
     WorkflowCancelled,
@@ -12,7 +13,6 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.engine.control import timed_out
-from fusee.engine.core import WARNING
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import Status
@@ -103,7 +103,7 @@ class UnobservedFailures:
         failures, self._failures = self._failures, {}
         for key, how in failures.items():
             text = f"run {key} failed, and no caller is waiting for its result: the code {how}"
-            self._core.say([(WARNING, text)])
+            self._core.say([Finding("unobserved-failure", text, run_key=key)])
 
 
 class ResultWaiters:

@@ -6,7 +6,7 @@ The engine keeps nothing for a reader between two requests, and only a callback 
 from __future__ import annotations
 
 import asyncio
-from functools import lru_cache, partial
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
 
 LOGGER = logger("fusee")
-WARNINGS_MAX = 1024
 """How many warnings are remembered, so that further readers do not repeat them."""
 
 
@@ -57,16 +56,18 @@ def _search(table: RunTable, request: ReadItemsRequest, level: int) -> Iterator[
         yield from find_latest(table, workflow_id, ordinal, stream)
 
 
-@lru_cache(maxsize=WARNINGS_MAX)
 def warn_of_void_items(workflow_id: str, ordinal: int, stream: str) -> None:
-    """Log once that a reader has passed into a reset or a retry without its marker."""
-    LOGGER.warning(
+    """Log that a reader has passed into a reset or a retry without its marker."""
+    LOGGER.diagnose(
+        "void-items",
         "a reader of stream %r gets no restart marker for the items that the reset or retry %s/%d"
         ' has taken back. If it must drop them, read with restarts="all" (all_restarts=true over'
         " HTTP, --all-restarts on the command line)",
         stream,
         workflow_id,
         ordinal,
+        subject=(workflow_id, ordinal, stream),
+        run_key=f"{workflow_id}/{ordinal}",
     )
 
 

@@ -12,7 +12,6 @@ from msgspec import UNSET
 
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
-from fusee.base.logging import logger
 from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
 from fusee.runtime.config import CLUSTER, MEMORY, BackupConfig, EngineConfig, check_config
 
@@ -22,8 +21,6 @@ if TYPE_CHECKING:
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import StrPath
     from fusee.runtime.config_loader import LoadedConfig
-
-LOGGER = logger("fusee")
 
 
 def resolve_config(
@@ -51,10 +48,9 @@ def resolve_config(
     from fusee.runtime.config_loader import load_config
 
     loaded = load_config(source)
-    for warning in loaded.warnings:
-        LOGGER.warning("%s", warning)
     config = replace(loaded.config, **given)
     check_config(config)
+    loaded.report(config)
     if is_server_url(config):
         return _for_worker(config, cluster, given), None
     _refuse_other_url(config)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import os
-from collections.abc import Awaitable, Callable, Iterable, MutableMapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
@@ -15,6 +15,7 @@ from msgspec import UNSET, UnsetType
 from fusee.api.requests import Caller, CheckStartRequest, StartRequest
 from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.entry import Action
 from fusee.base.durations import seconds
 from fusee.base.errors import (
     AlreadyFinished,
@@ -26,6 +27,7 @@ from fusee.base.errors import (
     UnknownWorkflow,
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
+from fusee.base.logging import attach, detach
 from fusee.base.names import check_id
 from fusee.client.updates import with_message
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
@@ -153,6 +155,8 @@ class Engine(OpenableEngine):
         journal_bytes: int | UnsetType = UNSET,
         stream_bytes: int | UnsetType = UNSET,
         check_inputs: bool | UnsetType = UNSET,
+        strict: bool | UnsetType = UNSET,
+        diagnostics: Mapping[str, Action] | UnsetType | None = UNSET,
         open_children: int | UnsetType = UNSET,
         child_depth: int | UnsetType = UNSET,
         on_stop: OnStop | UnsetType = UNSET,
@@ -204,6 +208,10 @@ class Engine(OpenableEngine):
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
             check_inputs: Hold a run whose code passes a recorded input at another position, as a
                 loop over a set does. With False, Fusee only logs a warning. The default is True.
+            strict: Make an error of every diagnostic that can mean a wrong result. An error holds
+                its run, or refuses its call or the opening (docs/diagnostics.md). The default is
+                False.
+            diagnostics: "ignore", "warn" or "error" for each code. This outranks `strict`.
             open_children: How many open children a run may have. The default and maximum is 10,000.
             child_depth: How deeply children may be nested. The default is 64.
             on_stop: What happens when the engine stops, for example after a failed write. With
@@ -266,6 +274,8 @@ class Engine(OpenableEngine):
             journal_bytes=journal_bytes,
             stream_bytes=stream_bytes,
             check_inputs=check_inputs,
+            strict=strict,
+            diagnostics=diagnostics,
             open_children=open_children,
             child_depth=child_depth,
             on_stop=on_stop,
@@ -338,12 +348,14 @@ class Engine(OpenableEngine):
             self._state.systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
             self._state.systemd.report_opening()
         try:
+            attach(self._state.runtime.diagnostics)
             self._serve_health()
             if self.config.ui is not False or self.config.api is not False:
                 self.frontend.open()
                 self._state.runtime.web_chain_end = self.frontend.chain_end
             await self._open(self._state.runtime)
         except BaseException as error:
+            detach(self._state.runtime.diagnostics)
             self._stop_health_reports()
             if is_in_use(error):  # Nothing is left open, so it may be tried again.
                 self._state.runtime = self._state.pending_open = None
@@ -419,6 +431,7 @@ class Engine(OpenableEngine):
                 )
             finally:
                 self._stop_health_reports()  # Last, so that probes see the engine closing.
+                detach(self._state.runtime.diagnostics)
                 await self._close_frontend()
 
     @property

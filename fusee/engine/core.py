@@ -14,13 +14,14 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.checksum import shard_of
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
+from fusee.base.diagnostics.entry import Finding, Line
+from fusee.base.diagnostics.policy import DEFAULT_POLICY
+from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.background import BackgroundJobs, Job
 from fusee.engine.encryption_state import EncryptionState
-from fusee.engine.failing_steps import FailingSteps
 from fusee.engine.gate import Gate
 from fusee.engine.hidden_runs import HiddenRuns
-from fusee.engine.input_warnings import InputWarnings
 from fusee.engine.outbox.links import closing_marks
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
@@ -50,11 +51,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AnyRecord, QueueOptions, Started
 
 
-WARNING = 30
-"""`logging.WARNING`. The engine is pure, so it does not import `logging`."""
-
-
-def _discard_lines(lines: list[tuple[int, str]]) -> None:
+def _discard_lines(lines: Sequence[Line]) -> None:
     """Discard log lines."""
 
 
@@ -213,15 +210,12 @@ class Core:
         "corrections_reign",
         "crash_guard",
         "detached",
+        "diagnostics",
         "draining",
         "encryption",
-        "failing_steps",
         "gate",
         "has_left_calls",
-        "held_until_us",
         "hidden",
-        "holds_logged",
-        "input_warnings",
         "is_paused",
         "journal_limits",
         "leaked_tasks",
@@ -232,6 +226,7 @@ class Core:
         "on_hold",
         "on_unobserved_failure",
         "permits",
+        "policy",
         "queues",
         "random",
         "ready",
@@ -259,7 +254,8 @@ class Core:
         steps: StepExecutor,
         load_program: Callable[[RunState, Machine], Program | Hold],
         random: RandomSource,
-        say: Callable[[list[tuple[int, str]]], None] = _discard_lines,
+        say: Callable[[Sequence[Line]], None] = _discard_lines,
+        diagnostics: Tracker | None = None,
         journal_limits: JournalLimits = USUAL_LIMITS,
         child_limits: ChildLimits | None = None,
         permits: PermitTable[StepTask] | None = None,
@@ -268,7 +264,8 @@ class Core:
     ) -> None:
         self.journal_limits = journal_limits
         self.checks_inputs = checks_inputs
-        self.input_warnings = InputWarnings()
+        self.diagnostics = diagnostics or Tracker(DEFAULT_POLICY, log.now_us)
+        self.policy = self.diagnostics.policy
         self.child_limits = child_limits or ChildLimits()
         self.log = log
         self.steps = steps
@@ -327,9 +324,6 @@ class Core:
         self.corrections_reign: int | None = None
         """The last reign that has loaded the corrections."""
         self.encryption = EncryptionState(table, is_deferred=defers_encryption)
-        self.holds_logged = self.held_until_us = 0
-        """How many runs were held in the hour that ends at `held_until_us`."""
-        self.failing_steps = FailingSteps()
         self.detached: deque[tuple[RunState, Program]] = deque()
         """Programs that were removed from their runs and still have to be unwound."""
         self.leaked_tasks = 0
@@ -488,6 +482,25 @@ class Core:
             else:
                 self.append(*parts[0])
         return run.last_ticket
+
+    def diagnose(
+        self,
+        code: str,
+        text: str,
+        run: RunState | None = None,
+        *,
+        subject: object = "",
+        ticket: Ticket | None = None,
+    ) -> None:
+        """Report a diagnostic once a ticket is committed: by default the run's last, or none."""
+        finding = Finding(code, text, subject)
+        if run is not None:
+            finding = Finding(code, text, subject, run.key, run.facts().workflow)
+            ticket = run.last_ticket if ticket is None else ticket
+        if ticket is None:
+            self.say([finding])
+        else:
+            self.gate.when(ticket, self.say, [finding])
 
     def queue(self, run: RunState) -> None:
         """Give the run a turn soon."""

@@ -59,12 +59,9 @@ def begin_encryption(core: Core) -> None:
     decide_encryption(core)
     state = core.encryption
     if state.refuses_data:
-        # Commands import this module, and start faster without the engine's core.
-        from fusee.engine.core import WARNING
-
         problem = no_key_text(core) if state.encrypts or state.is_withheld else LEVEL_NEEDED
         held = "runs are held and " if state.encrypts else ""
-        core.say([(WARNING, f"{problem}. Until then, {held}calls with data are refused")])
+        core.diagnose("key-mismatch", f"{problem}. Until then, {held}calls with data are refused")
 
 
 def decide_encryption(core: Core) -> None:
@@ -222,6 +219,7 @@ _PLAIN_HOLDS = (
     "no-code",
     "blocked-loop",
     "crash-loop",
+    "diagnostic",
     "journal-full",
     "moved-input",
     "stalled-primary",

@@ -16,7 +16,6 @@ import msgspec
 from fusee.base.errors import WorkflowFinished
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.control import is_suspended
-from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.ops.continue_as_new import read_signals
 from fusee.engine.ops.wait import handler_of, has_reader
@@ -98,7 +97,7 @@ def report_unread(core: Core, run: RunState) -> None:
     listed = ", ".join(f"'{name}' ({n})" for name, n in counts.most_common(NAMES_LOGGED_MAX))
     more = ", ..." if len(counts) > NAMES_LOGGED_MAX else ""
     text = f"{run.key} ended with {len(names)} unread signal(s): {listed}{more}"
-    core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+    core.diagnose("unread-signals", text, run)
     if core.meter is not None:
         core.gate.when(run.last_ticket, core.meter.count_unread, (run.facts().workflow, len(names)))
 

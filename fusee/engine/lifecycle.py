@@ -8,28 +8,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.durations import HOUR_US
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import DiagnosticHold, stop_text
 from fusee.base.errors import CodeError, DecodeError, NonDeterminism, RunHeld
 from fusee.engine.control import keep_deadline
-from fusee.engine.core import WARNING
 from fusee.engine.encryption import hold_text_without_data
 from fusee.engine.inbox import clear_inbox, record_inbox
-from fusee.engine.program import SHARED_OBJECT_HINT
+from fusee.engine.program import SHARED_OBJECT_HINT, detailed
 from fusee.engine.run_state import NO_ENTRIES, Hold
+from fusee.engine.timers import RELOAD_POSITION
 from fusee.journal.history import DamagedJournal
+from fusee.journal.machine import Mismatch, SlowTurn
 from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.journal.texts import MovedInput, woken_from_outside
 from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
-    from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
     from fusee.engine.program import HoldReason, Program
     from fusee.engine.run_state import RunState
-
-HOLDS_LOGGED_MAX = 20
-"""How many held runs are logged by name in one hour. A bad deploy can hold every run."""
 
 
 def unload(core: Core, run: RunState) -> None:
@@ -108,13 +106,24 @@ def hold_woken(core: Core, run: RunState, program: Program) -> None:
     hold(core, run, Hold("nondeterminism", f"{error}\n  hint: {SHARED_OBJECT_HINT}"))
 
 
-def hold_for(
-    core: Core, run: RunState, error: FuseeError | DamagedJournal | FullReplayNeeded
-) -> None:
+def hold_for_finding(core: Core, run: RunState, finding: Finding) -> None:
+    """Hold a run because the settings make an error of a diagnostic (DG-2)."""
+    hold(core, run, Hold(detailed("diagnostic", finding.code), stop_text(finding)))
+
+
+def hold_for(core: Core, run: RunState, error: Mismatch) -> None:
     """Hold a run because of an error in its code or its journal, unless a replay must decide."""
     if isinstance(error, FullReplayNeeded):
         run.skips_inputs = False
         reload(core, run)
+        return
+    if isinstance(error, SlowTurn):
+        record_inbox(core, run)
+        unload(core, run)
+        core.arm_timer(run, RELOAD_POSITION, core.log.now_us() + error.delay_us)
+        return
+    if isinstance(error, DiagnosticHold):
+        hold_for_finding(core, run, error.finding)
         return
     if isinstance(error, NonDeterminism):
         reason: HoldReason = "moved-input" if isinstance(error, MovedInput) else "nondeterminism"
@@ -147,25 +156,18 @@ def _log_leaked_tasks(core: Core, run: RunState, names: list[str]) -> None:
     """Count and log the tasks of a run that refused to unwind."""
     for name in names:
         core.leaked_tasks += 1
-        if core.leaked_tasks.bit_count() == 1:  # Powers of two: it can happen at every parking.
-            text = (
-                f"workflow task {run.key} {name} refused to unwind when its run was unloaded, so"
-                f" its memory is leaked ({core.leaked_tasks} such tasks so far). Re-raise in every"
-                " `except BaseException` and bare `except` of workflow code"
-            )
-            core.say([(WARNING, text)])
+        text = (
+            f"workflow task {run.key} {name} refused to unwind when its run was unloaded, so"
+            f" its memory is leaked ({core.leaked_tasks} such tasks so far). Re-raise in every"
+            " `except BaseException` and bare `except` of workflow code"
+        )
+        core.diagnose("leaked-task", text, run)
 
 
 def _log_hold(core: Core, run: RunState, held: Hold) -> None:
     """Log that a run is held. A caller that waits for its result gets no error."""
-    now_us = core.log.now_us()
-    if now_us >= core.held_until_us:
-        core.holds_logged, core.held_until_us = 0, now_us + HOUR_US
-    core.holds_logged += 1
-    if core.holds_logged > HOLDS_LOGGED_MAX:
-        return
     details = hold_text_without_data(held) if core.encryption.encrypts else held.text
+    kind, _, detail = held.reason.partition(":")
+    code = detail if kind == "diagnostic" else "run-held"
     text = f"run {run.key} is held ({held.reason}): {details}"
-    if core.holds_logged == HOLDS_LOGGED_MAX:
-        text += "\n  If more runs are held, `fusee runs list --status held` lists them"
-    core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+    core.diagnose(code, text, run, subject=(run.key, run.last_ticket, core.log.recent_us))

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NewType, Protocol
 
 import msgspec
 
+from fusee.base.diagnostics.entry import Finding, Line
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence, Sized
 
@@ -41,9 +43,9 @@ class OpResult(msgspec.Struct, gc=False):
 
 
 HoldKind = Literal[
-    "blocked-loop", "continuing", "crash-loop", "damaged-journal", "decode", "hold_on",
-    "journal-full", "key-missing", "moved-input", "no-code", "nondeterminism", "refused-call",
-    "stalled-primary", "stream",
+    "blocked-loop", "continuing", "crash-loop", "damaged-journal", "decode", "diagnostic",
+    "hold_on", "journal-full", "key-missing", "moved-input", "no-code", "nondeterminism",
+    "refused-call", "stalled-primary", "stream",
 ]  # fmt: skip
 DetailedReason = NewType("DetailedReason", str)
 HoldReason = HoldKind | DetailedReason
@@ -212,8 +214,8 @@ class Program(Protocol):
         ...
 
     @property
-    def said(self) -> Sequence[tuple[int, str]]:
-        """Log lines since the engine last took them: level and text."""
+    def said(self) -> Sequence[Line]:
+        """Log lines since the engine last took them."""
         ...
 
     @property
@@ -272,11 +274,11 @@ class Program(Protocol):
         """Return `cancelled` and clear it."""
         ...
 
-    def say(self, level: int, text: str) -> None:
-        """Add a line to `said`."""
+    def take_finding(self, finding: Finding) -> None:
+        """Add a diagnostic to `said`. If it is an error, set the machine's `mismatch` instead."""
         ...
 
-    def take_log_lines(self) -> list[tuple[int, str]]:
+    def take_log_lines(self) -> list[Line]:
         """Return the lines in `said` and clear it."""
         ...
 

@@ -130,8 +130,10 @@ class Signals:
 
     count = 0
     unread_bytes = 0
-    withheld = False
-    """Whether the warning was logged that signals are left to the next run (CN-6)."""
+    passed_over: frozenset[int] = frozenset()
+    """The signals that had outlasted a wait of their name when the run was loaded (SG-11)."""
+    offered = 0
+    """The number of the signal that the waits and the handler were last asked to decode."""
     stage: int = Stage.RUNNING
     """How far the run is from its end: the last `Finishing` record, or what its live code shows."""
     overtakes = 0
@@ -166,11 +168,6 @@ class Signals:
     def refused_by(self) -> dict[str, set[object]]:
         """By name, the codecs that can decode none of `unfit`. Their waits need not try again."""
         return {}
-
-    @cached_property
-    def told(self) -> set[int]:
-        """The numbers of the undecodable signals that have been logged."""
-        return set()
 
     @cached_property
     def waiting(self) -> dict[str, deque[Wait]]:

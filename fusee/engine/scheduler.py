@@ -15,7 +15,6 @@ from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
-from fusee.engine.core import WARNING
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
 from fusee.engine.journal_copy import finish_copies
@@ -33,6 +32,7 @@ from fusee.engine.timers import (
     PARKED_POSITION,
     PREFETCH_POSITION,
     QUEUES_POSITION,
+    RELOAD_POSITION,
     TRIAL_POSITION,
 )
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
@@ -175,6 +175,8 @@ class RunScheduler:
                     core.meter.timer_fired(run, key.position, now_us - key.due_us)
                 if key.position == CONTROL_POSITION:
                     control_timer_fired(core, run)
+                elif key.position == RELOAD_POSITION:
+                    core.queue(run)
                 else:
                     timer_fired(core, run, key.position)
         parking.wake_due(in_takeover=takeover is not None)
@@ -232,9 +234,11 @@ class RunScheduler:
             call = table.newest_between(WAITING_CALLS_ID, 1, table.last_ordinal(WAITING_CALLS_ID))
             self.core.note_left_calls(call is not None)
             if call is not None:
-                self.core.say([(WARNING, _CALLS_WAIT)])
+                self.core.diagnose("stored-calls-ignored", _CALLS_WAIT)
         except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
-            self.core.say([(WARNING, f"a server's stored calls could not be read: {error}")])
+            self.core.diagnose(
+                "store-unreadable", f"a server's stored calls could not be read: {error}"
+            )
 
     def _begin_queues(self) -> None:
         try:

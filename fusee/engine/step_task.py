@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import msgspec
 
+from fusee.base.diagnostics.entry import Finding
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
     from contextvars import Context
@@ -106,6 +108,9 @@ class StepTask(msgspec.Struct, eq=False):
     """How many items that call has written."""
     on_overtaken: Callable[[], None] | None = None
     """Appends the items that the executor still has, before an outcome from outside (CP-3)."""
+    finding: Finding | None = None
+    """Set by the executor if a diagnostic of the attempt is an error. The engine then discards the
+    attempt's outcome, and holds its run (DG-3)."""
 
     @property
     def run_key(self) -> str:

@@ -14,7 +14,6 @@ from fusee.base.checksum import hash128
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import RATE_PAGE_BUCKETS_MAX, RATE_PAGES_MAX
-from fusee.engine.core import WARNING
 from fusee.engine.hidden_runs import record_in
 from fusee.engine.permits import key_digest
 from fusee.engine.run_table import RATES_ID
@@ -39,7 +38,9 @@ def load_rates(core: Core, *, hashes_keys: bool) -> None:
         core.permits.use_store(StoredRates(core, hashes_keys=hashes_keys))
     except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
         core.permits.use_store(None)
-        core.say([(WARNING, f"the use of rate limits cannot be read or recorded: {error}")])
+        core.diagnose(
+            "store-unreadable", f"the use of rate limits cannot be read or recorded: {error}"
+        )
 
 
 class StoredRates:
@@ -48,7 +49,6 @@ class StoredRates:
     def __init__(self, core: Core, *, hashes_keys: bool) -> None:
         self._core = core
         self._hashes_keys = hashes_keys
-        self._has_warned = False
         self._last_ordinal = core.table.last_ordinal(RATES_ID)
         self._pages: deque[Page] = deque()
         """Oldest first. The last one is the run `_last_ordinal`."""
@@ -106,13 +106,11 @@ class StoredRates:
         for bucket, full_us in page:
             if self._full_us.get(bucket) == full_us:
                 del self._full_us[bucket]
-        if not self._has_warned:
-            self._has_warned = True
-            text = (
-                "too many keys of rate limits are in use to record them all: after a restart or a"
-                " failover, some keys will start with full buckets"
-            )
-            self._core.say([(WARNING, text)])
+        text = (
+            "too many keys of rate limits are in use to record them all: after a restart or a"
+            " failover, some keys will start with full buckets"
+        )
+        self._core.diagnose("too-many-rate-keys", text)
 
     def _bucket(self, name: str, key: str | None) -> int:
         digest = key_digest(key) if self._hashes_keys else key

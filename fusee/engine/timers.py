@@ -20,6 +20,8 @@ CONTROL_POSITION = -4
 """The position of the timer for a run's delayed start, its deadline and its grace period."""
 QUEUES_POSITION = -5
 """The position of the timer that admits queued runs."""
+RELOAD_POSITION = -6
+"""The position of the timer that loads a run again after a slow turn."""
 TRIAL_POSITION = -18
 """The position of the timer that checks the runs that are suspected of a crash loop."""
 

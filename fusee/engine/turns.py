@@ -13,6 +13,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import HANGS_MAX
@@ -25,7 +28,6 @@ from fusee.engine.commands.query import (
     query,
 )
 from fusee.engine.commands.update import index_of, inherited_updates, run_closed
-from fusee.engine.core import WARNING
 from fusee.engine.encryption import no_key_hold, unreadable_hold
 from fusee.engine.finishing import note_stage, report_unread
 from fusee.engine.inbox import release_weight
@@ -38,17 +40,18 @@ from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
 from fusee.engine.outbox.awaited import mark_awaited
 from fusee.engine.outbox.links import has_unsent, leaves_messages, links_of
+from fusee.engine.passed_over import find_passed_over
 from fusee.engine.program import RELOAD, UNDECODED, OpResult
 from fusee.engine.residency.crash_loop import hang_hold, stall_hold
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
-from fusee.engine.timers import GRACE_POSITION, PARKED_POSITION
+from fusee.engine.timers import GRACE_POSITION, PARKED_POSITION, RELOAD_POSITION
 from fusee.engine.update_index import UPDATE_TURN
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.skipped_inputs import choose_skipped
 from fusee.journal.stalls import is_proven, open_stalls
-from fusee.journal.texts import RunFacts, changed_inputs_text
+from fusee.journal.texts import RunFacts, changed_inputs_finding
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.failure.encode import raise_site
 from fusee.record.group import CLOSES, ONE_RECORD
@@ -86,6 +89,7 @@ def load(core: Core, run: RunState) -> None:
     decoder, run.decoder = run.decoder, None
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
+        core.disarm_timer(run, RELOAD_POSITION)
     if run.control is not None and not control.may_load(core, run):
         return  # It is still suspended, so its journal need not be read again.
     if run.parked_turns:
@@ -142,6 +146,7 @@ def load(core: Core, run: RunState) -> None:
         links_of(run, decoder)
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
+    machine.policy = core.policy
     _begin(core, run, machine)
 
 
@@ -353,8 +358,7 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         program.items.append()
         program.items, ticket = None, run.last_ticket
     if machine.warnings:
-        for text in machine.warnings:
-            program.say(WARNING, text)
+        core.gate.when(ticket, core.say, machine.warnings)
         machine.warnings = ()
     if program.said:
         core.gate.when(ticket, core.say, program.take_log_lines())
@@ -396,15 +400,16 @@ def _check_replay(core: Core, run: RunState, program: Program, history: History)
         _finish_view(core, run, program)
     else:
         if machine.changed_inputs is not None:
-            _warn_of_inputs(core, run, machine.changed_inputs)
-        _go_live(run, program, history)
+            _report_inputs(run, program, machine.changed_inputs)
+        if machine.mismatch is not None:
+            hold_for(core, run, machine.mismatch)
+        else:
+            _go_live(run, program, history)
 
 
-def _warn_of_inputs(core: Core, run: RunState, changed: ChangedInputs) -> None:
-    if text := changed_inputs_text(changed):
-        is_move = changed.move is not None
-        if line := core.input_warnings.line(run.key, text, core.log.recent_us, is_move=is_move):
-            core.gate.when(run.last_ticket, core.say, [(WARNING, line)])
+def _report_inputs(run: RunState, program: Program, changed: ChangedInputs) -> None:
+    if (finding := changed_inputs_finding(changed)) is not None:
+        program.take_finding(replace(finding, text=f"run {run.key}: {finding.text}"))
 
 
 def _go_live(run: RunState, program: Program, history: History) -> None:
@@ -414,6 +419,8 @@ def _go_live(run: RunState, program: Program, history: History) -> None:
     An operation has only one outcome (J-10). A timer that is recorded as fired must not fire again
     while its outcome waits for a turn, and a finished step must not start again.
     """
+    if run.signals is not None and run.signals.count and run.signals.unread:
+        run.signals.passed_over = find_passed_over(run, run.signals, program)
     program.machine.go_live()
     program.called = list(program.pending.values())
     for record in history.undelivered.values():
@@ -473,13 +480,14 @@ def close(core: Core, run: RunState, program: Program) -> None:
     asked = None
     if run.control is not None:
         ending, asked = control.final_outcome(run, ending), run.control.state.next_start
+    if program.pending or program.leaves_tasks:
+        _report_unfinished(run, program, ending.status)
+        if (mismatch := program.machine.mismatch) is not None:
+            _record_turn(core, run, program)  # It has the outcome that has ended the code.
+            hold_for(core, run, mismatch)
+            return
     records = program.machine.out
     program.machine.out = []
-    if program.pending:
-        _warn_of_abandoned(core, run, program)
-    if program.leaves_tasks and (tasks := program.unfinished_tasks()):  # CT-13
-        text = f"{run.key} has ended; its unfinished tasks are cut off: {tasks}"
-        program.say(WARNING, text)
     marks = program.machine.marks
     if program.items is not None:  # They follow the turn's records, and precede the run's end.
         if records:
@@ -524,13 +532,19 @@ def _raised(ending: RunOutcome) -> str:
     return f"{ending.text}; the error began at {site}" if is_elsewhere else ending.text
 
 
-def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
+def _report_unfinished(run: RunState, program: Program, status: Status) -> None:
+    """Report the steps and tasks that the end cuts off (CT-13). Only a success hides their loss."""
+    has_returned = status in (Status.COMPLETED, Status.CONTINUED)
     names = [
         f"'{op.name}'" for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)
     ]
     if names:
         text = f"{run.key} ended while steps still ran; abandoned: {', '.join(names)}"
-        program.say(WARNING, text)
+        program.take_finding(Finding("abandoned-steps" if has_returned else "step-cut-off", text))
+    if program.leaves_tasks and (tasks := program.unfinished_tasks()):
+        code = "unfinished-tasks" if has_returned else "cancelled-tasks"
+        text = f"{run.key} has ended; its unfinished tasks are cut off: {tasks}"
+        program.take_finding(Finding(code, text))
 
 
 def closed(

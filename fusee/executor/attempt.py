@@ -7,11 +7,15 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
+from msgspec.structs import replace
+
 from fusee.api.run_options import read_only_headers
-from fusee.base.errors import EngineStopped, StepCancelled, StepFailed
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.tracker import Tracker
+from fusee.base.errors import EngineStopped, NonRetryable, RetryAfter, StepCancelled, StepFailed
 from fusee.base.exits import on_error
 from fusee.base.limits import ERROR_CHAIN_MAX
-from fusee.base.logging import logger
+from fusee.base.logging import emit, logger
 from fusee.engine.ops.step import has_moved, is_lost
 from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_details
 
@@ -115,6 +119,8 @@ class Items(Protocol):
 
 class AttemptHost(Protocol):
     """What an attempt uses of the `StepRunner`, on any thread."""
+
+    diagnostics: Tracker
 
     def watch_soon(self, attempt: Attempt) -> None:
         """Begin to watch the heartbeats of an attempt."""
@@ -258,6 +264,19 @@ class Attempt(ObservedStep):
         if bool(former) != bool(reason):
             self._host.review_wait_soon(self)
 
+    def belongs_to(self, host: AttemptHost | None) -> bool:
+        """Return whether a runner has made this attempt."""
+        return self._host is host
+
+    def take_finding(self, finding: Finding) -> None:
+        """Log a diagnostic, or keep an error for the attempt's end (DG-3). Thread-safe."""
+        task = self.task
+        finding = replace(finding, run_key=task.run_key, workflow=task.started.workflow)
+        if self._host.diagnostics.policy.stops(finding.code) and not self.is_lost:
+            task.finding = task.finding or finding
+        else:
+            emit(self._host.diagnostics.note(finding))
+
     def has_code_around(self, function: Callable[..., Any]) -> bool:
         """Return whether a decorator or interceptor surrounds the `@db.step` of this function."""
         called: Any = self.spec.fn
@@ -289,11 +308,13 @@ class Attempt(ObservedStep):
         call = self.task.call
         args, kwargs = call.args, call.kwargs
         if call.given is not None:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "recorded-input-used",
                 "step '%s' of run %s gets the arguments that were recorded, not those that its "
                 "code passes now, because one idempotency key must always have the same input",
                 self.task.name,
                 self.task.run_key,
+                run_key=self.task.run_key,
             )
         if call.retry is not None:
             args, kwargs = self.spec.signature.copy_call(args, kwargs)
@@ -320,11 +341,27 @@ def is_caused_by_shutdown(error: BaseException | None) -> bool:
     return False
 
 
+@on_error(default=False)
+def may_be_incidental(error: BaseException) -> bool:
+    """Return whether a shutdown may have caused an error, by ending what the function uses.
+
+    While an engine or a step worker closes, such an error is not the step's outcome (DR-11). An
+    error that says whether or when to retry is the function's own verdict.
+    """
+    is_verdict = isinstance(error, NonRetryable | RetryAfter)
+    return not (is_verdict or getattr(error, "non_retryable", False))
+
+
 def log_cut_off(attempts: Iterable[Attempt], how: str) -> list[Attempt]:
     """Log the attempts that are about to be cut off and whose result is wanted; return them."""
     wanted = [attempt for attempt in attempts if not attempt.is_lost]
     for attempt in wanted:
-        LOGGER.warning(
-            "step '%s' of run %s was cut off by %s", attempt.task.name, attempt.task.run_key, how
+        LOGGER.diagnose(
+            "step-cut-off",
+            "step '%s' of run %s was cut off by %s",
+            attempt.task.name,
+            attempt.task.run_key,
+            how,
+            run_key=attempt.task.run_key,
         )
     return wanted

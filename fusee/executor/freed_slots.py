@@ -56,11 +56,13 @@ class FreedSlots:
             task = attempt.task
             is_limited = any(not rule.per_us for rule, _ in task.call.limits)
             if task.run_key in due and not is_limited:
-                LOGGER.warning(
+                LOGGER.diagnose(
+                    "slot-freed-early",
                     "step '%s' still runs although run %s has ended and left its slot in queue"
                     " '%s', so the next run may work beside it; to prevent that, give the step a"
                     " Limit",
                     task.name,
                     task.run_key,
                     due[task.run_key],
+                    run_key=task.run_key,
                 )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypeVar
 
-from fusee.base.limits import LIMIT_NAMES_MAX
 from fusee.base.logging import logger
 from fusee.engine.permits import PermitTable
 
@@ -44,7 +43,6 @@ class Limiter:
         self._waiting: dict[StepTask, Attempt] = {}
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_ns = 0
-        self._conflicts: set[str] = set()
         self._is_closed = False
 
     def replace_table(self, create: TableFactory[T]) -> T:
@@ -103,12 +101,12 @@ class Limiter:
             self._call_at(due_ns)
 
     def _warn_of_conflict(self, rule: LimitRule, first: LimitRule) -> None:
-        if rule.name not in self._conflicts and len(self._conflicts) < LIMIT_NAMES_MAX:
-            self._conflicts.add(rule.name)
-            LOGGER.warning(
-                "limit '%s' is defined both as %s and as %s, and the first definition applies;"
-                " define it once, at the top level of a module",
-                rule.name,
-                first.text(),
-                rule.text(),
-            )
+        LOGGER.diagnose(
+            "conflicting-limit",
+            "limit '%s' is defined both as %s and as %s, and the first definition applies;"
+            " define it once, at the top level of a module",
+            rule.name,
+            first.text(),
+            rule.text(),
+            subject=rule.name,
+        )

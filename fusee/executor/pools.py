@@ -191,13 +191,14 @@ class RemoteAttempts:
         key, module = (spec.pool, spec.name), spec.fn.__module__
         if len(self._modules) >= OFFERS_MAX:
             self._modules.clear()
-        if (first := self._modules.setdefault(key, module)) not in (module, ""):
-            self._modules[key] = ""
+        if (first := self._modules.setdefault(key, module)) != module:
             text = (
                 "modules %s and %s both have a step '%s' in pool '%s', and a step worker runs its"
                 " one function for both; if they differ, give one of them another pool or name"
             )
-            LOGGER.warning(text, first, module, spec.name, spec.pool)
+            LOGGER.diagnose(
+                "ambiguous-remote-step", text, first, module, spec.name, spec.pool, subject=key
+            )
 
     def _limits_of(self, task: StepTask) -> list[tuple[LimitRule, str | None]]:
         """Return the concurrency limits of a step. A server gets only the digest of a key."""
@@ -470,7 +471,9 @@ class RemoteAttempts:
             remote.attempt = remote.attempt.renewed()
             if losses == STEP_LOSSES_MAX - 1 and not task.cancel_requested:
                 text = "step '%s' of run %s has lost %d step workers, so its last call runs alone"
-                LOGGER.warning(text, task.name, task.run_key, losses)
+                LOGGER.diagnose(
+                    "step-workers-lost", text, task.name, task.run_key, losses, run_key=task.run_key
+                )
         if task.cancel_requested:
             error = StepCancelled(f"step '{task.name}' was cancelled before it ran to its end")
             self._fail(remote, error, is_final=True)
@@ -494,7 +497,12 @@ class RemoteAttempts:
             details = decrypted(self._core.table.codec.cipher, "details", token, data)
             msgspec.json.decode(details or b"null", type=Raw)
         except (PayloadError, ValueError, RecursionError) as error:
-            LOGGER.warning("a heartbeat of step %s is dropped: %s", remote.attempt.key, error)
+            LOGGER.diagnose(
+                "unreadable-step-report",
+                "a heartbeat of step %s is dropped: %s",
+                remote.attempt.key,
+                error,
+            )
         else:
             _take_details(remote.attempt, details)
 
@@ -504,7 +512,12 @@ class RemoteAttempts:
         try:
             document = decrypted(core.table.codec.cipher, "items", token, report.data)
         except PayloadError as error:  # The step worker repeats it, perhaps to another owner.
-            LOGGER.warning("the items of step %s cannot be read here: %s", task.key, error)
+            LOGGER.diagnose(
+                "unreadable-step-report",
+                "the items of step %s cannot be read here: %s",
+                task.key,
+                error,
+            )
             return
         status: FinishStatus = "refused"
         if not (remote.attempt.is_lost or token in remote.incomplete):
@@ -557,7 +570,12 @@ class RemoteAttempts:
         try:
             document = decrypted(self._core.table.codec.cipher, "outcome", token, data)
         except PayloadError as error:  # It waits in the broker for an owner that can (EN-5).
-            LOGGER.warning("the outcome of step %s cannot be read here: %s", task.key, error)
+            LOGGER.diagnose(
+                "unreadable-step-report",
+                "the outcome of step %s cannot be read here: %s",
+                task.key,
+                error,
+            )
             return
         if not remote.is_running:
             self._begin(attempt)
@@ -645,7 +663,6 @@ class _BrokerLink:
         self._tasks: list[asyncio.Task[None]] = []
         self._has_unsent: asyncio.Future[None] | None = None
         self._seen = 0
-        self._warned = ""
         self.is_needed = False
         """Whether the broker has any offer. If not, the session ends when it has been silent."""
 
@@ -720,7 +737,10 @@ class _BrokerLink:
             except EngineStopped:
                 raise asyncio.CancelledError from None
             except FuseeError as error:
-                if self._warned != str(error):
-                    self._warned = str(error)
-                    LOGGER.warning("remote steps wait, because their broker has failed: %s", error)
+                LOGGER.diagnose(
+                    "broker-failed",
+                    "remote steps wait, because their broker has failed: %s",
+                    error,
+                    subject=str(error),
+                )
                 await asyncio.sleep(RETRY_S)

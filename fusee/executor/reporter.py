@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import EncodeError, PayloadTooLarge
 from fusee.base.exceptions import add_note
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
@@ -55,7 +56,8 @@ class Reporter:
             self.fail(attempt, error, is_final=True)
             return
         if len(payload) > PAYLOAD_BYTES_WARN:
-            LOGGER.warning("%s", large_payload(f"the result of step '{task.name}'", len(payload)))
+            text = large_payload(f"the result of step '{task.name}'", len(payload))
+            attempt.take_finding(Finding("large-result", text, logger="fusee"))
         result = OpResult(task.position, _VALUE, payload, value, task.attempt)
         try:  # `stopping_on_error` would cost four calls.
             finish_attempt(self._core, task, result)
@@ -78,21 +80,25 @@ class Reporter:
         if attempt.committed is None:
             self.fail(attempt, error)
             return
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "timeout-after-commit",
             "%s, but has committed, so run %s gets its result. Code after the commit, such as an"
             " on_commit callback, has not finished",
             error,
             attempt.task.run_key,
+            run_key=attempt.task.run_key,
         )
         self.returned(attempt, *attempt.committed)
 
     def warn_of_decorator(self, attempt: Attempt, error: Exception) -> None:
         """Say that a step which has committed outlasts its timeout, because of a decorator."""
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "timeout-after-commit",
             "%s, but has committed. Run %s keeps waiting, because a decorator above @db.step may"
             " still change the result; give the code after the commit a time limit of its own",
             error,
             attempt.task.run_key,
+            run_key=attempt.task.run_key,
         )
 
     def abandon(self, attempt: Attempt) -> None:

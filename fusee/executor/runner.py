@@ -32,7 +32,13 @@ from fusee.base.errors import (
     StepTimeout,
 )
 from fusee.engine.commit_log import Pressure
-from fusee.executor.attempt import Attempt, MayNotAct, StillInDoubt, is_caused_by_shutdown
+from fusee.executor.attempt import (
+    Attempt,
+    MayNotAct,
+    StillInDoubt,
+    is_caused_by_shutdown,
+    may_be_incidental,
+)
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.freed_slots import FreedSlots
 from fusee.executor.limiter import Limiter
@@ -133,6 +139,7 @@ class StepRunner:
 
     def bind(self, core: Core) -> None:
         """Connect the runner to the engine that it reports to."""
+        self.diagnostics = core.diagnostics
         self._core = core
         self._log = core.log
         self._reporter = Reporter(core, self._on_bug)
@@ -744,10 +751,17 @@ class StepRunner:
             self._reporter.abandon(attempt)
             self._on_interrupt(error)
             raise error  # Out of the application's loop, from wherever the step ran.
-        elif is_caused_by_shutdown(error) and (self._core.closing or not self._loop.is_running()):
+        elif self._is_due_to_shutdown(attempt, error):
             self._reporter.abandon(attempt)
         else:
             self._reporter.fail(attempt, error)
+
+    def _is_due_to_shutdown(self, attempt: Attempt, error: BaseException) -> bool:
+        """Return whether an error is not the step's outcome, which runs again (DR-3, DR-11)."""
+        if not self._core.closing:
+            return is_caused_by_shutdown(error) and not self._loop.is_running()
+        is_wanted = not attempt.task.cancel_requested
+        return is_caused_by_shutdown(error) or (is_wanted and may_be_incidental(error))
 
     def _cancelled(self, attempt: Attempt) -> None:
         """Handle a `CancelledError`, caused by the workflow's code, the host or the function

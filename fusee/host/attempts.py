@@ -19,12 +19,15 @@ from msgspec import Raw
 
 from fusee.api.step_documents import delayed
 from fusee.base.clock import FOREVER_NS
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import FuseeError
 from fusee.base.names import check_name
 from fusee.engine.ops.step import is_lost
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.eager_task import CallbackTask
+from fusee.host.diagnostics import report
 from fusee.host.messages import outgoing, terms
+from fusee.host.messages.incoming import Diagnostic
 from fusee.host.values import ABSENT, error_of, exception_of, raw_of
 from fusee.sdk.current import CURRENT
 
@@ -210,6 +213,15 @@ class Attempts:
         except FuseeError as error:
             running.refusal = error
             self._pipe.send(outgoing.Stop(message.token))
+
+    def diagnose(self, message: Diagnostic) -> None:
+        """Take a diagnostic. If it concerns a running attempt, an error holds that one's run."""
+        running = None if message.token is None else self._running.get(message.token)
+        if running is None:
+            report(message)
+        else:
+            finding = Finding(message.code, message.text, message.subject or message.text)
+            cast("Attempt", running.attempt).take_finding(finding)
 
     def write(self, message: Write) -> None:
         """Take an item of a stream, and answer once its step may write more."""

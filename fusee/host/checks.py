@@ -9,6 +9,8 @@ from typing import Any
 from msgspec import Raw
 
 from fusee.base.errors import DecodeError
+from fusee.engine.passed_over import keeps_old_rule
+from fusee.engine.run_state import RunState
 from fusee.host.messages.commands import Answer, AnyCommand
 from fusee.host.messages.events import Check
 from fusee.record.codec.payload import Codec
@@ -18,9 +20,9 @@ Exchange = Callable[[Check], list[AnyCommand]]
 """Sends an event, and returns the program's commands."""
 
 
-def checked(exchange: Exchange, schema: int, value: Raw) -> Raw:
+def checked(exchange: Exchange, schema: int, value: Raw, *, passed_over: bool = False) -> Raw:
     """Return the value to store, which is empty for an absent one. Raises `DecodeError`."""
-    match exchange(Check(schema, value)):
+    match exchange(Check(schema, value, passed_over)):
         case [Answer(error=None) as answer]:
             return answer.value
         case [Answer(error=error)] if error is not None:
@@ -29,7 +31,9 @@ def checked(exchange: Exchange, schema: int, value: Raw) -> Raw:
             raise DecodeError("the program has not answered the check of this value")
 
 
-def checked_signal(exchange: Exchange, codec: Codec, name: str, schema: int) -> Signal[Any]:
+def checked_signal(
+    exchange: Exchange, run: RunState, codec: Codec, name: str, schema: int
+) -> Signal[Any]:
     """Return a signal whose readers leave a value unread if the schema refuses it (SG-7).
 
     A replay still gets each recorded signal, because it falls back to `Codec.decode_from`.
@@ -39,7 +43,7 @@ def checked_signal(exchange: Exchange, codec: Codec, name: str, schema: int) -> 
 
     def decode(payload: bytes | memoryview) -> Raw:
         value: Raw = read(payload)
-        checked(exchange, schema, value)
+        checked(exchange, schema, value, passed_over=keeps_old_rule(run))
         return value
 
     signal = Signal[Any](name)

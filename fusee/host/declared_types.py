@@ -55,7 +55,7 @@ def declared_types(declared: Iterable[CallSchemas], registry: Registry) -> list[
                 found.append(_types_of(one))
         except (ValueError, OverflowError) as error:
             text = "the schemas of the %s %.80r are left out of the OpenAPI document: %s"
-            LOGGER.warning(text, one.kind, one.name, error)
+            LOGGER.diagnose("unusable-schema", text, one.kind, one.name, error)
     return found
 
 

@@ -93,7 +93,7 @@ class Operations:
         key = command.name, command.schema
         if key not in self._signals:  # The engine remembers by codec which signals were refused.
             self._signals[key] = checked_signal(
-                self._exchange, self._codecs.signal(key[0]).codec, *key
+                self._exchange, self._activation.run_state, self._codecs.signal(key[0]).codec, *key
             )
         return self._signals[key]
 

@@ -72,7 +72,7 @@ class Pipe:
         """For each run that may take its next turn early: the place for the answer."""
         self._unsent = bytearray()
         self._has_room = asyncio.Event()
-        self._is_scheduled = self._awaits_room = False
+        self._is_listening = self._is_scheduled = self._awaits_room = False
         self._context = Context()
         """Callbacks must not inherit the variables of the run whose turn has scheduled them."""
         self.warns_after_s: float | None = None
@@ -104,6 +104,18 @@ class Pipe:
         elif self._poller is not None:
             self._poller.on_write()
 
+    def send_log(self, message: outgoing.Log) -> None:
+        """Send a line of the log at once. The pipe need not be listening yet."""
+        self._add(message)
+        self._write()
+        if self._unsent and self._is_listening:
+            self._schedule()
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether the program is far behind with its reading."""
+        return len(self._unsent) > _UNSENT_BYTES_ENOUGH
+
     def _add(self, message: outgoing.AnyMessage) -> None:
         self._unsent += _encode(message).replace(b"\n", b" ")  # A payload may have white space.
         self._unsent += b"\n"
@@ -123,7 +135,7 @@ class Pipe:
 
     async def wait_for_room(self) -> None:
         """Wait until the program has read most of what was sent."""
-        while len(self._unsent) > _UNSENT_BYTES_ENOUGH:
+        while self.is_congested:
             self._has_room.clear()
             await self._has_room.wait()
 
@@ -158,7 +170,7 @@ class Pipe:
 
     def listen(self, on_message: Callable[[AnyMessage], None]) -> None:
         """Pass on each message that answers no turn."""
-        self._on_message = on_message
+        self._on_message, self._is_listening = on_message, True
         self.loop.add_reader(self._input, self._on_readable)
         self._schedule()
 
@@ -174,7 +186,7 @@ class Pipe:
         read_bytes, silence_s = 0, self.warns_after_s
         while len(place) <= index:
             if (size := self._wait(silence_s)) is None:
-                LOGGER.warning(_BLOCKED, silence_s)
+                LOGGER.diagnose("blocked-program", _BLOCKED, silence_s)
                 silence_s = None
             read_bytes += size or 0
             self._parse()

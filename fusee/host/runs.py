@@ -31,6 +31,7 @@ from fusee.host.messages.terms import NO_VALUE
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws, scheduled_start
 from fusee.host.schema_effects import SchemaEffects
+from fusee.host.slow_turns import SlowTurns
 from fusee.host.values import (
     ABSENT,
     arguments_of,
@@ -39,6 +40,7 @@ from fusee.host.values import (
     raw_of,
     search_changes,
 )
+from fusee.journal.machine import SlowTurn
 from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.journal.texts import CodeAction, missing_patch, operation_text
 from fusee.loop.evict import Evicted
@@ -87,6 +89,7 @@ class Runs:
         self.loaded: dict[int, HostedRun] = {}
         self.by_program: dict[object, HostedRun] = {}
         self.first_turns = FirstTurns(pipe, self.numbers, self.codecs.value)
+        self.slow_turns = SlowTurns()
         self.has_batches = has_batches
         self.is_test = is_test
         self.unbatched: dict[str, None] = {}
@@ -339,7 +342,8 @@ class HostedRun:
             return []
         if answer.hold:
             self._site = ""
-            self._hold(answer.hold)
+            if not (answer.slow and self._retries_slow_turn(answer.hold)):
+                self._hold(answer.hold)
         elif receipt is not None and isinstance(event, events.Delivery):
             self._effects.review(receipt, event, answer)
         return answer.commands
@@ -474,6 +478,17 @@ class HostedRun:
         called = CodeAction("has made", what, self._site)
         self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold="refused-call")
 
+    def _retries_slow_turn(self, what: str) -> bool:
+        """Have the engine take a slow turn again later; return False if it keeps being slow."""
+        run, machine = self.activation.run_state, self.activation.machine
+        delay_us = self._runs.slow_turns.next_delay_us(run.key, machine.position)
+        if delay_us is None:
+            return False
+        text = f"run {run.key} tries a turn again in {delay_us / 1e6:g} s: the code has made {what}"
+        self._core.diagnose("slow-turn", text, run)
+        machine.mismatch = SlowTurn(delay_us)
+        return True
+
     def _is_stopped(self) -> bool:
         """Return whether the run is being held or is leaving memory."""
         activation = self.activation
@@ -494,7 +509,7 @@ class HostedRun:
             self._is_applying = False
         if self._omits_sites and not self._site:
             machine = self.activation.machine
-            if machine.mismatch is not None and machine.history is not None:
+            if isinstance(machine.mismatch, FuseeError) and machine.history is not None:
                 self._reload()  # The message of the hold needs the site.
 
     def _apply_all(self, given: list[commands.AnyCommand]) -> None:
@@ -542,7 +557,9 @@ class HostedRun:
             event.error = error_of(error)
             if not self._ends:  # The workflow and its handlers have ended.
                 text = "%s has failed after the workflow's end, so nothing awaits it: %s"
-                self._context.log.warning(text, operation_text(op.kind, op.name), text_of(error))
+                self._context.log.diagnose(
+                    "unawaited-failure", text, operation_text(op.kind, op.name), text_of(error)
+                )
         elif (value := op.result()) is ABSENT:
             event.timed_out = True
         else:
@@ -578,7 +595,8 @@ class HostedRun:
     def _warn_of_late_signals(self) -> None:
         """Report the buffered signals that reach a new handler only after the workflow's end."""
         for name in sorted({one.name for one in self._events if type(one) is events.Signal}):
-            self._context.log.warning(
+            self._context.log.diagnose(
+                "late-signal-handler",
                 "the workflow has returned before its new handler got the buffered signal %r, so"
                 " its result ignores that signal; register the handler before an earlier wait",
                 name,
@@ -619,6 +637,8 @@ class HostedRun:
                 context.set_status_text(command.text)
             case commands.Log():
                 getattr(context.log, command.level)("%s", command.text)
+            case commands.Diagnose():
+                context.log.diagnose(command.code, command.text, subject=command.subject or None)
             case commands.DeferUpdates():
                 context.defer_updates()
             case commands.Unread():

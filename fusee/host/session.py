@@ -15,12 +15,13 @@ import msgspec
 from fusee.base.durations import seconds, to_us
 from fusee.base.errors import ConfigError, FuseeError, KeyMissing
 from fusee.base.language import become_host
-from fusee.base.logging import logger
+from fusee.base.logging import PROCESS, attach
 from fusee.base.version import __version__
 from fusee.embed.arguments import cluster_of, is_server_url, resolve_cipher, resolve_config
 from fusee.embed.engine import Engine, backend_opener
 from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
+from fusee.host.diagnostics import begin_diagnostics
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe, fault_in
@@ -32,7 +33,7 @@ from fusee.io.host.environment import Environment
 from fusee.node.node_thread import new_loop
 from fusee.record.failure.recorded import text_of
 from fusee.runtime.backends.standalone import OpenProgress
-from fusee.runtime.config import MEMORY
+from fusee.runtime.config import MEMORY, policy_of
 from fusee.runtime.config_loader import load_config
 from fusee.telemetry.export import exporting
 from fusee.web import is_installed
@@ -44,7 +45,6 @@ if TYPE_CHECKING:
     from fusee.runtime.lifecycle import Runtime
     from fusee.sdk.workflow import Workflow
 
-LOGGER = logger("fusee")
 _CHECK_S = 0.2
 """How often the host looks whether its engine has stopped."""
 _NEVER_S = 1e12
@@ -76,6 +76,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
     try:
         if opening.simulation is not None:
             _simulate(pipe, opening)
+        begin_diagnostics(pipe, opening)
         attempts = Attempts(
             pipe, opening.clock, Codecs(is_plain="plain_values" in opening.features)
         )
@@ -83,6 +84,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
         if opening.work is not None:
             from fusee.host.step_worker import HostedStepWorker  # An engine needs none of it.
 
+            attach(PROCESS)
             await HostedStepWorker(pipe, attempts, opening.work).run()
         elif opening.replay is None:
             await Session(pipe, attempts, opening).run()
@@ -120,8 +122,7 @@ def _config_of(opening: incoming.Open) -> EngineConfig:
         loaded = load_config(os.devnull, {}, overrides=settings)
     else:
         loaded = load_config(opening.config, overrides=settings)
-    for warning in loaded.warnings:
-        LOGGER.warning("%s", warning)
+    loaded.report()
     if not is_server_url(loaded.config):
         cluster_of(loaded)  # Its error names where the wrong setting is.
     return loaded.config
@@ -141,6 +142,8 @@ def _simulate(greeted: Pipe, opening: incoming.Open) -> NoReturn:
 
     pipe = SimulationPipe(greeted)
     try:
+        begin_diagnostics(pipe, opening)
+        attach(PROCESS)
         simulate(pipe, opening, _config_of(opening))
     except (FuseeError, OSError, ValueError, TypeError) as error:
         pipe.fail(type(error).__name__, text_of(error))
@@ -156,11 +159,14 @@ def _replay(
 
     check_directory(directory)
     key_file = config.encryption_key_file
-    found = replay_directory(directory, workflows, read_key_file(key_file) if key_file else [])
+    keys = read_key_file(key_file) if key_file else []
+    PROCESS.policy = policy_of(config)
+    attach(PROCESS)
+    found = replay_directory(directory, workflows, keys, policy=PROCESS.policy)
     if key_id := found.missing_key:
         advice = "set encryption_key_file, or export the runs with --decrypt"
         raise KeyMissing(f"{directory} has runs encrypted with key {key_id}; {advice}", key_id)
-    found.log_warnings()
+    found.log_warnings(PROCESS.policy)
     return outgoing.Replayed(found.same, found.without_code, found.different, found.changed_inputs)
 
 
@@ -286,6 +292,8 @@ class Session:
                 self._attempts.write(message)
             case incoming.Heartbeat():
                 self._attempts.heartbeat(message)
+            case incoming.Diagnostic():
+                self._attempts.diagnose(message)
             case incoming.Abort():
                 self._calls.abort(message.id)
             case incoming.Stray():

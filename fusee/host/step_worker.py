@@ -15,12 +15,13 @@ from fusee.base.errors import ConfigError, EngineStopped, FuseeError, PayloadErr
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.names import check_name
 from fusee.host.attempts import value_of
+from fusee.host.diagnostics import report
 from fusee.host.messages import incoming, outgoing
 from fusee.host.messages.terms import NO_VALUE
 from fusee.io.encryption.keys import cipher_of, read_key_file
 from fusee.step_worker.connection import StepApi, tls_context
 from fusee.step_worker.hung import KILL_AFTER_S
-from fusee.step_worker.job import outcome_of, returned, unrecorded
+from fusee.step_worker.job import outcome_of, raised, returned, unrecorded
 from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
 
 if TYPE_CHECKING:
@@ -81,6 +82,8 @@ class HostedStepWorker:
                 self._attempts.write(message)
             case incoming.Heartbeat():
                 self._attempts.heartbeat(message)
+            case incoming.Diagnostic():
+                report(message)
             case incoming.Close():
                 try:
                     self._end(DRAIN_S if message.drain is None else seconds(message.drain))
@@ -121,7 +124,7 @@ class HostedStepWorker:
         except PayloadError as error:
             return unrecorded(job, error)
         except Exception as error:
-            return outcome_of(job, error=error.with_traceback(None), is_final=finish.non_retryable)
+            return raised(job, error.with_traceback(None), is_final=finish.non_retryable)
 
     def _message_of(self, job: Job) -> outgoing.Attempt:
         call, codecs = job.call, self._attempts.codecs

@@ -36,7 +36,6 @@ class SkippingClock:
         self._watched: set[str] = set()
         """The keys of the steps that held up the test at `_watched_s`."""
         self._watched_s = 0.0
-        self._reported: set[str] = set()
 
     def wall_us(self) -> int:
         """See `Clock.wall_us`."""
@@ -89,15 +88,21 @@ class SkippingClock:
         if is_skipping:
             tasks += [one.task for one in runner.running]
         for task in tasks:
-            if task.key not in self._watched or task.name in self._reported:
+            if task.key not in self._watched:
                 continue
-            self._reported.add(task.name)
             advice = (
                 f"waits for the pool {task.pool!r}; start a step worker, or stub the step"
                 if task.pool
                 else "still runs, and skip waits for it; let it end, or test its timeout"
             )
-            LOGGER.warning("%s step %r %s with simulate", task.key, task.name, advice)
+            LOGGER.diagnose(
+                "waiting-test-step",
+                "%s step %r %s with simulate",
+                task.key,
+                task.name,
+                advice,
+                subject=task.name,
+            )
         self._watched, self._watched_s = {task.key for task in tasks}, time.monotonic()
 
     def _next_due_us(self, runtime: Runtime) -> int | None:

@@ -175,7 +175,8 @@ class Backlog:
             return
         for one in entries:
             if one.id not in known and not one.error:  # An operator may release a refused row.
-                LOGGER.warning(
+                LOGGER.diagnose(
+                    "outbox-row-late",
                     "the relay has found row %d of fusee_outbox (%s for %r) late, so later rows may"
                     " have overtaken it; check that run if their order matters",
                     one.id,
@@ -217,7 +218,7 @@ class Backlog:
         was_full, self._is_full = self._is_full, len(self._pages) >= PAGES_MAX
         if self._is_full and not was_full:
             text = "about %d rows of fusee_outbox wait, so later rows wait for them too"
-            LOGGER.warning(text, PAGES_MAX * PAGE_ROWS)
+            LOGGER.diagnose("outbox-backlog", text, PAGES_MAX * PAGE_ROWS)
         return not self._is_full
 
     async def _remember(self, entries: list[Entry]) -> None:

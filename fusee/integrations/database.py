@@ -203,10 +203,12 @@ class BaseDatabase(StartView):
 
 @functools.lru_cache
 def _warn_of_request_id(signal: str) -> None:
-    LOGGER.warning(
+    LOGGER.diagnose_or_refuse(
+        "ignored-request-id",
         "the option request_id applies only to starts, so a repeated call sends signal %r again;"
         " pass signal_id to send it once",
         signal,
+        error=ValueError,
     )
 
 

@@ -37,12 +37,11 @@ from uuid import UUID
 
 from pydantic import BaseModel
 
-from fusee.integrations.frameworks import warn_safely
+from fusee.integrations.frameworks import diagnose
 
 _DEPTH_MAX = 8
 _VALUES_MAX = 100_000
 """How many values a deep fingerprint covers, the nearest first."""
-_WARNINGS_MAX = 1024
 _DATA = (str, bytes, int, float, list, tuple, set, frozenset, deque, dict)
 _BY_REPR = (float, complex, Decimal, Fraction, date, time, timedelta, UUID, PurePath, Enum, count)
 _OPAQUE_PACKAGES = (sys.stdlib_module_names | {"fusee", "agents", "pydantic_ai", "pydantic"}) - {
@@ -98,23 +97,22 @@ def deep_fingerprints(values: dict[str, Any]) -> dict[str, Any]:
     return {name: _deep_fingerprint(value) for name, value in values.items()}
 
 
-@functools.lru_cache(maxsize=_WARNINGS_MAX)
 def warn_unrecorded(source: str, changed: str) -> None:
-    """Log once that `source`, such as "tool 'add'", has changed a deep fingerprint."""
+    """Report that `source`, such as "tool 'add'", has changed a deep fingerprint."""
     _warn(
+        "agent-change-lost",
         f"{source} changed {changed}, which the journal does not record, so the change is lost "
-        "after a restart. That is harmless for a cache; return other state from the tool"
+        "after a restart. That is harmless for a cache; return other state from the tool",
     )
 
 
-@functools.lru_cache(maxsize=_WARNINGS_MAX)
-def warn_once(problem: str) -> None:
-    """Log another problem once that `strict_context` would make an error."""
-    _warn(problem)
+def warn_of_difference(problem: str) -> None:
+    """Report another problem that `strict_context` would make an error."""
+    _warn("agent-differs", problem)
 
 
-def _warn(problem: str) -> None:
-    warn_safely("%s. strict_context=True turns this warning into an error", problem)
+def _warn(code: str, problem: str) -> None:
+    diagnose(code, f"{problem}. strict_context=True turns this warning into an error")
 
 
 def _deep_fingerprint(root: Any) -> list[Any]:

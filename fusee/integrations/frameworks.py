@@ -7,13 +7,11 @@ This module is private, and imports no framework.
 from __future__ import annotations
 
 import inspect
-import logging
 import re
-from contextlib import suppress
-from functools import lru_cache
 from importlib import import_module, metadata
 
 import fusee
+from fusee.base.logging import diagnose_definition, logger
 
 SUPPORTED = {
     "pydantic-ai": ("pydantic-ai-slim", (2, 82), (2, 84)),
@@ -25,9 +23,8 @@ MODEL_RETRY = fusee.Retry(6, initial="1s", max="1m")
 """The default policy of a model request."""
 
 RETRY_AFTER_SECONDS_MAX = 3600.0
-_WARNINGS_MAX = 1024
 
-_log = logging.getLogger("fusee")
+_log = logger("fusee")
 
 
 def check_version(extra: str) -> None:
@@ -45,12 +42,11 @@ def check_version(extra: str) -> None:
         release = tuple(map(int, re.findall(r"\d+", installed)[:2]))
         if lowest <= release < (tested[0] + 1,):
             if release > tested:
-                _log.warning(
-                    "%s %s is installed, but Fusee is tested up to %d.%d; check your open runs "
-                    "with `fusee replay` before you deploy it",
-                    distribution,
-                    installed,
-                    *tested,
+                diagnose_definition(
+                    "untested-framework",
+                    f"{distribution} {installed} is installed, but Fusee is tested up to"
+                    f" {tested[0]}.{tested[1]}; check your open runs with `fusee replay` before you"
+                    " deploy it",
                 )
             return
         found = f"{installed} is installed"
@@ -121,21 +117,15 @@ def own_error(error: BaseException) -> BaseException:
     return error
 
 
-@lru_cache(maxsize=_WARNINGS_MAX)
 def warn_of_lost_usage(step: str, reason: str) -> None:
-    """Log once that an attempt of a tool is missing from the usage. The program is not at fault."""
-    warn_safely(
-        "the agent's usage lacks whatever step %r used before %s; to record every request, "
-        "run the nested agent in workflow code",
-        step,
-        reason,
+    """Log that an attempt of a tool is missing from the usage. The program is not at fault."""
+    diagnose(
+        "agent-usage-incomplete",
+        f"the agent's usage lacks whatever step {step!r} used before {reason}; to record every"
+        " request, run the nested agent in workflow code",
     )
 
 
-def warn_safely(text: str, *args: object) -> None:
-    """Log a warning. A log handler that raises must not fail a tool after its effect.
-
-    Fusee's own safe logger is private, and the agent integrations use only public names.
-    """
-    with suppress(Exception):
-        _log.warning(text, *args)
+def diagnose(code: str, text: str) -> None:
+    """Report a diagnostic. This module alone in the agent integrations uses Fusee's own logger."""
+    _log.diagnose(code, text, subject=text)

@@ -102,7 +102,8 @@ async def _warn_if_deleted(caller: requests.Caller, workflow_id: str) -> None:
         await caller.call(requests.NewestRequest(workflow_id))
     except errors.RunNotFound as error:
         if error.gone:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "outbox-start-repeats",
                 "a start in fusee_outbox is sent again, although an earlier attempt may have"
                 " started run %s/%d, which is gone. If someone has deleted that run since the row"
                 " was written, check whether its work is done twice",

@@ -106,7 +106,6 @@ class Relay:
         self._task: asyncio.Task[None] | None = None
         self._has_news = asyncio.Event()
         self._is_stopping = False
-        self._has_seen_clear = False
         self._measurements: Measurements | None = None
 
     # ------------------------------------------------------------ starting and stopping
@@ -218,7 +217,11 @@ class Relay:
             except errors.EngineStopped:
                 return
             except Exception as error:
-                LOGGER.warning("the relay has failed, and tries again: %s", summary_of(error))
+                LOGGER.diagnose(
+                    "outbox-delivery-failed",
+                    "the relay has failed, and tries again: %s",
+                    summary_of(error),
+                )
                 await asyncio.sleep(min(retry_delay_s(failures := failures + 1), self._lease_s))
 
     def _close_threads(self) -> None:
@@ -326,10 +329,9 @@ class Relay:
         return _End.DELIVERED
 
     async def _checked_request(self, row: Row) -> OutboxRequest:
-        if self._outbox.cipher is not None and is_clear(row.request) and not self._has_seen_clear:
-            self._has_seen_clear = True
+        if self._outbox.cipher is not None and is_clear(row.request):
             text = "row %d of fusee_outbox is not encrypted; give Database(key=...) to its writer"
-            LOGGER.warning(text, row.id)
+            LOGGER.diagnose("outbox-row-not-encrypted", text, row.id)
         request = self._outbox.request_of(row)
         if isinstance(request, requests.StartRequest):
             await self._check_start(request)
@@ -362,7 +364,13 @@ class Relay:
             LOGGER.error("%s was refused, and is kept: %s", what, text)
             return Failure(text, None)
         delay_s = retry_delay_s(row.attempts)
-        LOGGER.warning("%s was not delivered, and is tried again in %g s: %s", what, delay_s, text)
+        LOGGER.diagnose(
+            "outbox-delivery-failed",
+            "%s was not delivered, and is tried again in %g s: %s",
+            what,
+            delay_s,
+            text,
+        )
         due_us = self._environment.clock.wall_us() + int(delay_s * 1e6)
         return Failure(text, due_us - due_us % 10_000)  # Equal failures share a statement.
 

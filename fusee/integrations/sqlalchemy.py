@@ -403,7 +403,9 @@ class _Driver(Driver):
                 connection = await stack.enter_async_context(begin(durable=durable))
             except _LevelIsFixed as error:
                 self._is_level_fixed = True
-                LOGGER.warning("the relay may cause serialization failures: %s", error)
+                LOGGER.diagnose(
+                    "relay-isolation-level", "the relay may cause serialization failures: %s", error
+                )
                 connection = await stack.enter_async_context(self.begin(durable=durable))
             yield connection
 

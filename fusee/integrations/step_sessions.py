@@ -15,7 +15,7 @@ from sqlalchemy.orm import Session
 from fusee.base.errors import ConfigError, NonRetryable
 from fusee.integrations.engine_events import ensure_listener, listen
 from fusee.integrations.savepoints import Effect, Savepoints, SessionConnection
-from fusee.integrations.stray_writes import is_write, warn_once
+from fusee.integrations.stray_writes import is_write, report_mistake
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -109,16 +109,16 @@ class StepSessions:
         try:
             yield
             if self._has_discarded:
-                warn_once(name, _DISCARDED)
+                report_mistake(name, _DISCARDED)
             if self._savepoints is not None and self._savepoints.has_guessed:
-                warn_once(name, _GUESSED)
+                report_mistake(name, _GUESSED)
         finally:
             _CURRENT.set(None)
             for session in list(self._members):
                 for method in _WRAPPED:
                     del vars(session)[method]
             if self._has_escaped or any(map(changes_of, self._others)):
-                warn_once(name, _OUTSIDE)
+                report_mistake(name, _OUTSIDE)
 
     def end_function(self) -> bool:
         """Check the function's rollbacks, and return whether its own session can commit."""

@@ -164,7 +164,14 @@ class TransactionalCall:
                 self._tries += 1
                 if self._tries % WARNING_TRIES == 0:
                     text = "step %s has tried %d transactions, and goes on: %s"
-                    LOGGER.warning(text, self._attempt.key, self._tries, reason)
+                    LOGGER.diagnose(
+                        "transaction-retries",
+                        text,
+                        self._attempt.key,
+                        self._tries,
+                        reason,
+                        run_key=self._attempt.task.run_key,
+                    )
 
     async def _transact(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         attempt = self._attempt
@@ -194,6 +201,8 @@ class TransactionalCall:
             if attempt.task.is_restart or attempt.items is not None:
                 attempt.write_item(*RESTART)
             value = await connection.call(self._function, *args, **kwargs)
+            if (finding := attempt.task.finding) is not None:  # Its next call must find it again.
+                raise NonRetryable(finding.message)
             level, codec = attempt.task.started.format_level, attempt.spec.result
             payload, value = call_at_level(level, codec.roundtrip, value)
             result = self._to_stored(payload)
@@ -346,20 +355,24 @@ class TransactionalCall:
                 return data[len(self._digest) :]
             equal_key = key
         if equal_key is not None and not self._calls:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "write-repeated-after-restore",
                 "step %s is called, although the same start made an equal call as %s before a"
                 " restore. Unless the workflow makes that call twice, its writes are applied twice;"
                 " check them",
                 self._attempt.key,
                 equal_key,
+                run_key=self._attempt.task.run_key,
             )
         elif self._passes_equal_call and not self._calls:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "write-repeated-after-restore",
                 "step '%s' of run %s is called, although a start with another request ID or outbox"
                 " row had this input before a restore. If this start repeats that one, its"
                 " writes are applied twice; check them, and give repeated starts one request_id",
                 self._attempt.name,
                 self._attempt.task.run_key,
+                run_key=self._attempt.task.run_key,
             )
         return None
 
@@ -422,17 +435,21 @@ class TransactionalCall:
                 " The step was not called. Reconcile the earlier call, and then reset the run"
             )
         if self._may_be_of_another_run(*rows[0]):
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "stored-result-of-other-run",
                 "step %s was not called, and returns a stored result, which may be the result of"
                 " another start. After a restore, check whether its work is missing. To let Fusee"
                 " tell starts apart, give each a request_id",
                 key,
+                run_key=self._attempt.task.run_key,
             )
         elif self._written is None and self._origin.may_be_of_another_message(stored):
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "stored-result-of-other-run",
                 "step %s was not called, and returns a result that may be from before a restore."
                 " If its run has got another signal or update than then, its work is missing",
                 key,
+                run_key=self._attempt.task.run_key,
             )
         if bytes(stored) != self._written:
             self._after_commit = None  # Another call has committed.

@@ -12,8 +12,6 @@ _WRITE = re.compile(
     r"|WITH\b.*[()]\s*(?:INSERT|UPDATE|DELETE|MERGE))\s",
     re.IGNORECASE | re.DOTALL,
 )
-_WARNED: set[tuple[str, str]] = set()
-"""The functions and mistakes that have had their warning."""
 
 
 def is_write(statement: object) -> bool:
@@ -21,8 +19,7 @@ def is_write(statement: object) -> bool:
     return _WRITE.match(str(statement)) is not None
 
 
-def warn_once(name: str, mistake: str) -> None:
+def report_mistake(name: str, mistake: str) -> None:
     """Log a mistake of the running step, whose function has this name."""
-    if (name, mistake) not in _WARNED:
-        _WARNED.add((name, mistake))
-        LOGGER.warning("the transactional step %s (%s) %s", name, current_step().key, mistake)
+    text, key = "the transactional step %s (%s) %s", current_step().key
+    LOGGER.diagnose("write-outside-transaction", text, name, key, mistake, subject=(name, mistake))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.errors import NonRetryable
 from fusee.integrations.step_sessions import changes_of
-from fusee.integrations.stray_writes import warn_once
+from fusee.integrations.stray_writes import report_mistake
 from fusee.sdk.current import current_step
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class UncommittedCheck:
             raise NonRetryable(f"the step {_LEFT}, so both were rolled back. {_ADVICE}")
         if is_of_step or changes:
             text = f"{_LEFT}. They are lost unless other code commits them. {_ADVICE}"
-            warn_once(function.__qualname__, text)
+            report_mistake(function.__qualname__, text)
 
     def _session(self) -> Session | None:
         with suppress(Exception):  # Flask has no scope outside an application context.

@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 import msgspec
 
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import DEFAULT_POLICY, DiagnosticHold
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import CodeError, FuseeError
 from fusee.base.format_levels import FormatLevel
@@ -72,6 +74,15 @@ class JournalLimits(msgspec.Struct, frozen=True):
     """The bound of the run's streams, whose items are outside its journal."""
 
 
+class SlowTurn(Exception):
+    """As a `mismatch`: the engine discards the turn, and loads the run again after a delay."""
+
+    def __init__(self, delay_us: int) -> None:
+        self.delay_us = delay_us
+
+
+Mismatch = FuseeError | DamagedJournal | FullReplayNeeded | DiagnosticHold | SlowTurn
+"""Why the engine must discard a turn."""
 USUAL_LIMITS = JournalLimits()
 _STEP, _SKIPPED_INPUTS = OpKind.STEP, FormatLevel.SKIPPED_INPUTS
 ImmediateT = TypeVar("ImmediateT", bound=Immediate)
@@ -96,6 +107,7 @@ class Machine:
         "mismatch",
         "now_us",
         "out",
+        "policy",
         "position",
         "refused_at",
         "size_bytes",
@@ -117,7 +129,8 @@ class Machine:
         self._bytes_warn = self._bytes_max * JOURNAL_WARN_PERCENTS[0] // 100
         """The sizes at which the next warning is due; after the last warning, the limits."""
         self._has_large_input = False
-        self.warnings: tuple[str, ...] = ()
+        self.policy = DEFAULT_POLICY
+        self.warnings: tuple[Finding, ...] = ()
         """Lines for the log. The engine emits them when the present turn is committed."""
         self.inputs: InputCache | None = None
         """Made for the first large input of a step."""
@@ -141,7 +154,7 @@ class Machine:
         """The marks of the group that `out` becomes."""
         self.uses_outbox = False
         """Whether the code has called an operation that goes through the run's outbox."""
-        self.mismatch: FuseeError | DamagedJournal | FullReplayNeeded | None = None
+        self.mismatch: Mismatch | None = None
         self.locate: Callable[[], str] = str
         """Returns the source location of the current call: "file:line in function"."""
 
@@ -243,9 +256,10 @@ class Machine:
         if len(data) >= STEP_INPUT_BYTES_WARN and not self._has_large_input:
             self._has_large_input = True
             self._warn(
+                "large-arguments",
                 f"the arguments of step '{name}' are {len(data):,} bytes, and a call with more than"
                 f" {PAYLOAD_BYTES_MAX:,} raises PayloadTooLarge; shorten or summarize a history"
-                " that grows, or store it elsewhere and pass a reference"
+                " that grows, or store it elsewhere and pass a reference",
             )
         if self.facts.format_level < FormatLevel.INPUT_DELTAS:
             return None
@@ -278,17 +292,23 @@ class Machine:
         self._has_large_input |= len(data) >= STEP_INPUT_BYTES_WARN
         return data
 
-    def _warn(self, text: str) -> None:
-        self.warnings += (f"{self.facts.workflow_id}/{self.facts.ordinal} {text}",)
+    def _warn(self, code: str, text: str) -> None:
+        key = f"{self.facts.workflow_id}/{self.facts.ordinal}"
+        finding = Finding(code, f"{key} {text}", run_key=key)
+        if self.policy.stops(code):
+            self.mismatch = self.mismatch or DiagnosticHold(finding)
+        else:
+            self.warnings += (finding,)
 
     def _warn_of_size(self, position: int, size_bytes: int) -> None:
         """Log that the journal has reached the next share of a limit."""
         if self._pass_thresholds(position, size_bytes):
             self._warn(
+                "large-journal",
                 f"has used {position:,} of {self._operations_max:,} operations and"
                 f" {size_bytes // MIB} of {self._bytes_max // MIB} MiB of its journal, and will be"
                 " held at either limit; "
-                + worded(f"add {_CONTINUE} to its loop", "let its loop continue as new")
+                + worded(f"add {_CONTINUE} to its loop", "let its loop continue as new"),
             )
 
     def _pass_thresholds(self, position: int, size_bytes: int) -> bool:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import NonDeterminism
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -198,6 +199,12 @@ def changed_inputs_text(changed: ChangedInputs | None) -> str:
         " changed that input, look for a set, the clock, a random number or a global in workflow"
         " code"
     )
+
+
+def changed_inputs_finding(changed: ChangedInputs) -> Finding | None:
+    """Return the diagnostic for the changed inputs of a replay that has not held its run."""
+    text = changed_inputs_text(changed)
+    return Finding("moved-input" if changed.move else "changed-input", text) if text else None
 
 
 def _move_text(move: Move) -> str:

@@ -39,9 +39,13 @@ def install_run_semantics() -> None:
     install_ownership()
     install_refusals()
     install_anyio_support()
-    varying_defaults.listeners.append(logger("fusee.workflow").warning)
+    varying_defaults.listeners.append(_diagnose_value)
 
 
 def _as_completed_entry(fs: Any, *, timeout: float | None = None) -> Any:
     # Runs with the globals of asyncio.tasks.
     return _fusee_as_completed()(fs, timeout=timeout)  # type: ignore[name-defined]  # noqa: F821
+
+
+def _diagnose_value(code: str, text: str) -> None:
+    logger("fusee.workflow").diagnose(code, text, subject=text)

@@ -71,7 +71,8 @@ class ReplicaAddresses:
         assert own is not None
         bound = await peers.listen(*split_address(self.configured))
         peers.unbound_address = own.address
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "address-differs",
             "replica %s cannot listen at %s, where its group knows it (%s). It listens at %s, and"
             " waits. If it has moved, and its old process is stopped for good, run: fusee cluster"
             " set-address %s=%s",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import logging
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
@@ -42,8 +42,8 @@ class ChangeReporter:
 
     def report_view(self, change: ViewChange) -> None:
         """Log a view that has begun: as a warning if this replica saw a failure cause it."""
-        LOGGER.log(
-            logging.WARNING if change.cause in _FAILURES else logging.INFO,
+        log = partial(LOGGER.diagnose, "failover") if change.cause in _FAILURES else LOGGER.info
+        log(
             "replica %s: the primary is %s in view %d; reason: %s (%s); the change took %.0f ms",
             self._name(self._state.slot),
             change.name or self._name(change.primary),
@@ -90,7 +90,8 @@ class ChangeReporter:
 
     def _report_loss(self, reason: str, now_ns: int) -> None:
         state = self._state
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "no-quorum",
             "replica %s: no quorum for %.1f s in view %d, whose primary is %s; reason: %s. Runs"
             " and calls wait until %d of the %d replicas reach each other",
             self._name(state.slot),
@@ -104,7 +105,8 @@ class ChangeReporter:
 
     def _report_return(self, now_ns: int) -> None:
         state = self._state
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "quorum-restored",
             "replica %s: quorum restored after %.1f s; the primary is %s in view %d",
             self._name(state.slot),
             self._outage_s(now_ns),

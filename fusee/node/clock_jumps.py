@@ -57,7 +57,8 @@ class ClockJumps:
             return wall_us
         if not self.is_ahead:
             self.is_ahead, self._since_ns = True, now_ns
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "clock-jumped",
                 "the clock has jumped ahead by %s, and the engine ignores that for ten minutes. If"
                 " the clock is wrong, repair it now, before timers fire early. If it is right,"
                 " ctx.now() is behind until then, or until the engine is restarted",
@@ -66,7 +67,8 @@ class ClockJumps:
         if now_ns - self._since_ns < ACCEPT_AFTER_NS:
             return self._zero_us + passed_us
         self.is_ahead, self._zero_us = False, wall_us - passed_us
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "clock-jumped",
             "the clock has stayed %s ahead for ten minutes, and the engine now follows it",
             lead_text(lead_us),
         )

@@ -85,7 +85,9 @@ class EngineMonitor:
 
     def _take_key_problem(self, problem: str) -> None:
         if problem:
-            LOGGER.warning("this replica %s; give every replica the same key file", problem)
+            LOGGER.diagnose(
+                "key-mismatch", "this replica %s; give every replica the same key file", problem
+            )
         self._node.tracker.key_problem = problem
         self.tick()
 

@@ -46,7 +46,6 @@ class ClockSkewMonitor:
     def __init__(self, state: ReplicaState) -> None:
         self._state = state
         self._apart_since_ns: dict[int, int] = {}
-        self._warned: set[int] = set()
 
     def tick(self, now_ns: int) -> None:
         """Compare the clocks. Call on every tick."""
@@ -56,15 +55,16 @@ class ClockSkewMonitor:
         for slot, apart_us in ahead_us(state).items():
             if abs(apart_us) <= APART_US_MAX:
                 self._apart_since_ns.pop(slot, None)
-                self._warned.discard(slot)
                 continue
             since_ns = self._apart_since_ns.setdefault(slot, now_ns)
-            if now_ns - since_ns >= APART_NS_MIN and slot not in self._warned:
-                self._warned.add(slot)
-                LOGGER.warning(
+            if now_ns - since_ns >= APART_NS_MIN:
+                self._apart_since_ns[slot] = now_ns  # It is counted once in each such period.
+                LOGGER.diagnose(
+                    "clock-apart",
                     "the clock of replica %s is %.1f s %s those of its group; correct it. Until"
                     " then, the group does not follow that clock",
                     state.table.members[slot].name,
                     abs(apart_us) / 1e6,
                     "ahead of" if apart_us > 0 else "behind",
+                    subject=(state.slot, slot),
                 )

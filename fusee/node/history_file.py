@@ -41,8 +41,11 @@ class HistoryFile:
         except FileNotFoundError:
             return ()
         except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
-            LOGGER.warning(
-                "cannot read %s (%s); this replica starts a new view history", self._path, error
+            LOGGER.diagnose(
+                "view-history-lost",
+                "cannot read %s (%s); this replica starts a new view history",
+                self._path,
+                error,
             )
             return ()
         return content.views if content.group_id == self._group_id else ()
@@ -57,7 +60,8 @@ class HistoryFile:
             finally:
                 os.close(dir_fd)
         except OSError as error:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "view-history-lost",
                 "cannot write %s (%s); after a restart this replica will not know its latest view"
                 " changes",
                 self._path,

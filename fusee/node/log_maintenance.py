@@ -56,7 +56,7 @@ class LogScrubber:
         self._replica = replica
         self._next_op = 0
         self.due_ns = 0
-        self._is_logged = False
+        self._is_repairing = False
 
     def tick(self, now_ns: int) -> Ready:
         """Read the next part if that is due, and start repairing any damage."""
@@ -64,7 +64,7 @@ class LogScrubber:
             return Ready()
         self.due_ns = now_ns + SCRUB_INTERVAL_NS
         self._next_op, lost = self._storage.scrub_from(self._next_op)
-        self._is_logged = self._is_logged and lost is not None
+        self._is_repairing = self._is_repairing and lost is not None
         return self._repair(lost, now_ns)
 
     def check_batch(self, op: int, now_ns: int) -> Ready:
@@ -76,9 +76,10 @@ class LogScrubber:
     def _repair(self, lost: BatchId | None, now_ns: int) -> Ready:
         if lost is None:
             return Ready()
-        if not self._is_logged:
-            self._is_logged = True
-            LOGGER.warning(
+        if not self._is_repairing:
+            self._is_repairing = True
+            LOGGER.diagnose(
+                "damaged-log",
                 "batch %d of the log, and perhaps others, can no longer be read because the disk"
                 " is damaged. They will be rewritten from memory or from another replica",
                 lost.op,

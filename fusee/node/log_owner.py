@@ -118,7 +118,7 @@ class ReplicaLogOwner:
         state.is_log_unconfirmed = trial.is_unconfirmed or is_missing(state)
         is_damaged = state.is_log_unconfirmed or bool(trial.fault)
         if self._was_damaged and not is_damaged:
-            LOGGER.warning("the damage was repaired, and the log is whole again")
+            LOGGER.diagnose("damaged-log", "the damage was repaired, and the log is whole again")
         self._was_damaged = is_damaged
 
     def lead(self, *, leads: bool) -> None:

@@ -185,7 +185,9 @@ class StatusTracker:
         if len(state.faults) > self._faults:
             for row in state.table.members:
                 if row.incarnation in state.faults:
-                    LOGGER.warning("replica %s: %s", row.name, state.faults[row.incarnation])
+                    LOGGER.diagnose(
+                        "replica-fault", "replica %s: %s", row.name, state.faults[row.incarnation]
+                    )
         self._faults = len(state.faults)
 
     # ------------------------------------------------------------ any thread

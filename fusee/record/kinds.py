@@ -355,6 +355,8 @@ class Continues(Record, frozen=True, tag=11):
     """
     stream_ends: tuple[tuple[str, int], ...] = ()
     """Streams, each with an offset that no entry exceeds (IT-12). From level 6 on (K-4)."""
+    older: int = 0
+    """How many of the unread signals come from runs below level 7 (SG-11). From that level on."""
 
 
 class UpdateRequested(Record, frozen=True, tag=24):

@@ -168,7 +168,8 @@ class ArchiveService(Service):
                 break
         archiver.abort()
         if self.view.leads and self._archived_op() < self.view.committed_op:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "backup-behind",
                 "the engine closes with batches %d to %d not in the backup; they are uploaded when"
                 " it opens again",
                 self._archived_op() + 1,

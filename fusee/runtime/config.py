@@ -15,6 +15,8 @@ from typing import Any, Literal
 import msgspec
 
 from fusee.base.addresses import parse_server_url
+from fusee.base.diagnostics.entry import Action
+from fusee.base.diagnostics.policy import Policy
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
 from fusee.base.limits import (
@@ -364,6 +366,12 @@ class EngineConfig(_Table):
     check_inputs: bool = _setting(
         types.BOOLEAN, "Hold a run whose code passes a recorded input at another position.", True
     )
+    strict: bool = _setting(
+        types.BOOLEAN, "Make an error of every diagnostic that can mean a wrong result.", False
+    )
+    diagnostics: Mapping[str, Action] | None = _setting(
+        types.ACTIONS, "The action for each code of a diagnostic: ignore, warn or error.", None
+    )
     blocked_after: Duration | None = _setting(
         types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),
         "How long code may block the event loop before a warning shows its stack.",
@@ -395,6 +403,14 @@ class EngineConfig(_Table):
     """The settings of `fusee server`."""
     worker: WorkerConfig = WorkerConfig()
     """The settings of an engine whose `dir` is the URL of a server."""
+
+
+def policy_of(config: EngineConfig) -> Policy:
+    """Return what the settings make of each diagnostic."""
+    # Without `check_inputs`, the user has asked for warnings about these instead of holds.
+    unchecked = () if config.check_inputs else ("moved-input", "renamed-parameter")
+    actions: dict[str, Action] = dict.fromkeys(unchecked, "warn")
+    return Policy(config.strict, {**actions, **(config.diagnostics or {})})
 
 
 TABLES: dict[str, type[Any]] = {

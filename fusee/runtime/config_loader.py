@@ -14,10 +14,21 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import Policy
 from fusee.base.errors import ConfigError
+from fusee.base.logging import logger
 from fusee.base.patterns import lazy_pattern
 from fusee.base.text import decode_text
-from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, TABLES, ClusterConfig, EngineConfig
+from fusee.runtime.config import (
+    CLUSTER,
+    MEMORY,
+    SETTINGS,
+    TABLES,
+    ClusterConfig,
+    EngineConfig,
+    policy_of,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -51,8 +62,14 @@ class LoadedConfig:
     file: Path | None
     origins: Mapping[str, str]
     """For each key that was set, its variable, or its file and line."""
-    warnings: tuple[str, ...]
-    """Warnings about misspelt variables, and about numbers that probably lack a unit."""
+    findings: tuple[Finding, ...]
+    """Misspelt variables, and numbers that probably lack a unit."""
+
+    def report(self, config: EngineConfig | None = None) -> None:
+        """Log the findings, and raise `ConfigError` for one that `config` makes an error."""
+        policy = policy_of(config or self.config)
+        for one in self.findings:
+            logger("fusee").diagnose_or_refuse(one.code, one.text, policy=policy)
 
 
 class _Entry(msgspec.Struct, frozen=True):
@@ -90,8 +107,17 @@ def load_config(
             values[name] = table(**own)
     config = EngineConfig(**values, cluster=_cluster_of(winners, for_client))
     origins = {key: entry.origin for key, entry in winners.items()}
-    warnings = (*_misspelt_variables(environment), *_bare_numbers(winners))
-    return LoadedConfig(config, path, origins, warnings)
+    findings = [Finding("misspelt-variable", text) for text in _misspelt_variables(environment)]
+    findings += [Finding("duration-without-unit", text) for text in _bare_numbers(winners)]
+    return LoadedConfig(config, path, origins, tuple(findings))
+
+
+def load_policy(overrides: Mapping[str, Any] | None = None) -> Policy:
+    """Return the settings for diagnostics of a process that has no engine, and so reads no file."""
+    keys = "strict", "diagnostics"
+    variables = {SETTINGS[key].variable: os.environ.get(SETTINGS[key].variable, "") for key in keys}
+    given = {key: value for key, value in (overrides or {}).items() if key in keys}
+    return policy_of(load_config(os.devnull, variables, overrides=given).config)
 
 
 def _bare_numbers(entries: Mapping[str, _Entry]) -> Iterator[str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.core import WARNING
 from fusee.runtime.service import Service
 
 if TYPE_CHECKING:
@@ -36,7 +35,6 @@ class DeadlockService(Service):
         self._search: tuple[RunQueues, Scan[bool]] | None = None
         self._searched_at: tuple[int, int] | None = None
         """The reign and the commit at the beginning of the last search, unless one must follow."""
-        self._logged: set[str] = set()
 
     def tick(self) -> None:
         """Plan a search if anything has changed since the last one."""
@@ -78,7 +76,6 @@ class DeadlockService(Service):
 
     def _log(self, queues: RunQueues) -> None:
         for text in queues.deadlocks():
-            if text not in self._logged:
-                advice = "cancel or terminate one of them, or raise the bound of the queue"
-                self._core.say([(WARNING, f"runs wait for each other: {text}; {advice}")])
-        self._logged = set(queues.deadlocks())
+            advice = "cancel or terminate one of them, or raise the bound of the queue"
+            line = f"runs wait for each other: {text}; {advice}"
+            self._core.diagnose("queue-deadlock", line, subject=text)

@@ -48,6 +48,10 @@ LATE_MODULES = _modules("""
     search.instants search.parser search.resolve search.tokenizer store.items store.search.executor
     store.search.held store.search.hold_counts store.search.overview store.search.sql wire.body
     wire.frame
+    base.diagnostics.calls base.diagnostics.catalogue base.diagnostics.compatibility
+    base.diagnostics.go base.diagnostics.integrations base.diagnostics.java
+    base.diagnostics.operations base.diagnostics.rust base.diagnostics.settings
+    base.diagnostics.steps base.diagnostics.typescript base.diagnostics.workflows
 """)
 """`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
 METRICS_MODULES = _modules("""

@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.certificate_expiry import PortCertificates
+from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.errors import EngineStopped, NotPrimary
 from fusee.base.limits import STEP_THREADS_PER_SLOT_MAX
 from fusee.base.logging import logger
@@ -38,6 +39,8 @@ from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
+from fusee.runtime.config import policy_of
+from fusee.runtime.finding_router import FindingRouter
 from fusee.runtime.loader import Loader
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
@@ -45,7 +48,7 @@ from fusee.runtime.service_list import ServiceList
 from fusee.runtime.tick_scheduler import TickScheduler
 from fusee.runtime.time_slicer import TimeSlicer
 from fusee.sdk.registry import Registry
-from fusee.sdk.run_log import emit
+from fusee.sdk.run_log import log_lines
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
@@ -108,6 +111,7 @@ class Runtime:
         self.registry = registry
         self.config = config
         self.environment = environment
+        self.diagnostics = Tracker(policy_of(config), environment.clock.wall_us)
         self._command_target = command_target
         self._has_admin = has_admin
         self.stopped: BaseException | None = None
@@ -140,7 +144,7 @@ class Runtime:
         release = self.backend.release
         try:
             for report in self.backend.reports:
-                LOGGER.warning("%s", report)
+                LOGGER.diagnose("recovery-report", "%s", report)
             parts = self._wire()
             release = self._finish
             self._services.start(has_admin=self._has_admin, has_metrics=self._wants_metrics)
@@ -189,7 +193,8 @@ class Runtime:
                 self.remote_versions,
                 loop,
             ).load,
-            say=emit,
+            say=partial(log_lines, self.diagnostics),
+            diagnostics=self.diagnostics,
             random=environment.random,
             permits=self.runner.permits,
             journal_limits=JournalLimits(
@@ -203,6 +208,7 @@ class Runtime:
         self.scheduler = RunScheduler(self.core, RunningLoop)
         self.scheduler.has_injected_crashes = environment.has_injected_crashes
         self.runner.bind(self.core)
+        self.diagnostics.claim = FindingRouter(self.core, self.runner).claim
         if (chain := self.registry.interceptors) is not None and chain.of_steps:
             self.runner.intercept(chain)
         self.runner.permits.register(self.registry.limits)

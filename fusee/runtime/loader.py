@@ -8,6 +8,7 @@ from contextvars import Context
 from threading import get_ident
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL
 from fusee.base.remote_versions import RemoteVersions
@@ -123,6 +124,11 @@ class Loader:
         from fusee.engine.streams.turn_items import TurnItems  # A late import (LI-1).
 
         return TurnItems(self._core_of(), run, recorded)
+
+    def report(self, run: RunState, finding: Finding) -> None:
+        """Log a diagnostic once the run's records are durable."""
+        core = self._core_of()
+        core.gate.when(run.last_ticket, core.say, [finding])
 
     def note_wakeup(self, run: RunState) -> None:
         """Have a run held soon, unless the engine itself has woken it. Any thread may call this."""

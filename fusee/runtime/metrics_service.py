@@ -120,8 +120,6 @@ class MetricsService(Service):
         self.measurements = Measurements(workflows)
         self._meter = Meter(self.measurements, core.gate, environment.clock.monotonic_ns)
         self._sampled_op = core.log.committed_op
-        self._full_labels: set[str] = set()
-        """The labels for which the log says that they have too many values."""
         self._disk_due_s = 0.0
         self._is_reading_disk = False
         self._held = _PacedCount(loop, self._update_held, HELD_PAUSE_S_MIN)
@@ -151,6 +149,7 @@ class MetricsService(Service):
         measurements.applied_op = core.table.index.applied_op
         measurements.is_encrypted = has_marker(core)
         measurements.pools = self._pool_usage()
+        measurements.diagnostics = {one.code: one.count for one in core.diagnostics.tallies()}
         guard = core.crash_guard
         measurements.stall_suspects = 0 if guard is None else guard.stall_suspects
         measurements.deadlocks = () if core.queues is None else tuple(core.queues.deadlocks())
@@ -175,15 +174,15 @@ class MetricsService(Service):
         self._sample_batch()
 
     def _warn_of_labels(self, label: str) -> None:
-        if label not in self._full_labels:
-            self._full_labels.add(label)
-            logger("fusee").warning(
-                "only %d %ss are measured, and the others have no metrics or alerts. Use keys"
-                " instead of many names; `fusee %s list` shows them all",
-                LIMIT_LABELS_MAX,
-                label,
-                label,
-            )
+        logger("fusee").diagnose(
+            "too-many-metrics",
+            "only %d %ss are measured, and the others have no metrics or alerts. Use keys"
+            " instead of many names; `fusee %s list` shows them all",
+            LIMIT_LABELS_MAX,
+            label,
+            label,
+            subject=label,
+        )
 
     def close(self) -> None:
         self._timer.cancel()

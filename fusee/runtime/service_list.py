@@ -182,7 +182,8 @@ class AdminSocketService(Service):
             server.open()
         except (OSError, NotImplementedError) as error:
             server.shut()
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "no-admin-socket",
                 "%s: the fusee command cannot reach this engine (%s); its workflows run all the"
                 " same. Use a directory with a shorter path on a file system that supports sockets,"
                 " or remove the file of that name, and open the engine again.",

@@ -6,11 +6,12 @@ import ipaddress
 import os
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, cast, get_args
 
 import msgspec
 
 from fusee.base.addresses import HEALTH_PORT, split_address
+from fusee.base.diagnostics.entry import Action
 from fusee.base.durations import seconds
 from fusee.base.patterns import lazy_pattern
 from fusee.runtime.path_mistakes import check_not_mistaken
@@ -23,6 +24,7 @@ _BOOLEANS = {
     **dict.fromkeys(("false", "no", "off", "0"), False),
 }
 _NO_VALUE = ("none", "off", "false", "never")
+_ACTIONS = get_args(Action)
 _SIZE = lazy_pattern(r"([0-9][0-9_]*(?:\.[0-9]+)?) *(?:([kmgt])(i?)b?|b)?", re.IGNORECASE)
 
 
@@ -113,6 +115,31 @@ def _check_roles(value: object) -> None:
         _require(isinstance(name, str), expected)
         _require(not isinstance(words, Mapping), "a name with a dot needs quotes")
         _check_texts(words)
+
+
+def _parse_actions(text: str) -> dict[str, str] | str:
+    pairs = [part.partition("=") for part in re.split("[,;]", text) if part.strip()]
+    actions = {code.strip(): action.strip().lower() for code, _, action in pairs}
+    return actions if len(actions) == len(pairs) and all(actions.values()) else text
+
+
+def _check_actions(value: object) -> None:
+    expected = 'a table such as { large-payload = "ignore" }, or "large-payload=ignore,..."'
+    _require(isinstance(value, Mapping), f"{expected}, with each code once")
+    for code, action in cast("Mapping[object, object]", value).items():
+        _check_code(code)
+        _require(action in _ACTIONS, f'{code} must be "ignore", "warn" or "error"')
+
+
+def _check_code(code: object) -> None:
+    from fusee.base.diagnostics.catalogue import CATALOGUE  # A late import (LI-1).
+
+    if code not in CATALOGUE:
+        from difflib import get_close_matches  # Only a mistake needs it.
+
+        nearest = get_close_matches(str(code).lower(), CATALOGUE, n=1)
+        advice = f"did you mean {nearest[0]!r}?" if nearest else "docs/diagnostics.md lists them"
+        raise ValueError(f"{code!r} is no code of a diagnostic; {advice}")
 
 
 def _check_networks(value: Any) -> None:
@@ -225,6 +252,12 @@ ROLES = SettingType(
     {"type": ["object", "string"], "additionalProperties": {**_LIST_SCHEMA, "type": "array"}},
     _check_roles,
     _parse_roles,
+)
+ACTIONS = SettingType(
+    "table of actions",
+    {"type": ["object", "string"], "additionalProperties": {"enum": list(_ACTIONS)}},
+    _check_actions,
+    _parse_actions,
 )
 REPLICAS = SettingType(
     "table of addresses",

@@ -79,6 +79,7 @@ NOT_COMPARED = {
         web.roles server.socket server.share_socket server.cert_file server.key_file
         server.ca_file server.plain
     """,
+    "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
     "It fits the engine to its machine, and changes only the speed.": """
         sync_threads async_steps step_processes memory_bytes
     """,

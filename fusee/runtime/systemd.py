@@ -30,7 +30,6 @@ class SystemdNotifier:
         self._loop = loop
         self._is_stopped = is_stopped
         self._timer: asyncio.Handle | None = None
-        self._has_warned = False
 
     def report_opening(self) -> None:
         """Keep the start timeout from ending a long recovery."""
@@ -74,9 +73,9 @@ class SystemdNotifier:
                 sender.setblocking(False)
                 sender.sendto(message.encode(), self._address)
         except OSError as error:
-            if not self._has_warned:
-                self._has_warned = True
-                LOGGER.warning("cannot notify systemd at NOTIFY_SOCKET: %s", error)
+            LOGGER.diagnose(
+                "systemd-not-notified", "cannot notify systemd at NOTIFY_SOCKET: %s", error
+            )
 
 
 def _watchdog_period_s() -> float | None:

@@ -28,8 +28,6 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 SAMPLES = 4
 """How many samples are taken within `blocked_after`."""
-REPORTED_SITES_MAX = 100
-"""How many different source lines are reported. Each is reported once."""
 _STOPS = {"bdb": "user_", "pdb": "interaction"}
 """For each module, how the names of the functions begin that it calls to wait for the user."""
 TURN_ADVICE = "nothing else in this process runs meanwhile: move slow work into ctx.step(...)"
@@ -53,10 +51,9 @@ class Watchdog:
         self._monotonic_ns = environment.clock.monotonic_ns
         self._blocked_after_ns = round(blocked_after_s * 1e9)
         self._owner = threading.get_ident()
-        self._warned = -1
+        self._blocked_turn = -1
         self._probe = LoopProbe(wake, environment.clock)
         self._silent_samples = 0
-        self._reported_sites: set[str] = set()
         self._sampler = environment.start_periodic_check(
             self.sample, blocked_after_s / SAMPLES, "fusee-watchdog"
         )
@@ -77,7 +74,7 @@ class Watchdog:
             self._check_loop()
             return
         self._silent_samples = 0
-        if seen[1] < self._blocked_after_ns or watch.number == self._warned:
+        if seen[1] < self._blocked_after_ns or watch.number == self._blocked_turn:
             return
         run, took_ns = seen
         frame = sys._current_frames().get(self._owner)  # pyright: ignore[reportPrivateUsage]
@@ -85,9 +82,9 @@ class Watchdog:
         del frame  # The frame would keep the code's objects alive until the next sample.
         if not watch.is_same_turn():
             return  # The turn has ended meanwhile, so the stack may be another turn's.
-        self._warned = watch.number
+        self._blocked_turn = watch.number
         watch.blocked.append((run, where))
-        LOGGER.warning("%s", _text(run, took_ns / 1e9, where, stack))
+        LOGGER.diagnose("slow-turn", "%s", _text(run, took_ns / 1e9, where, stack), run_key=run.key)
 
     def _check_loop(self) -> None:
         """Warn if code other than a workflow's turn is blocking the loop."""
@@ -98,19 +95,16 @@ class Watchdog:
         if self._silent_samples < SAMPLES or silent_ms * 1e6 < self._blocked_after_ns:
             return
         where, stack = callback_site(sys._current_frames().get(self._owner))  # pyright: ignore[reportPrivateUsage]
-        if (
-            not where
-            or where in self._reported_sites
-            or len(self._reported_sites) >= REPORTED_SITES_MAX
-        ):
+        if not where:
             return
-        self._reported_sites.add(where)
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "blocked-event-loop",
             "the event loop has been blocked for %.1f s at %s; %s\n%s",
             silent_ms / 1e3,
             where,
             LOOP_ADVICE,
             stack.rstrip(),
+            subject=where,
         )
 
 

@@ -10,11 +10,15 @@ from __future__ import annotations
 from _thread import get_ident
 from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from contextvars import Context as VarContext
-from functools import cached_property
-from itertools import chain
+from functools import cached_property, partial
+from itertools import chain, filterfalse
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
+from msgspec.structs import replace
+
 from fusee.base.clock_corrections import lead_text
+from fusee.base.diagnostics.entry import ERROR, Finding, Line
+from fusee.base.diagnostics.policy import DiagnosticHold, entry_of
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import (
     CodeError,
@@ -30,7 +34,6 @@ from fusee.base.errors import (
 from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.language import is_host, worded
 from fusee.engine.commands.complete import CHECK_QUERY
-from fusee.engine.core import WARNING
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
@@ -54,7 +57,7 @@ from fusee.record.kinds import (
 from fusee.record.main_module import replayed_module
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.awaited_children import awaited_children
-from fusee.sdk.cleanup import Cleanup, describe
+from fusee.sdk.cleanup import Cleanup, describe, is_bare_timer
 from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.op import NO_DEFAULT, DateSleep, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
@@ -147,6 +150,10 @@ class RunServices(Protocol):
         """Return the collector of the items that the present turn writes."""
         ...
 
+    def report(self, run: RunState, finding: Finding) -> None:
+        """Log a diagnostic once the run's records are durable."""
+        ...
+
     def note_wakeup(self, run: RunState) -> None:
         """Have a run held soon, unless the engine itself has woken it. Any thread may call this."""
         ...
@@ -209,7 +216,7 @@ class Activation:
         self.ending: RunOutcome | None = None
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready
-        self.said: list[tuple[int, str]] | tuple[()] = ()
+        self.said: list[Line] | tuple[()] = ()
         """The log lines since the last `take_log_lines`. The engine checks it after every turn."""
         self._workflow = workflow
         self.run_state = run
@@ -237,7 +244,9 @@ class Activation:
     @cached_property
     def run_log(self) -> RunLog:
         """The logger of the run."""
-        return self._keep(RunLog(self.run_state.key, self.is_replaying, self.say))
+        return self._keep(
+            RunLog(self.run_state.key, self.is_replaying, self.say, self.take_finding)
+        )
 
     @cached_property
     def search(self) -> RunAttributes:
@@ -284,7 +293,7 @@ class Activation:
     @cached_property
     def unseen(self) -> continue_as_new.UnseenSignals:
         """The signals that waits have received and that the code has not read yet (CN-8)."""
-        return continue_as_new.UnseenSignals(self.run_log.error)
+        return continue_as_new.UnseenSignals(self._log_work_after_continue())
 
     def _keep(self, part: Part) -> Part:
         """Register a helper to be closed on eviction. Close it now if the run is evicted."""
@@ -349,7 +358,7 @@ class Activation:
         """Hold a run whose argument would be lost. An older run may have used the default since."""
         if self.format_level >= FormatLevel.RENAMED_PARAMETERS and self.machine.checks_inputs:
             raise DecodeError(text)
-        self.say(WARNING, f"run {self.run_state.key}: {text}")
+        self.take_finding(Finding("renamed-parameter", f"run {self.run_state.key}: {text}"))
 
     def run_turn(self) -> None:
         """Run the code until it waits again, after something other than an outcome has woken it."""
@@ -430,7 +439,8 @@ class Activation:
                 return
             if self.cleanup is None and (error is not None or loop.is_run_cancelled):
                 self._watch_shields()
-                self.cleanup = self._keep(Cleanup(loop, self.format_level, self.run_log.warning))
+                warn = partial(self.run_log.diagnose, "cancelled-tasks")
+                self.cleanup = self._keep(Cleanup(loop, self.format_level, warn))
             has_handlers = self.updates is not None or self.signal_handlers is not None
             if has_handlers and self._drain_handlers(self._handlers_cause(error, is_cancelled)):
                 return
@@ -518,7 +528,8 @@ class Activation:
 
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
-        return describe(task for task in self.loop.tasks if not (task.done() or task is self._main))
+        others = (task for task in self.loop.tasks if not (task.done() or task is self._main))
+        return describe(filterfalse(is_bare_timer, others))
 
     def take_cancelled(self) -> Sequence[PendingOp]:
         """Return the cancelled operations in the order of their calls, and clear the list.
@@ -533,19 +544,37 @@ class Activation:
         self.said = self.said or []
         self.said.append((level, text))
 
+    def take_finding(self, finding: Finding) -> None:
+        """Log a diagnostic once the turn is durable, or have the run held if it is an error (DG-2).
+
+        The code of a recorded turn has had its diagnostics, so a replay skips them.
+        """
+        run, machine = self.run_state, self.machine
+        is_of_replay = entry_of(finding.code).is_of_replay
+        if self.loop.evicting or (machine.replaying and not is_of_replay):
+            return
+        finding = replace(finding, run_key=run.key, workflow=machine.facts.workflow)
+        if machine.policy.stops(finding.code) and run.is_open and not self.is_in_query:
+            machine.mismatch = machine.mismatch or DiagnosticHold(finding)
+        elif is_of_replay or self.is_in_query:  # The run may leave memory without a turn.
+            self.services.report(run, finding)
+        else:
+            self.said = self.said or []
+            self.said.append(finding)
+
     def warn_of_old_clock(self, ahead_us: int) -> None:
         """See `ValueRecorder.warn_of_old_clock`. A schedule plans in real time anyway (TM-8)."""
         run = self.run_state
         if run.is_open and not run.viewing and self.machine.facts.workflow != SCHEDULE_WORKFLOW:
-            self.say(
-                WARNING,
+            text = (
                 f"{run.key} keeps its old clock, which is {lead_text(ahead_us)} ahead, because it"
                 " read that clock before the time was corrected. Its ctx.now() is wrong, and its"
                 f" {worded('ctx.sleep_until', 'sleep until a time')} ends early. To give it the"
-                " real time, continue it as a new run, or end it and start it again",
+                " real time, continue it as a new run, or end it and start it again"
             )
+            self.take_finding(Finding("old-clock", text))
 
-    def take_log_lines(self) -> list[tuple[int, str]]:
+    def take_log_lines(self) -> list[Line]:
         """Return the collected log lines, and clear the list."""
         said, self.said = self.said, ()
         return list(said)
@@ -761,18 +790,24 @@ class Activation:
         self.unseen.sites.append(site)
         warns = not is_host()  # There, only the SDK knows which handlers still run.
         if warns and self.updates is not None and self.updates.running:
-            self.run_log.warning(
+            self.run_log.diagnose(
+                "handlers-at-continue",
                 f"ctx.continue_as_new(...) at {site} has copied its arguments while update handlers"
                 " are running, so the next run misses what they still change; first call"
-                " `ctx.defer_updates()` and `await ctx.condition(lambda: not ctx.running_updates)`"
+                " `ctx.defer_updates()` and `await ctx.condition(lambda: not ctx.running_updates)`",
             )
         if warns and self.signal_handlers is not None and self.signal_handlers.running:
-            self.run_log.warning(
+            self.run_log.diagnose(
+                "handlers-at-continue",
                 f"ctx.continue_as_new(...) at {site} has copied its arguments while signal handlers"
                 " are running, so the next run misses what they still change; first call"
-                " `await ctx.condition(lambda: not ctx.running_signal_handlers)`"
+                " `await ctx.condition(lambda: not ctx.running_signal_handlers)`",
             )
-        return continue_as_new.Continuation(start, site, self.run_log.error)
+        return continue_as_new.Continuation(start, site, self._log_work_after_continue())
+
+    def _log_work_after_continue(self) -> Callable[[str], None]:
+        """The result may outlive the code, so it refers to the log, which eviction closes."""
+        return partial(self.run_log.diagnose, "work-after-continue", level=ERROR)
 
     def withdraw_continuation(self, result: object) -> None:
         """If an update handler's result is a `Continuation`, undo that call and raise (UP-9)."""

@@ -12,6 +12,7 @@ Nothing is recorded: all of this follows from the state of the tasks, which a re
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.exits import NO_TEXT, on_error
@@ -106,6 +107,11 @@ class Cleanup:
             if not (task.done() or self._is_cleanup(task)):
                 task.cancel("the run was cancelled")
                 loop.turn()
+
+
+def is_bare_timer(task: WorkflowTask[Any]) -> bool:
+    """Return whether a task only sleeps, as the loser of a race does. Its end loses no work."""
+    return getattr(task.get_coro(), "cr_code", None) is asyncio.sleep.__code__
 
 
 @on_error(NO_TEXT)

@@ -231,7 +231,8 @@ class Context:
         if run.delay_us:
             raise TypeError(_DELAYED_STEP)
         self._has_start_options = False
-        self.log.warning(
+        self.log.diagnose(
+            "ignored-option",
             "%s= applies only to children, and has no effect on a step. Call the step in a child"
             " workflow, limit it with limit=, or send it to step workers with @step(pool=...)",
             "queue" if run.queue else "debounce",
@@ -273,7 +274,8 @@ class Context:
         """Warn that children ignore these options. It is no error, as steps may share them."""
         for name, value in (("retry", self._options.retry), ("limit", self._options.limits)):
             if value:
-                self.log.warning(
+                self.log.diagnose(
+                    "ignored-option",
                     "%s= applies only to steps, and has no effect on the child workflow %r; set it"
                     " on the steps of that workflow",
                     name,

@@ -8,7 +8,6 @@ from __future__ import annotations
 import copy
 from collections.abc import Iterable
 from enum import Enum
-from functools import lru_cache
 from typing import TYPE_CHECKING, Self, cast
 from uuid import UUID
 
@@ -21,8 +20,6 @@ from fusee.record.kinds import LimitRule
 
 if TYPE_CHECKING:
     from fusee.sdk.retry import Duration
-
-WARNED_ENUMS_MAX = 100
 
 
 class BaseLimit:
@@ -120,13 +117,14 @@ def key_text(key: object, owner: str) -> str:
     return str(key)
 
 
-@lru_cache(WARNED_ENUMS_MAX)
 def _warn_of_enum(name: str, owner: str) -> None:
-    logger("fusee").warning(
+    logger("fusee").diagnose(
+        "enum-key",
         "a member of %s is the key of a %s. Its value is equal to it but counts as another key, so"
         " work under the two may overlap; pass the member's value everywhere",
         name,
         owner,
+        subject=(name, owner),
     )
 
 

@@ -145,5 +145,10 @@ def _choose(name: str, versions: list[str], passed: str | None) -> str:
         versions = [one for one in versions if one == passed or follows(one, passed)]
     newest = in_order(newest_versions(versions))
     if len(newest) > 1:
-        LOGGER.warning("%s", unordered_text(name, newest, newest[-1]))
+        LOGGER.diagnose(
+            "unordered-versions",
+            "%s",
+            unordered_text(name, newest, newest[-1]),
+            subject=(name, *newest),
+        )
     return newest[-1]

@@ -12,9 +12,11 @@ from collections.abc import Callable, Iterable
 from traceback import format_exception, format_tb
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.diagnostics.entry import WARNING, Finding, Line
+from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.exits import NO_TEXT, on_error, pass_on_exit
 from fusee.base.language import is_host
-from fusee.base.logging import logger
+from fusee.base.logging import emit, logger
 from fusee.record.failure.credentials import mask_text
 from fusee.record.failure.recorded import STACK_MARK, clean, repr_of
 
@@ -28,19 +30,24 @@ class RunLog:
     """The logger of one run. It formats a message at once, and emits it when the turn is
     durable."""
 
-    __slots__ = ("_mute", "_run_key", "_say")
+    __slots__ = ("_mute", "_run_key", "_say", "_take_finding")
 
     def __init__(
-        self, run_key: str, mute: Callable[[], bool], say: Callable[[int, str], None]
+        self,
+        run_key: str,
+        mute: Callable[[], bool],
+        say: Callable[[int, str], None],
+        take_finding: Callable[[Finding], None] = lambda finding: None,
     ) -> None:
         """Create a logger that passes the level and text of each line to `say`."""
         self._run_key = run_key
         self._mute = mute
         self._say = say
+        self._take_finding = take_finding
 
     def close(self) -> None:
         """Discard all further messages, because the run has left memory."""
-        self._mute, self._say = _always, _discard
+        self._mute, self._say, self._take_finding = _always, _discard, _discard
 
     def log_unawaited(
         self, contexts: Iterable[dict[str, Any]], *, hides_data: bool = False
@@ -54,13 +61,22 @@ class RunLog:
             begun: list[TrackedOp] | None = context.get("begun")
             if begun is not None:
                 for text in filter(None, (each.warning() for each in begun)):
-                    self.warning("%s", text)
+                    self.diagnose("unawaited-operation", text)
                 continue
             error = context.get("exception")
             describe = _frames_of if hides_data else _trace_of
             trace = "" if error is None else describe(error) or repr_of(error)
             text = f"{_formatted(context.get('message'), ())}\n{trace}".rstrip()
-            self.error("%s", text.replace("\n", "\n  "))  # The log escapes unindented lines.
+            text = text.replace("\n", "\n  ")  # The log escapes unindented lines.
+            self.diagnose(context.get("code", "unawaited-failure"), text, level=logging.ERROR)
+
+    def diagnose(
+        self, code: str, message: str, *args: Any, subject: object = None, level: int = WARNING
+    ) -> None:
+        """For Fusee itself: report a diagnostic. Its subject is its text, unless one is given."""
+        text = _formatted(message, args)
+        subject = text if subject is None else subject
+        self._take_finding(Finding(code, f"{self._run_key} {text}", subject, level=level))
 
     def log(self, level: int, message: str, *args: Any) -> None:
         """Log `message % args` at a level of the `logging` module."""
@@ -121,11 +137,14 @@ def _always() -> bool:
     return True
 
 
-def _discard(level: int, text: str) -> None:
+def _discard(*line: object) -> None:
     pass
 
 
-def emit(lines: list[tuple[int, str]]) -> None:
+def log_lines(diagnostics: Tracker, lines: Iterable[Line]) -> None:
     """Pass lines whose turn is durable to the `logging` module."""
-    for level, text in lines:
-        LOGGER.log(level, "%s", text)
+    for line in lines:
+        if isinstance(line, Finding):
+            emit(diagnostics.note(line))
+        else:
+            LOGGER.log(line[0], "%s", line[1])

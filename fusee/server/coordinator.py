@@ -164,7 +164,8 @@ class Coordinator:
         is_older = FormatLevel.SERVER_MODE <= hello.readable_level < log.format_level
         if self._set_level is not None and is_unused and is_older:
             self._set_level(hello.readable_level)
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "lowered-format-level",
                 "the new directory gets format level %d, because %s reads no later one. When all"
                 " workers and clients run this release, run `fusee cluster upgrade --finalize`",
                 hello.readable_level,
@@ -214,7 +215,11 @@ class Coordinator:
 
     def _on_closed(self, session: Session) -> None:
         if session.leases:
-            LOGGER.warning("worker %s has disconnected without releasing its shards", session.name)
+            LOGGER.diagnose(
+                "worker-lost",
+                "worker %s has disconnected without releasing its shards",
+                session.name,
+            )
         self._end(session, None)
 
     def _guarded(self, work: Callable[[Session], None], session: Session) -> None:
@@ -415,7 +420,9 @@ class Coordinator:
             self.reign.outages.on_refused(session, end)
         if session.leases:
             self.refused[reason] += 1
-            LOGGER.warning("worker %s loses its shards: %s: %s", session.name, reason, end.text)
+            LOGGER.diagnose(
+                "worker-lost", "worker %s loses its shards: %s: %s", session.name, reason, end.text
+            )
         else:
             self.refused.note(session.peer.address, reason, end.text)
 

@@ -131,8 +131,6 @@ class Reign:
         self._heartbeats: dict[Session, int] = {}
         """The newest heartbeat of each session that waits for the next confirmation."""
         self._is_confirming = False
-        self._unordered: set[str] = set()
-        """The workflows about whose versions this reign has warned."""
         self.worker_code: list[messages.Code] = []
         """The workflow versions that the workers have, sorted."""
         self._client_handlers: Handlers = {
@@ -263,9 +261,13 @@ class Reign:
         for worker in reversed(self.leases.workers.values()):
             versions = [version for name, version in worker.workflows if name == workflow]
             if versions:
-                if workflow not in self._unordered and len(newest := newest_versions(versions)) > 1:
-                    self._unordered.add(workflow)
-                    LOGGER.warning("%s", unordered_text(workflow, newest, versions[-1]))
+                if len(versions) > 1 and len(newest := newest_versions(versions)) > 1:
+                    LOGGER.diagnose(
+                        "unordered-versions",
+                        "%s",
+                        unordered_text(workflow, newest, versions[-1]),
+                        subject=workflow,
+                    )
                 return versions[-1]
         return ""
 
@@ -289,6 +291,7 @@ class Reign:
 
     def _on_heartbeat(self, session: Session, heartbeat: messages.Heartbeat) -> None:
         session.heartbeat_ns, session.blockage = self._clock.monotonic_ns(), None
+        self._core.diagnostics.add_of_worker(heartbeat.diagnostics)
         if session.unread is not None and heartbeat.stamp >= session.unread[0]:
             session.unread = None
         if session.takes_shards and not session.has_joined:

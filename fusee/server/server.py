@@ -192,7 +192,11 @@ class _ListenerService(Service):
         try:
             if self._listener.listen_again(self._path):
                 self._failure = ""
-                LOGGER.warning("%s was deleted, and the server has created it again", self._path)
+                LOGGER.diagnose(
+                    "socket-recreated",
+                    "%s was deleted, and the server has created it again",
+                    self._path,
+                )
         except ConfigError as error:
             if str(error) != self._failure:
                 self._failure = str(error)

@@ -81,8 +81,6 @@ class _Line:
     """Whether the first is with a worker, or its deletion is under way."""
     is_behind_lane: bool = False
     """Whether the first waits for an earlier start of its lane."""
-    has_warned: bool = False
-    """Whether the log says that the first may take effect twice."""
     pause_ns: int = 0
     error: str = ""
     """The temporary error of the first."""
@@ -353,8 +351,8 @@ class StoredCalls:
             self._core.gate.when(ticket, self._on_ended, workflow_id)
             return
         is_repeat = call.is_repeat or line.may_have_begun
-        if is_repeat and call.version is not None and not line.has_warned:
-            line.has_warned = self._warn_if_forgotten(call)
+        if is_repeat and call.version is not None:
+            self._warn_if_forgotten(call)
         request = ExecuteStoredRequest(workflow_id, call.call, call.is_encrypted, is_repeat)
         code = None if call.version is None else (call.name, call.version)
         self._sent[shard] += 1
@@ -362,8 +360,8 @@ class StoredCalls:
         line.is_sent, on_end = True, partial(self._on_answer, call, request, shard)
         self._router.route(PendingCall(on_end, 0, workflow_id, _encode(request), code, size_bytes))
 
-    def _warn_if_forgotten(self, start: CallStored) -> bool:
-        """Warn if a repeated start may have had a run that has expired; return whether it may."""
+    def _warn_if_forgotten(self, start: CallStored) -> None:
+        """Warn if a repeated start may have had a run that has expired."""
         table, workflow_id = self._core.table, start.workflow_id
         age_s = (self._core.log.recent_us - start.at_us) / 1e6
         if not any(
@@ -371,19 +369,20 @@ class StoredCalls:
             for worker in self._leases.workers.values()
             for (name, _), retention_s in worker.retentions_s.items()
         ):
-            return False
+            return
         last = table.peek_last_ordinal(workflow_id)
         ordinals = range(last, max(last - RUNS_SINCE_MAX, 0), -1)
         if all(table.committed_status(workflow_id, one) is not None for one in ordinals):
-            return False
-        LOGGER.warning(
+            return
+        LOGGER.diagnose(
+            "stored-start-repeats",
             "the stored start %r for %r may take effect a second time: it has waited for longer"
             " than the workflow's retention, and a run of that ID is gone. Terminate the new run if"
             " its work was done, and give the workflow a longer retention",
             start.name,
             workflow_id,
+            subject=(workflow_id, start.at_us),
         )
-        return True
 
     def _on_answer(
         self, call: CallStored, request: ExecuteStoredRequest, shard: int, end: Answer | Retry
@@ -415,7 +414,9 @@ class StoredCalls:
         else:
             self._failing_since_ns.setdefault(workflow_id, self._clock.monotonic_ns())
         if not self._paused:
-            LOGGER.warning("a stored call for %r waits: %s", workflow_id, error)
+            LOGGER.diagnose(
+                "stored-call-waits", "a stored call for %r waits: %s", workflow_id, error
+            )
         heappush(self._paused, (self._clock.monotonic_ns() + line.pause_ns, workflow_id))
         if not holds_lane(error):
             for number, _ in list(line.calls):
@@ -444,7 +445,8 @@ class StoredCalls:
     def _report(self, refused: tuple[int, CallStored]) -> None:
         number, call = refused
         self.refused_count += 1
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "stored-call-refused",
             "the stored %s %r for %r was refused (%s); to repeat it, run `fusee calls retry %d`",
             _kind_of(call),
             call.name,

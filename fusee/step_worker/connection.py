@@ -128,7 +128,9 @@ class Connection:
                     continue
                 if not api.trouble:
                     url = api.addresses[self._index].url
-                    LOGGER.warning("%s does not answer (%s); trying again", url, error)
+                    LOGGER.diagnose(
+                        "engine-unreachable", "%s does not answer (%s); trying again", url, error
+                    )
                 api.trouble = str(error) or repr(error)
                 api.current = (self._index + 1) % len(api.addresses)
             self._is_ended.wait(pause_s)

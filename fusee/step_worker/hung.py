@@ -118,7 +118,9 @@ class HungFunctions:
 def _report(job: Watched, waited_s: float, consequence: str) -> None:
     site = application_site(_stack_of(job.runs_in))
     text = "step '%s' (%s) still runs%s, %.0f s after it was asked to stop; %s"
-    LOGGER.warning(text, job.name, job.key, site and f" at {site}", waited_s, consequence)
+    LOGGER.diagnose(
+        "hung-step", text, job.name, job.key, site and f" at {site}", waited_s, consequence
+    )
 
 
 def _stack_of(runs_in: object) -> list[tuple[FrameType, int]]:

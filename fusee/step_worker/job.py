@@ -20,7 +20,7 @@ from fusee.api.step_documents import (
 )
 from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
-from fusee.executor.attempt import ObservedStep, refused_write
+from fusee.executor.attempt import ObservedStep, may_be_incidental, refused_write
 from fusee.record.codec.payload import too_large
 from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.encode import encode_failure
@@ -147,6 +147,12 @@ def outcome_of(
     details = Raw(job.sent_details) if job.sent_details else ABSENT
     value = Raw(payload) if payload else NULL
     return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))
+
+
+def raised(job: Job, error: BaseException, *, is_final: bool = False) -> bytes:
+    """Return the outcome of a function that has raised an error. It may not count (DR-11)."""
+    job.saw_stop |= job.is_closing and may_be_incidental(error)
+    return outcome_of(job, error=error, is_final=is_final)
 
 
 def returned(job: Job, payload: bytes) -> bytes:

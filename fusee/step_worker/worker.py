@@ -50,7 +50,7 @@ from fusee.sdk.current import CURRENT
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
 from fusee.step_worker.hung import KILL_AFTER_S, HungFunctions
 from fusee.step_worker.items import ItemSender
-from fusee.step_worker.job import Job, outcome_of, returned, unrecorded, with_items
+from fusee.step_worker.job import Job, outcome_of, raised, returned, unrecorded, with_items
 from fusee.step_worker.shared_loop import SharedLoop
 from fusee.telemetry import has_provider
 
@@ -160,7 +160,7 @@ class StepWorker:
         if not self._wait_idle(drain_s):
             for job in self._live_jobs():
                 how = "has no answer to its outcome" if job.has_ended else "was cut off by closing"
-                LOGGER.warning("step %s %s; it may run again", job.key, how)
+                LOGGER.diagnose("step-cut-off", "step %s %s; it may run again", job.key, how)
                 job.request_stop()
             if not self._wait_idle(UNWIND_S):
                 self._give_back()
@@ -271,7 +271,12 @@ class StepWorker:
                     try:
                         self._take(connection.post("heartbeat", body))
                     except EncodeError as error:
-                        LOGGER.warning("a heartbeat of step %s is dropped: %s", job.key, error)
+                        LOGGER.diagnose(
+                            "unreadable-step-report",
+                            "a heartbeat of step %s is dropped: %s",
+                            job.key,
+                            error,
+                        )
             due_s = [job.beat_at_s for job in list(self._jobs.values()) if job.has_beaten]
             wait_s = max(0.0, min(due_s) - time.monotonic()) if due_s else None
 
@@ -370,9 +375,9 @@ class StepWorker:
                 ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
                 value, error = ending.result()
                 if error is not None:
-                    return outcome_of(job, error=error)
+                    return raised(job, error)
         except BaseException as error:
-            return outcome_of(job, error=error)
+            return raised(job, error)
         try:
             return returned(job, spec.result.encode(value))
         except PayloadError as error:
@@ -380,9 +385,8 @@ class StepWorker:
 
     def _decline(self, call: StepCall) -> bytes:
         """Give back a step that is in another pool here. A poll lists pools and names apart."""
-        if call.step not in self._declined:
-            text = "step '%s' is not in pool '%s' here, so it waits for a step worker that has it"
-            LOGGER.warning(text, call.step, call.pool)
+        text = "step '%s' is not in pool '%s' here, so it waits for a step worker that has it"
+        LOGGER.diagnose("step-not-in-pool", text, call.step, call.pool, subject=call.step)
         self._declined[call.step] = time.monotonic() + DECLINED_S
         time.sleep(PAUSE_S_MIN)  # A poll that is already waiting may get it again.
         return GIVEN_BACK

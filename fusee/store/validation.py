@@ -105,7 +105,9 @@ def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) ->
             is_unwritten=is_unwritten,
         )
     if not place.is_empty:
-        LOGGER.warning("%s is set aside and rebuilt from the log: %s", place.name, doubt)
+        LOGGER.diagnose(
+            "store-rebuilt", "%s is set aside and rebuilt from the log: %s", place.name, doubt
+        )
         place.set_aside()
     return create_database(place.connect(), StoreState(group_id))
 

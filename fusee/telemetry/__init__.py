@@ -39,7 +39,8 @@ def has_provider() -> bool:
     try:
         providers = trace and trace.get_tracer_provider(), metrics and metrics.get_meter_provider()
     except Exception as error:
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "telemetry-not-exported",
             "OpenTelemetry cannot load a provider (%r); check OTEL_PYTHON_TRACER_PROVIDER and"
             " OTEL_PYTHON_METER_PROVIDER",
             error,

@@ -105,9 +105,12 @@ def _create_exporters(signal: str, names: list[str]) -> list[Any]:
             with _warning_on_failure(consequence):
                 exporters.append(installed[name].load()())
         elif name in _PACKAGES:
-            LOGGER.warning("%s: install %s", consequence, _PACKAGES[name])
+            LOGGER.diagnose(
+                "telemetry-not-exported", "%s: install %s", consequence, _PACKAGES[name]
+            )
         else:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "telemetry-not-exported",
                 "%s: no installed package has that exporter; set OTEL_%s_EXPORTER to otlp, and"
                 " OTEL_EXPORTER_OTLP_PROTOCOL to http/protobuf or grpc",
                 consequence,
@@ -122,9 +125,13 @@ def _warning_on_failure(consequence: str) -> Generator[None, None, None]:
         yield
     except ModuleNotFoundError as error:
         advice = "install it, or Fusee with its extra `otel`"
-        LOGGER.warning("%s: %s is not installed; %s", consequence, error.name, advice)
+        LOGGER.diagnose(
+            "telemetry-not-exported", "%s: %s is not installed; %s", consequence, error.name, advice
+        )
     except Exception as error:
-        LOGGER.warning("%s: %r; check the OTEL_* variables", consequence, error)
+        LOGGER.diagnose(
+            "telemetry-not-exported", "%s: %r; check the OTEL_* variables", consequence, error
+        )
 
 
 def _install_tracers(exporters: list[Any], resource: Resource) -> Callable[[], object]:

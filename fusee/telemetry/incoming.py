@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 import sys
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
-from functools import cache
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import TRACE_CONTEXT_BYTES_MAX
@@ -47,9 +46,9 @@ def bounded(context: dict[str, str]) -> dict[str, str]:
     return context
 
 
-@cache
 def _warn_of_size() -> None:
-    logger("fusee").warning(
+    logger("fusee").diagnose(
+        "large-trace-context",
         "a trace context has more than %d bytes, so only its traceparent is passed on. Send less"
         " baggage. This process logs no further cases",
         TRACE_CONTEXT_BYTES_MAX,

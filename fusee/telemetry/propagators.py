@@ -52,5 +52,11 @@ def _usable_name(name: str) -> str | None:
                 problem = f"it cannot be loaded ({error!r})"
             else:
                 return entry.name
-    LOGGER.warning("%s names the propagator %r, which is left out: %s", _VARIABLE, name, problem)
+    LOGGER.diagnose(
+        "telemetry-not-exported",
+        "%s names the propagator %r, which is left out: %s",
+        _VARIABLE,
+        name,
+        problem,
+    )
     return None

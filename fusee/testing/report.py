@@ -21,8 +21,8 @@ LOG_LINES = 10
 RUNS_MAX = 20
 DISK_EVENTS = frozenset({"create", "durable", "rename"})
 """Events left out of the report: each step causes several, and they say nothing about workflows."""
-CODE_AT_FAULT = ("nondeterminism", "moved-input", "decode", "damaged-journal")
-"""The reasons for holding a run that mean its code does not match its journal."""
+CODE_AT_FAULT = ("nondeterminism", "moved-input", "decode", "damaged-journal", "diagnostic")
+"""The kinds of hold which mean that the code does not match its journal, or has made an error."""
 
 ENDLESS_HINT = (
     "  hint: a run that never ends has no result to wait for: let time pass with `await "
@@ -81,7 +81,7 @@ def held_runs(process: Process | None) -> list[str]:
     return [
         f"run {run.key} is held: {run.held.text}"
         for run in process.engine.runtime.core.table.open_runs()
-        if run.held is not None and run.held.reason in CODE_AT_FAULT
+        if run.held is not None and run.held.reason.partition(":")[0] in CODE_AT_FAULT
     ]
 
 

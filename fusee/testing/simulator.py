@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
+from fusee.base.diagnostics.entry import Action
 from fusee.base.durations import to_us
 from fusee.base.exceptions import add_note
 from fusee.base.limits import FRAME_BYTES_MAX, MIB
 from fusee.io.encryption.keys import KeySource, cipher_of, load_keys
 from fusee.log.segment import SegmentSizes
 from fusee.record.codec.payload import clear_codec_cache
+from fusee.runtime.config import EngineConfig, check_config
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
 from fusee.sdk.step import spec_of
@@ -77,6 +79,8 @@ class Simulator:
         key: Encrypts payloads, as in `Engine.open`. Use a key that is only for tests, because the
             nonces come from the seed.
         interceptors: As in `Engine.open`.
+        strict: As in `Engine.open`. A run that a diagnostic holds fails the simulation.
+        diagnostics: As in `Engine.open`.
 
     Raises:
         ConfigError: `key` is invalid.
@@ -94,7 +98,10 @@ class Simulator:
         events_max: int = 200_000,
         key: KeySource | None = None,
         interceptors: Iterable[Interceptor] = (),
+        strict: bool = False,
+        diagnostics: Mapping[str, Action] | None = None,
     ) -> None:
+        check_config(EngineConfig(strict=strict, diagnostics=diagnostics))
         self.seed = _check_seed(seed)
         self.faults = _check_faults(faults)
         workflows = _check_workflows(workflows)
@@ -114,7 +121,7 @@ class Simulator:
             seed,
             self._boot,
             plan=self.faults.plan(stream(seed, "faults")),
-            settings=Settings(sizes=SIZES, keys=keys),
+            settings=Settings(sizes=SIZES, keys=keys, is_strict=strict, diagnostics=diagnostics),
             watcher=self._idle,
             events_max=_check_events(events_max),
         )

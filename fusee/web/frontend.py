@@ -82,7 +82,8 @@ class WebFrontend:
         server = WebServer(app, address, self._config.web, policy)
         self._servers.append(server)
         if not policy.authenticates and not is_loopback(public_url.hostname or ""):
-            LOGGER.warning(
+            LOGGER.diagnose_or_refuse(
+                "unauthenticated-web",
                 "public_url names another host, and %s has no authentication: a proxy that adds no"
                 " forwarding header opens it to all of the proxy's clients; set %s",
                 server.url,

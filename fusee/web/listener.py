@@ -45,7 +45,6 @@ class WebListener(socket.socket):
         fork.keep_from_children(self.fileno())
         self._uses_tls = uses_tls
         self._connections: list[socket.socket] = []
-        self._reported: set[str] = set()
 
     def accept(self) -> tuple[socket.socket, Any]:
         """Return the next connection. Raises `ConnectionAbortedError` after refusing one."""
@@ -54,9 +53,12 @@ class WebListener(socket.socket):
         if problem is None:
             self._connections.append(connection)
             return connection, address
-        if problem not in self._reported:
-            self._reported.add(problem)
-            LOGGER.warning("the web server refuses connections: %s", problem)
+        LOGGER.diagnose(
+            "connections-not-accepted",
+            "the web server refuses connections: %s",
+            problem,
+            subject=problem,
+        )
         with connection, suppress(OSError):
             if not self._uses_tls:
                 connection.setblocking(False)

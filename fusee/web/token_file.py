@@ -114,7 +114,12 @@ class TokenFile:
             raise ConfigError(problems[0])
         valid, were_valid = ({one.secret for one in some} for some in (tokens, self.tokens))
         if revoked := sorted({one.name for one in self.tokens if one.secret not in valid}):
-            LOGGER.warning("%s has changed; no longer valid: %s", self._origin, ", ".join(revoked))
+            LOGGER.diagnose(
+                "token-revoked",
+                "%s has changed; no longer valid: %s",
+                self._origin,
+                ", ".join(revoked),
+            )
         if added := sorted({one.name for one in tokens if one.secret not in were_valid}):
             LOGGER.info("%s has changed; now valid: %s", self._origin, ", ".join(added))
         self._problems = [f"{problem}. The other lines apply" for problem in problems]
@@ -192,14 +197,16 @@ def _texts_in(line: str, origin: str, *, warns: bool) -> set[str]:
         token = line
     _check_length(token, origin)
     if warns and _HAS_FIELDS.search(token):
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "doubtful-token",
             "%s: this whole line is a token with every role; if it is meant to give a name or"
             " roles, move it below a line %s",
             origin,
             _NAMED,
         )
     elif warns and (len(token.split()) > 1 or token[0] in "\"'"):
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "doubtful-token",
             "%s: the spaces or quotes on this line are part of a valid token; a comment begins"
             " with #, on its own line or after a token of at least %d characters",
             origin,

@@ -20,6 +20,7 @@ import msgspec
 from msgspec import Meta
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
+from fusee.base.diagnostics.tracker import RECENT_MAX, Tally
 from fusee.base.limits import (
     ID_BYTES_MAX,
     KEYS_MAX,
@@ -240,6 +241,8 @@ class Heartbeat(Message, frozen=True, tag="heartbeat"):
     number: Number
     stamp: Count
     """The stamp of the last `HeartbeatAck` or welcome. It shows that the worker reads."""
+    diagnostics: Annotated[list[Tally], Meta(max_length=RECENT_MAX)] = []
+    """Those about runs since the last heartbeat, for the overview. An older server skips them."""
 
 
 class HeartbeatAck(Message, frozen=True, tag="heartbeat_ack"):

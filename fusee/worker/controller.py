@@ -54,6 +54,7 @@ class WorkerController:
         self._parts = parts
         self._core = core = parts.core
         self._link = link
+        link.take_diagnostics = core.diagnostics.take_unsent
         self._log = log
         self._index = index
         self._takes_shards = hello.takes_shards
@@ -238,7 +239,7 @@ class WorkerController:
             self._queues.declare()
         core.note_space(state.is_storage_full)
         if state.is_paused and not core.is_paused and self._takes_shards:
-            LOGGER.warning("%s", PAUSED_TEXT)
+            LOGGER.diagnose("restored-and-paused", "%s", PAUSED_TEXT)
         core.note_pause(state.is_paused)
         core.encryption.follow_server(has_marker=state.is_encrypted, key_id=state.key_id)
 

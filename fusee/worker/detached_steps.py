@@ -50,7 +50,6 @@ class DetachedSteps:
         self._runner = runner
         self._running: dict[_RunKey, list[tuple[AttemptState, StepAttempt]]] = {}
         self._sender = OutcomeSender(loop, send, self._on_refused)
-        self._has_warned = False
 
     # ------------------------------------------------------------ losing a shard
 
@@ -59,7 +58,6 @@ class DetachedSteps:
 
         The runs must have only records that are committed, or certainly will be.
         """
-        self._has_warned = False
         tasks = [task for run in runs for task in run.in_flight.values()]
         for task in tasks:
             task.run.in_flight = {}
@@ -76,11 +74,13 @@ class DetachedSteps:
             kept += ((task, pending[task.position]) for task in running if task.transfer)
             lost = self._interrupt([task for task in running if task.transfer is None])
             for attempt in lost:
-                LOGGER.warning(
+                LOGGER.diagnose(
+                    "step-cut-off",
                     "step '%s' of run %s was cut off by the end of its worker's session, and runs"
                     " again if its run still needs it",
                     attempt.task.name,
                     attempt.task.run_key,
+                    run_key=attempt.task.run_key,
                 )
         for outcome in ended:
             self._add(outcome)
@@ -145,6 +145,9 @@ class DetachedSteps:
         self._sender.stop()
 
     def _warn(self, reason: str) -> None:
-        if not self._has_warned:
-            self._has_warned = True
-            LOGGER.warning("steps that this worker has finished may run again: %s", reason)
+        LOGGER.diagnose(
+            "step-may-repeat",
+            "steps that this worker has finished may run again: %s",
+            reason,
+            subject=reason,
+        )

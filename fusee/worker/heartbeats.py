@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from fusee.base.diagnostics.tracker import Tally
 from fusee.base.errors import Overloaded
 from fusee.base.limits import WAITING_CALLS_MAX
 from fusee.wire.worker_messages import Heartbeat
@@ -57,12 +59,12 @@ class Heartbeats:
         """When the oldest unanswered heartbeat was sent."""
         return self._sent[0][1] if self._sent else None
 
-    def take(self) -> Heartbeat:
+    def take(self, diagnostics: Sequence[Tally] = ()) -> Heartbeat:
         """Return the next heartbeat, which the caller sends now."""
         self.is_due = False
         self._last_number += 1
         self._sent.append((self._last_number, self._clock.monotonic_ns()))
-        return Heartbeat(self._last_number, self._stamp)
+        return Heartbeat(self._last_number, self._stamp, list(diagnostics))
 
     def confirm(self, then: Callable[[bool], object]) -> None:
         """Call `then(True)` when a later heartbeat is answered (SV-13). Raises `Overloaded`."""

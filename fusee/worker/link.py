@@ -12,6 +12,7 @@ import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from fusee.base.diagnostics.tracker import Tally
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
 from fusee.wire.frame import BadFrame
@@ -136,6 +137,8 @@ class ServerLink:
         """The identity of the server's log, from the first session on."""
         self.on_lease: Callable[[float], None] | None = None
         """Called with the lease period, in seconds, when a session begins."""
+        self.take_diagnostics: Callable[[], list[Tally]] = list
+        """Returns what the next heartbeat brings the server."""
         self._connector = connector
         self._check = check
         self._hello = encode_hello(hello)
@@ -153,7 +156,7 @@ class ServerLink:
         self._ended = asyncio.Event()
         self._pause_s = PAUSE_S_MIN
         self._lost_at_s = self._warn_at_s = self._loop.time()
-        self._has_warned = False
+        self._is_in_outage = False
         self._closing: _Stream | None = None
 
     async def send_aside(self, message: Blocked) -> None:
@@ -266,7 +269,7 @@ class ServerLink:
         if heartbeats is None or stream is None or stream.closed.done():
             return
         if heartbeats.is_due:
-            self._outbox.append(heartbeats.take())
+            self._outbox.append(heartbeats.take(self.take_diagnostics()))
         if self._outbox:
             messages, self._outbox = self._outbox, []
             stream.connection.write(encode_packets(messages))
@@ -321,8 +324,10 @@ class ServerLink:
         if is_opening and all(failure.is_final for failure in failures.values()):
             raise EngineError(f"cannot connect to the server: {text}")
         if self._loop.time() >= self._warn_at_s:
-            self._warn_at_s, self._has_warned = self._loop.time() + WARN_EVERY_S, True
-            LOGGER.warning("%s. The engine keeps trying, and calls wait", self.trouble)
+            self._warn_at_s, self._is_in_outage = self._loop.time() + WARN_EVERY_S, True
+            LOGGER.diagnose(
+                "server-unreachable", "%s. The engine keeps trying, and calls wait", self.trouble
+            )
         return False
 
     async def _handshake(self, address: str) -> _Stream:
@@ -376,9 +381,9 @@ class ServerLink:
 
     def _begin(self, stream: _Stream) -> None:
         welcome = stream.welcome
-        if self._has_warned:
-            LOGGER.warning("connected to the server at %s", stream.address)
-        self.trouble, self._has_warned = "", False
+        if self._is_in_outage:
+            LOGGER.diagnose("server-reached-again", "connected to the server at %s", stream.address)
+        self.trouble, self._is_in_outage = "", False
         self._ended.clear()
         self.heartbeats = Heartbeats(self.clock, welcome.lease_ms * 1_000_000, welcome.stamp)
         stream.on_event = self._on_event
@@ -440,9 +445,9 @@ class ServerLink:
         heartbeats, stream = self.heartbeats, self._detach(f"the last session ended: {why}")
         assert stream is not None
         assert heartbeats is not None
-        log = LOGGER.info if is_routine else LOGGER.warning
+        log = LOGGER.info if is_routine else partial(LOGGER.diagnose, "server-unreachable")
         log("the session with the server at %s has ended: %s", stream.address, why)
-        self._lost_at_s, self._has_warned = self._loop.time(), not is_routine
+        self._lost_at_s, self._is_in_outage = self._loop.time(), not is_routine
         self._warn_at_s = self._lost_at_s + WARN_AFTER_S
         # First give up the right to act: a server on this host takes the close as proof (SV-3).
         try:

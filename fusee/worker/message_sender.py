@@ -27,7 +27,6 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 RETRY_S = 0.5
 """The pause before a failed call is made again. The router has already retried a lost one."""
-WARN_EVERY_S = 60.0
 
 
 class MessageSender:
@@ -57,7 +56,6 @@ class MessageSender:
         self._tasks: dict[Channel, asyncio.Task[None]] = {}
         self._bytes_in_flight = 0
         self._has_room = asyncio.Event()
-        self._quiet_until_s = 0.0
         self._outbox = RemoteOutbox(core, self._activate, lambda: scheduler.takeover is not None)
 
     def drop(self, shards: Container[int]) -> None:
@@ -105,10 +103,9 @@ class MessageSender:
             self._has_room.set()
 
     def _warn(self, channel: Channel, error: FuseeError) -> None:
-        now_s = self._loop.time()
-        if now_s >= self._quiet_until_s and not isinstance(error, NotPrimary | EngineStopped):
-            self._quiet_until_s = now_s + WARN_EVERY_S
-            LOGGER.warning(
+        if not isinstance(error, NotPrimary | EngineStopped):
+            LOGGER.diagnose(
+                "undelivered-message",
                 "a message from %r to %r has not been delivered yet, and will be sent again: %s",
                 channel.sender,
                 channel.receiver,

@@ -225,5 +225,5 @@ async def _send_without_key(request: Request[Any], send: Send) -> Any:
     except KeyMissing:  # The answer has user data, so it must come from a worker.
         raise RequestLost(may_have_begun=False) from None
     if keyless != request:
-        LOGGER.warning("%s of %r: %s", *request.summary()[:2], REASON_DROPPED)
+        LOGGER.diagnose("dropped-reason", "%s of %r: %s", *request.summary()[:2], REASON_DROPPED)
     return reply

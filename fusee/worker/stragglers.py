@@ -305,4 +305,9 @@ def _on_refused(error: FuseeError) -> None:
 
 
 def _warn(reason: str) -> None:
-    LOGGER.warning("steps that this worker has finished may run again: %s", reason)
+    LOGGER.diagnose(
+        "step-may-repeat",
+        "steps that this worker has finished may run again: %s",
+        reason,
+        subject=reason,
+    )

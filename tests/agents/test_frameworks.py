@@ -66,7 +66,9 @@ def private_uses(source):
 @pytest.mark.style
 @pytest.mark.parametrize("path", sorted(sources()), ids=lambda path: str(path.relative_to(ROOT)))
 def test_the_integrations_use_only_public_names_of_fusee(path):
-    assert private_uses(path.read_text()) == []
+    # Diagnostics have no public interface, so one module reports them for both integrations.
+    allowed = ["fusee.base.logging.diagnose_definition", "fusee.base.logging.logger"]
+    assert private_uses(path.read_text()) == (allowed if path.name == "frameworks.py" else [])
 
 
 @pytest.mark.style

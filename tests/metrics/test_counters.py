@@ -119,6 +119,7 @@ async def test_the_signals_that_a_run_ends_without_reading_are_counted(tmp_path)
         found = await until_metric(engine, 0, "fusee_runs_open")
 
     assert found.nonzero("fusee_signals_unread_total") == {("listener",): 2}
+    assert found.get("fusee_diagnostics_total", code="unread-signals") == 1
 
 
 async def release(disk: SlowDisk) -> None:

@@ -216,6 +216,12 @@ WORK_METRICS = (
         ("workflow",),
     ),
     Metric(
+        "fusee_diagnostics_total",
+        "Occurrences of each diagnostic that is not ignored, also those that the log leaves out.",
+        _measured(lambda it: {(code,): count for code, count in it.diagnostics.items()}),
+        ("code",),
+    ),
+    Metric(
         "fusee_queue_concurrency",
         "How many runs of the queue may have a slot. Primary only.",
         _by_queue(lambda usage: usage.concurrency),

@@ -130,7 +130,13 @@ class AdminServer:
             return
         except OSError as error:
             # Probably out of descriptors. Retrying at once would only spin.
-            LOGGER.warning("%s: accept failed: %s", SOCKET_FILE, error.strerror)
+            LOGGER.diagnose(
+                "connections-not-accepted",
+                "%s: accept failed: %s",
+                SOCKET_FILE,
+                error.strerror,
+                subject=error.errno,
+            )
             self._pause_accepting(listener)
             self._loop.call_later(_ACCEPT_AGAIN_S, self._accept_when_there_is_room)
             return

@@ -145,7 +145,7 @@ async def correct_time(
     await local.committed(core.log.appended)
     await local.confirmed()
     if corrected_us:
-        LOGGER.warning("an operator has set the time back by %s", lead)
+        LOGGER.diagnose("clock-corrected", "an operator has set the time back by %s", lead)
         log_action(f"set the time back by {lead}", request.by, request.reason)
     return ClockReport(real_us, ahead_us, bool(corrected_us), await audit.clock_corrections(local))
 

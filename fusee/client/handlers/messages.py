@@ -11,10 +11,11 @@ from msgspec.structs import astuple, replace
 
 from fusee.api import requests
 from fusee.api.run_options import checked_headers, with_origin
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import AlreadyRunning, FuseeError, RunHeld, UnknownWorkflow
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import PAYLOAD_BYTES_WARN
-from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.client.actor import log_action
 from fusee.engine.commands import query as query_command
@@ -38,12 +39,31 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-LOGGER = logger("fusee")
 FINISHING_WAIT_S = 25.0
 """How long a signal waits for a finishing run that no timer ends. A retrying caller gives up after
 30 s, and must get the refusal before that."""
 _CLOCK_STEP_S = 0.01
 """A loop may fire a timer slightly before its time."""
+
+
+def _report(local: LocalDispatcher, code: str, text: str) -> None:
+    local.core.say([Finding(code, text, logger="fusee")])
+
+
+def _refusal(code: str, text: str) -> ValueError:
+    return ValueError(stop_text(Finding(code, text)))
+
+
+def _report_or_refuse(local: LocalDispatcher, code: str, text: str) -> None:
+    _report(local, code, text)
+    if local.core.policy.stops(code):
+        raise _refusal(code, text)
+
+
+def _check_size(local: LocalDispatcher, what: str, payload: bytes) -> None:
+    """Refuse a large payload before the call, if it is an error. The warning follows the call."""
+    if local.core.policy.stops("large-payload"):
+        _report_or_refuse(local, "large-payload", large_payload(what, len(payload)))
 
 
 async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> StartReply:
@@ -55,6 +75,8 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
             f"the workflow {SCHEDULE_WORKFLOW!r} is built in, and cannot be started directly;"
             " create a schedule with engine.schedules.put or `fusee schedule create`"
         )
+    if len(request.input) > PAYLOAD_BYTES_WARN:
+        _check_size(local, f"the input of {workflow_id!r}", request.input)
     await local.admit()
     log, trace_context = local.core.log, request.trace_context
     level = log.format_level
@@ -92,15 +114,24 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
         admitted = await _send_signal(local, workflow_id, send, may_start=True)
     # Not earlier: a worker executes the request again after a look-up has missed its cache.
     if len(started.input) > PAYLOAD_BYTES_WARN:
-        LOGGER.warning(large_payload(f"the input of {workflow_id!r}", len(started.input)))
+        _report(
+            local,
+            "large-payload",
+            large_payload(f"the input of {workflow_id!r}", len(started.input)),
+        )
     if admitted.warning:
-        LOGGER.warning(admitted.warning)
+        _report(local, "start-repeats-work", admitted.warning)
     # A schedule has no input, which a command and an engine encode differently.
     if admitted.input_differs and request.workflow != SCHEDULE_WORKFLOW:
-        LOGGER.warning(
+        text = (
             f"start of {workflow_id!r} returned an existing run, which has another input, or"
             " another workflow or signal under this request ID; the new one is ignored"
         )
+        _report(local, "start-input-differs", text)
+        # A start with a message cannot be refused any more, because the run has that message.
+        if request.message is None and local.core.policy.stops("start-input-differs"):
+            await local.committed(admitted.ticket)
+            raise _refusal("start-input-differs", text)
     if request.is_acknowledged:
         await local.committed(admitted.ticket)
         if not admitted.started_by_me:
@@ -145,6 +176,8 @@ async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> boo
     workflow_id, ordinal, name, payload, _, since, by, reason, call_id = astuple(request)
     if UNDEFINED in payload:
         payload = without_undefined(payload)
+    if len(payload) > PAYLOAD_BYTES_WARN:
+        _check_size(local, f"signal {name!r} to {workflow_id!r}", payload)
     await local.admit()
     unique = request.id_or_new(local.entropy)
     send = partial(
@@ -156,13 +189,18 @@ async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> boo
         send = partial(send, call_id=call_id)
     signalled = await _send_signal(local, workflow_id, send, may_start=False)
     if len(payload) > PAYLOAD_BYTES_WARN:
-        LOGGER.warning(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
+        _report(
+            local,
+            "large-payload",
+            large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)),
+        )
+    await local.committed(signalled.ticket)
     if signalled.input_differs:
-        LOGGER.warning(
+        text = (
             f"signal {unique!r} of {workflow_id!r} came again with another value or name, and"
             f" is dropped; the first is kept. Give this {name!r} an ID of its own"
         )
-    await local.committed(signalled.ticket)
+        _report_or_refuse(local, "signal-id-reused", text)
     return signalled.input_differs
 
 
@@ -199,6 +237,8 @@ async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> Upd
     workflow_id, ordinal, name, payload, *_ = astuple(request)
     if UNDEFINED in payload:
         payload = without_undefined(payload)
+    if len(payload) > PAYLOAD_BYTES_WARN:
+        _check_size(local, f"update {name!r} to {workflow_id!r}", payload)
     await local.admit()
     if update_command.is_suspended_schedule(local.core, workflow_id):
         raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
@@ -207,11 +247,17 @@ async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> Upd
     send = partial(update_command.update, local.core, workflow_id, ordinal, asked)
     reply = await _wait_for_update(local, send, wants_result=False)
     if len(payload) > PAYLOAD_BYTES_WARN:
-        LOGGER.warning(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
+        _report(
+            local,
+            "large-payload",
+            large_payload(f"update {name!r} to {workflow_id!r}", len(payload)),
+        )
     if reply.input_differs:
-        LOGGER.warning(
+        _report_or_refuse(
+            local,
+            "update-id-reused",
             f"update {given!r} of {workflow_id!r} came again with another name or value; the"
-            " caller gets the result of the first"
+            " caller gets the result of the first",
         )
     if workflow_id.startswith(SCHEDULE_ID_PREFIX) and reply.stage is not UpdateStage.REFUSED:
         await _report_schedule_change(local, replace(request, update_id=given))

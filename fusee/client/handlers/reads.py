@@ -210,7 +210,8 @@ async def status_counts(
 
 async def overview(local: LocalDispatcher, request: requests.OverviewRequest) -> Overview:
     """Return the open problems and the activity of workflows."""
-    return await local.ask_store(lambda search: search.overview(*astuple(request)))
+    found = await local.ask_store(lambda search: search.overview(*astuple(request)))
+    return replace(found, diagnostics=local.core.diagnostics.recent())
 
 
 async def result(local: LocalDispatcher, request: requests.ResultRequest) -> tuple[int, Closed]:

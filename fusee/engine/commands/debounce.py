@@ -21,7 +21,6 @@ from fusee.engine.commands.control import has_request
 from fusee.engine.commands.signal import runs_open_since
 from fusee.engine.commands.start import StartAdmission, StartPolicy, no_queues, start
 from fusee.engine.control import state_of
-from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
@@ -63,9 +62,9 @@ def debounce(
         return repeated
     run = core.table.latest_open(workflow_id)
     if run is None:
-        admitted = start(core, workflow_id, started, StartPolicy(reuse="allow"), following)
-        admitted.warning = ""  # Running again is the purpose of a debounced start.
-        return admitted
+        # Running again is the purpose of a debounced start.
+        policy = StartPolicy(reuse="allow", warns_of_repeats=False)
+        return start(core, workflow_id, started, policy, following)
     state, now_us = state_of(run), core.log.now_us()  # Reading the run may advance it (WK-6).
     _check(core, run, state, started)
     options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
@@ -203,21 +202,21 @@ def _warn_of_delay(core: Core, run: RunState, state: ControlState, start_us: int
             f" because the delayed run {run.key} cannot take its input; terminate that run to go"
             " on now, and if it is a child, start it with a debounce instead of a delay"
         )
-        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+        core.diagnose("late-debounce", text, run)
 
 
 def _warn_of_attributes(core: Core, run: RunState, started: Started) -> None:
     """Warn if a start has search attributes that its run lacks. Only code can change them."""
     own = run.facts().attributes
     names = sorted(name for name, value in started.attributes.items() if own.get(name) != value)
-    if names and core.input_warnings.is_first_of(started.workflow):
+    if names:
         call = worded("with ctx.set_search", "itself")
         text = (
             f"run {run.key} takes the input of a debounced start, but not its search attributes"
             f" ({', '.join(names)}); set them in workflow '{started.workflow}' {call}."
             " Fusee logs this once for each workflow"
         )
-        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+        core.diagnose("dropped-search-attributes", text, run)
 
 
 def _change_place(

@@ -11,7 +11,6 @@ from fusee.base.errors import Overloaded, RunStoreDamaged, UnknownLimit, Upgrade
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.language import open_option
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_REQUESTS_KNOWN
-from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_table import LIMITS_ID
 from fusee.record.kinds import LimitRule, LimitsChanged
@@ -37,7 +36,7 @@ def load_limits(core: Core) -> None:
     try:
         core.permits.set_overrides(_stored(core).rules)
     except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
-        core.say([(WARNING, f"run-time changes of limits could not be read: {error}")])
+        core.diagnose("store-unreadable", f"run-time changes of limits could not be read: {error}")
 
 
 def change_limit(

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.commands.delete import delete
-from fusee.engine.core import WARNING
 from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
 from fusee.record.kinds import Closed, Started, Status
 
@@ -46,7 +45,7 @@ def load_pause(core: Core) -> None:
     with suppress(RunStoreDamaged):
         core.is_paused = means_paused(core.table.last_ordinal(PAUSE_ID))
     if core.is_paused:
-        core.say([(WARNING, PAUSED_TEXT)])
+        core.diagnose("restored-and-paused", PAUSED_TEXT)
 
 
 def pause_groups(last_ordinal: int, at_us: int) -> list[bytes]:

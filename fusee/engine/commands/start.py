@@ -18,6 +18,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import stop_text
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull, UnknownQueue
 from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
@@ -61,6 +63,8 @@ class StartPolicy(msgspec.Struct, frozen=True):
 
     on_conflict: OnConflict = "fail"
     reuse: Reuse = "allow_failed_only"
+    warns_of_repeats: bool = True
+    """Whether a new run after one that did not complete is a diagnostic."""
 
 
 class StartAdmission(msgspec.Struct):
@@ -115,9 +119,18 @@ def start(
     if policy.reuse == "allow" or (
         policy.reuse == "allow_failed_only" and status is not Status.COMPLETED
     ):
+        may_repeat = status is not Status.COMPLETED and policy.warns_of_repeats
+        ordinal = core.table.last_ordinal(workflow_id) + 1 if may_repeat else 0
+        warning = _repeat_warning(before, status, ordinal) if may_repeat else ""
+        # The refusal of a child would reach workflow code, so there the error is only logged.
+        if warning and started.parent is None and core.policy.stops("start-repeats-work"):
+            finding = Finding("start-repeats-work", warning, logger="fusee")
+            core.say([finding])
+            raise CommandRefusal(
+                AlreadyFinished(stop_text(finding), before), ticket_of(core, before)
+            )
         admitted = _begin(core, workflow_id, started, following, along)
-        if status is not Status.COMPLETED:
-            admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
+        admitted.warning = warning
         return admitted
     how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
     option = worded("engine.options(reuse='allow')", "the option reuse set to 'allow'")

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 
 from fusee.base.language import is_host, worded
 from fusee.engine.control import state_of
-from fusee.engine.core import WARNING
 from fusee.engine.encryption import check_readable
 from fusee.engine.inbox import record_inbox
 from fusee.engine.next_start import begin_next_run
@@ -91,7 +90,7 @@ def begin_termination(
 def finish_termination(core: Core, run: RunState, *, reports_unread: bool = True) -> None:
     """Unload the run, stop its step functions, and notify its waiters once the end is durable."""
     if text := _cut_off_text(run):
-        core.gate.when(run.last_ticket, core.say, [(WARNING, f"{run.key} {text}")])
+        core.diagnose("step-cut-off", f"{run.key} {text}", run)
     closed(core, run, is_forced=True, reports_unread=reports_unread)
     core.wake()
 

@@ -18,7 +18,6 @@ from fusee.engine.commands.update import (
     is_suspended_schedule,
     record_request,
 )
-from fusee.engine.core import WARNING
 from fusee.engine.lookup import ticket_of
 from fusee.engine.run_state import RunState
 from fusee.record.kinds import SignalReceived, UpdateRequested
@@ -76,7 +75,7 @@ def _warn_of_backlog(core: Core, run: RunState) -> None:
             f"{run.key} has {size_bytes:,} bytes of definitions that wait for the end of the pause,"
             " and a crash could lose the newest. After `fusee backup resume`, put it again"
         )
-        core.say([(WARNING, text)])
+        core.diagnose("schedule-backlog", text)
 
 
 def _repeated_start(

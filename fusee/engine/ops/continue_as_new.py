@@ -20,6 +20,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
 from fusee.engine.control import inherited_records
+from fusee.engine.passed_over import inherited_from_older_runs
 from fusee.engine.run_state import records_of
 from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import UnreadableTurn, unreadable_in
@@ -74,6 +75,10 @@ def start_next_run(
         from fusee.engine.streams.ends import ends_at_continue  # A late import (LI-1).
 
         continues = replace(continues, stream_ends=ends_at_continue(core, run))
+    if left and started.format_level >= FormatLevel.UNKNOWN_KEYS:
+        is_older = run.facts().format_level < FormatLevel.UNKNOWN_KEYS
+        older_max = signals.count if is_older else inherited_from_older_runs(run)
+        continues = replace(continues, older=sum(number <= older_max for number in numbers))
     core.table.close(run, Status.CONTINUED)
     if (parent := run.facts().parent) is not None:
         started = replace(started, parent=parent)

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, cast
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
-from fusee.engine.core import WARNING
-from fusee.engine.failing_steps import WARNED_ATTEMPT_MIN
+from fusee.engine.failing_steps import WARNED_ATTEMPT_MIN, failing_step_text
 from fusee.engine.inbox import drop_from_inbox, has_arrived, record_undelivered
+from fusee.engine.lifecycle import hold_for_finding
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import AttemptState, Forwarded, Relayed
@@ -193,9 +193,8 @@ def fail_attempt(
     finish_attempt(core, task, ended)
     failed = task.run.attempts.get(task.position)
     if failed is not None and failed is ended and failed.attempt >= WARNED_ATTEMPT_MIN:
-        text = core.failing_steps.warning(task, failed, hides_error=core.encryption.encrypts)
-        if text:
-            core.gate.when(task.run.last_ticket, core.say, [(WARNING, text)])
+        text = failing_step_text(task, failed, hides_error=core.encryption.encrypts)
+        core.diagnose("failing-step", text, task.run, subject=task.name)
 
 
 def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed | None) -> None:
@@ -206,6 +205,8 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
     """
     assert type(task) is AttemptState
     run, position = task.run, task.position
+    if task.finding is not None:  # Its outcome must not count, here or on a new primary (DG-3).
+        ended = None
     if task.transfer is not None and type(task.transfer) is Forwarded:
         if task.is_partial:
             task.transfer = None
@@ -221,7 +222,10 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
     if run.closed_status is not None:
         return
     if ended is None:
-        if task.is_transactional and task.run_again is not None and not core.draining:
+        if task.finding is not None:
+            if run.held is None and not core.draining:
+                hold_for_finding(core, run, task.finding)
+        elif task.is_transactional and task.run_again is not None and not core.draining:
             task.run_again()
         return
     if task.is_transactional and not task.has_called and run.reset is not None:

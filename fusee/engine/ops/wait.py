@@ -5,9 +5,10 @@ from __future__ import annotations
 from itertools import chain
 from typing import TYPE_CHECKING, Any, cast
 
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import DiagnosticHold
 from fusee.base.errors import Backlogged, DecodeError
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
-from fusee.engine.core import WARNING
 from fusee.engine.inbox import drop_from_inbox
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.ops.continue_as_new import missing_signals, read_signals, withheld_text
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
     from fusee.engine.program import PendingOp, Program, SignalReader, Wait
     from fusee.engine.run_state import RunState
 
-UNFIT_LOGGED_MAX = 10
-"""How many undecodable signals are logged each time that a run is loaded."""
 UNFIT_REASON_CHARS_MAX = 500
 
 
@@ -146,15 +145,14 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
             run.inbox.insert(0, UPDATE_TURN)
             return None
         if program.continued_at is not None:
-            if not signals.withheld:
-                signals.withheld = True
-                text = withheld_text(run, name, program.continued_at)
-                core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+            core.diagnose("withheld-signal", withheld_text(run, name, program.continued_at), run)
             # The next run's arguments are fixed, so the signal goes to that run (CN-6).
             return None
         fitting = _oldest_that_fits(core, run, program, name)
         if fitting is not None:
             break
+        if program.machine.mismatch is not None:
+            return None
     reader, value = fitting
     if reader is handler_of(program, name):
         machine = program.machine
@@ -192,6 +190,7 @@ def _oldest_that_fits(
     signals = run.signals
     assert signals is not None
     signal = signals.unread[name][0]
+    signals.offered = signal.number
     refusals: dict[object, str] = {}
     waiting = signals.waiting.get(name, ())
     waiters = (wait for wait in waiting if program.pending.get(wait.position) is wait)
@@ -204,13 +203,13 @@ def _oldest_that_fits(
     signals.set_aside(name, set(refusals))
     reason = next(iter(refusals.values()))
     signals.reasons[signal.number] = reason[:UNFIT_REASON_CHARS_MAX]
-    if len(signals.told) < UNFIT_LOGGED_MAX and signal.number not in signals.told:
-        signals.told.add(signal.number)
-        why = "its value is encrypted" if core.encryption.encrypts else reason
-        text = (
-            f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
-        )
-        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+    why = "its value is encrypted" if core.encryption.encrypts else reason
+    text = f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
+    # If a wait has ended without the signal already, a hold would prevent nothing.
+    if core.policy.stops("unreadable-signal") and signal.number not in signals.passed_over:
+        program.machine.mismatch = DiagnosticHold(Finding("unreadable-signal", text))
+    else:
+        core.diagnose("unreadable-signal", text, run, subject=signal.number)
     return None
 
 

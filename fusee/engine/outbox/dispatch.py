@@ -14,7 +14,6 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, PayloadError, RunStoreDamaged
 from fusee.base.ids import ShardId
 from fusee.base.limits import MESSAGES_PER_TURN_MAX
-from fusee.engine.core import WARNING
 from fusee.engine.encryption import KEY_MISSING, check_readable, no_key_text
 from fusee.engine.lifecycle import hold
 from fusee.engine.lookup import CommandRefusal
@@ -61,7 +60,7 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
             missing = detailed(KEY_MISSING, error.key_id) if isinstance(error, KeyMissing) else None
             hold(core, run, Hold(missing or "decode", text))
         else:
-            core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+            core.diagnose("undelivered-message", text, run, subject=run.key)
     if links.is_due:
         core.queue(run)
     return MESSAGES_PER_TURN_MAX // 2 if links.is_due else 0

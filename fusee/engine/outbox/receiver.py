@@ -38,7 +38,6 @@ from fusee.engine.commands.terminate import (
     terminate,
 )
 from fusee.engine.control import state_of
-from fusee.engine.core import WARNING
 from fusee.engine.finishing import check_message
 from fusee.engine.lookup import CommandRefusal, find_open, not_found
 from fusee.engine.ops.wait import next_signal, offer, signals_of
@@ -264,7 +263,7 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     child.links = Links(child.ordinal)
     delivery.on_appended()
     if admitted.warning:
-        core.gate.when(child.last_ticket, core.say, [(WARNING, admitted.warning)])
+        core.diagnose("start-repeats-work", admitted.warning, child)
     return receipt
 
 

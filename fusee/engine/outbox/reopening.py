@@ -17,7 +17,6 @@ import msgspec
 
 from fusee.base.limits import CHILD_ID_BYTES_MAX, OPEN_CHILDREN_MAX
 from fusee.engine.commands.update import find_update, record_request
-from fusee.engine.core import WARNING
 from fusee.engine.encryption import check_readable
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.links import links_of
@@ -108,7 +107,7 @@ def reopen_child(core: Core, message: ReopenChild) -> None:
             f"run {parent.key} has reached the limit on open children, so its close policy does"
             f" not apply to run {message.child_id}/{message.ordinal}, which was retried or reset"
         )
-        core.gate.when(core.log.appended, core.say, [(WARNING, text)])
+        core.diagnose("lost-close-policy", text, ticket=core.log.appended)
         return
     policy = _close_policy(core, parent, call)
     if policy is None:
@@ -118,7 +117,7 @@ def reopen_child(core: Core, message: ReopenChild) -> None:
             f" reset, is unknown because run {call.workflow_id}/{call.ordinal} is deleted or"
             " damaged. The child goes on when its parent ends; cancel it then if it must stop"
         )
-        core.gate.when(core.log.appended, core.say, [(WARNING, text)])
+        core.diagnose("lost-close-policy", text, ticket=core.log.appended)
     link = ChildLink(call.ordinal, call.position, message.child_id, message.first_ordinal, policy)
     record_in(core, parent, ChildReopened(parent.ordinal, core.log.recent_us, link))
 
@@ -138,7 +137,7 @@ def _tell_schedule(core: Core, schedule: RunState, message: ReopenChild) -> None
         record_request(core, schedule, request, OPEN_CHILDREN_MAX)
     except CommandRefusal as refused:
         text = f"run {key} was retried or reset, but its schedule ignores it: {refused.error}"
-        core.gate.when(core.log.appended, core.say, [(WARNING, text)])
+        core.diagnose("schedule-ignores-run", text, ticket=core.log.appended)
 
 
 def _close_policy(core: Core, parent: RunState, call: OpRef) -> int | None:

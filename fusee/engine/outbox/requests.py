@@ -14,7 +14,6 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.language import open_option, worded
 from fusee.base.limits import CHILD_ID_BYTES_MAX, MIB
 from fusee.engine.control import state_of
-from fusee.engine.core import WARNING
 from fusee.engine.encryption import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import (
@@ -211,7 +210,7 @@ def take_receipt(core: Core, run: RunState, call: Call, receipt: Receipt) -> Non
     if receipt.failure and call.op == OpKind.CHILD and has_ended:
         why = describe_failure(receipt.failure)[1]
         text = f"{run.key} has ended, and its child '{call.name}' was not started: {why}"
-        core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
+        core.diagnose("child-not-started", text, run)
 
 
 def _records_of(core: Core, call: Call, receipt: Receipt) -> list[AnyRecord]:

@@ -17,7 +17,6 @@ from fusee.base.limits import QUEUE_KEY_SPACE, QUEUE_NAMES_MAX
 from fusee.base.measurements import QueueUsage
 from fusee.engine.commands.start import unknown_queue
 from fusee.engine.commit_log import Pressure
-from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.queues.deadlocks import DeadlockFinder
 from fusee.engine.queues.policy import QueuePolicy, RunKey, Waiter
@@ -135,7 +134,9 @@ class Admitter:
                 self.note(run_key, replace(record, stage=QueueStage.KEPT))
 
     def _wait_for_store(self, error: RunStoreDamaged) -> None:
-        self._core.say([(WARNING, f"queued runs wait, because they cannot be read: {error}")])
+        self._core.diagnose(
+            "store-unreadable", f"queued runs wait, because they cannot be read: {error}"
+        )
         self._wake_at(self._core.log.now_us() + DAMAGED_US)
 
     def close(self) -> None:
@@ -151,7 +152,9 @@ class Admitter:
             before = self._settings.get(rule.name)
             if before is None and len(self._settings) >= QUEUE_NAMES_MAX:
                 text = f"queue {rule.name!r} is ignored, because {QUEUE_NAMES_MAX:,} others exist"
-                self._core.say([(WARNING, f"{text}; remove old ones with `fusee queue reset`")])
+                self._core.diagnose(
+                    "too-many-queues", f"{text}; remove old ones with `fusee queue reset`"
+                )
                 continue
             self._declared[rule.name] = rule
             if self._damage is None and (before is None or before.declared != rule):
@@ -268,7 +271,7 @@ class Admitter:
                 f"run {run[0]}/{run[1]} needs the removed queue '{name}', which is created again"
                 " with a concurrency of 1 and no rate; define it in the code to set other bounds"
             )
-            self._core.gate.when(self._core.log.appended, self._core.say, [(WARNING, text)])
+            self._core.diagnose("removed-queue", text, ticket=self._core.log.appended)
             self._settings[name] = QueueSettings(QueueRule(name, 1, per_us=1_000_000, burst=1))
             self._apply(name)
             self._save()

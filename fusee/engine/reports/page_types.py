@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from fusee.base.diagnostics.tracker import Tally
 from fusee.engine.reports.describe import FailedAttempt, JournalEntry, RunInfo
 from fusee.record.attributes import Attributes
 from fusee.record.failure.recorded import FailureInfo
@@ -184,3 +185,5 @@ class Overview(msgspec.Struct, frozen=True):
     """The number of failed runs that are in no group only because they are dismissed."""
     timed_out: int = 0
     """The number of runs that have timed out, with or without a later run. They are in no group."""
+    diagnostics: list[Tally] = []
+    """The recent ones that the answering process has in memory, the newest first."""

@@ -37,7 +37,6 @@ from msgspec.structs import replace
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import CRASHES_MAX
-from fusee.engine.core import WARNING
 from fusee.engine.lifecycle import hold, is_loading
 from fusee.engine.run_state import AttemptState, Hold, records_of
 from fusee.engine.timers import TRIAL_POSITION, TimerKey
@@ -217,7 +216,7 @@ class CrashLoopGuard:
             if late := work.suspected:
                 self._record_wait(run, work, replace(late, waits=late.waits + bool(work.ready_us)))
             if work.crashes == _ALONE or work.ready_us:
-                core.gate.when(run.last_ticket, core.say, [(WARNING, _waiting_text(run, work))])
+                core.diagnose("crash-suspect", _waiting_text(run, work), run)
         return True
 
     def _with_late_crashes(self, run: RunState, work: _Work) -> _Work:

@@ -11,7 +11,6 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.durations import LATEST_US
-from fusee.engine.core import WARNING
 from fusee.engine.lifecycle import reload
 from fusee.engine.residency.crash_loop import TrialStart
 from fusee.engine.run_state import records_of
@@ -69,8 +68,8 @@ def record_stall(core: Core, run: RunState, stall: Stall, positions: list[int]) 
     same = [one for one in (*stalls, new) if not set(positions).isdisjoint(one.positions)]
     if len(same) == STALLS_OF_A_SUSPECT:
         text = f"a step of run {run.key} was running when {len(same)} primaries stalled"
-        core.gate.when(
-            ticket, core.say, [(WARNING, f"{text}. If it is the cause, it will be held")]
+        core.diagnose(
+            "crash-suspect", f"{text}. If it is the cause, it will be held", run, ticket=ticket
         )
     if run.held is not None:
         return

@@ -12,7 +12,6 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.core import WARNING
 from fusee.engine.run_state import newest_records
 from fusee.engine.streams.append import append_with_record, totals_of
 from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, batch_length, check_room, writes_of
@@ -83,7 +82,7 @@ class TurnItems:
             f" {names} for repeated or missing ones. To avoid this, give the changed workflow a"
             " new version"
         )
-        core.gate.when(core.log.appended, core.say, [(WARNING, text)])
+        core.diagnose("guessed-items", text, self._run, ticket=core.log.appended)
 
     def _has_new_call(self) -> bool:
         """Return whether the journal has an operation that follows the recorded items."""

@@ -5,6 +5,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta, Raw
 
+from fusee.base.diagnostics.entry import Code
 from fusee.engine.step_task import OnCancel
 from fusee.host.messages.terms import (
     NO_VALUE,
@@ -164,6 +165,15 @@ class Log(Command, tag="log"):
     level: Literal["debug", "info", "warning", "error"] = "info"
 
 
+class Diagnose(Command, tag="diagnostic"):
+    """Reports a diagnostic about the run's code. If it is an error, the host holds the run."""
+
+    code: Code
+    text: str
+    subject: str = ""
+    """What tells its occurrences apart, such as a place in the code or a signal's name."""
+
+
 class OnSignal(Command, tag="on_signal"):
     """Registers the handler of a signal."""
 
@@ -237,6 +247,6 @@ class Continue(Command, tag="continue"):
 End = Return | Fail | Cancelled | Continue
 AnyCommand = (
     (Step | Sleep | Wait | AwaitCompletion | StartChild | ChildStarted | Send | CancelRun)
-    | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log)
+    | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log | Diagnose)
     | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | Handled | Answer | End)
 )

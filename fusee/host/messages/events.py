@@ -115,6 +115,8 @@ class Check(Event, tag="check"):
 
     schema: int
     value: Raw = NO_VALUE
+    passed_over: bool = False
+    """An SDK of 0.4.0 may have left this signal unread, so its rule for unknown keys applies."""
 
 
 AnyEvent = (

@@ -5,11 +5,13 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta, Raw
 
+from fusee.base.diagnostics.entry import Code
 from fusee.host.messages.commands import AnyCommand
 from fusee.host.messages.schemas import CallSchemas
 from fusee.host.messages.simulation import Seed, SimulationFields
 from fusee.host.messages.terms import (
     NO_VALUE,
+    DefinitionDiagnostic,
     Duration,
     Effect,
     Error,
@@ -44,6 +46,8 @@ class Open(Message, tag="open"):
     """They describe the workflows and messages, and check nothing."""
     work: WorkFields | None = None
     """With this, the host opens no engine, and is a step worker."""
+    diagnostics: list[DefinitionDiagnostic] = []
+    """If one of them is an error, the host refuses to open."""
     skip_time: bool = False
     replay: str | None = None
     simulation: SimulationFields | None = None
@@ -63,6 +67,8 @@ class Commands(Message, tag="commands"):
     commands: list[AnyCommand] = []
     early: bool = False
     hold: str = ""
+    slow: bool = False
+    """The `hold` is for a turn that has passed the SDK's time limit, so the host tries it again."""
     effect: Effect | None = None
     more: bool = False
     """The program takes the next event of the turn's `next`, and answers that next."""
@@ -73,6 +79,16 @@ class Stray(Message, tag="stray"):
 
     run: int
     site: str = ""
+
+
+class Diagnostic(Message, tag="diagnostic"):
+    """Reports a diagnostic outside a turn."""
+
+    code: Code
+    text: str
+    subject: str = ""
+    token: int | None = None
+    """The attempt that it concerns. If it is an error, the host holds that attempt's run."""
 
 
 class Heartbeat(Message, tag="heartbeat"):
@@ -187,6 +203,6 @@ class Reseed(Message, tag="reseed"):
     seed: Seed
 
 
-AnyMessage = (Open | Close | Commands | Stray | Heartbeat | Write | Finish) | (
+AnyMessage = (Open | Close | Commands | Stray | Diagnostic | Heartbeat | Write | Finish) | (
     Call | Start | AwaitResult | Read | Abort | Skip | Waiting | Crash | Report | Reseed
 )

@@ -1,5 +1,7 @@
 """The messages that the host sends. It leaves out each field that has its default."""
 
+from typing import Literal
+
 import msgspec
 from msgspec import Raw
 
@@ -154,10 +156,19 @@ class Page(Message, tag="page"):
     """That of the chain's last run, once it has ended and no entry follows."""
 
 
+class Log(Message, tag="log"):
+    """With the feature `diagnostics`: a warning or an error for the program's logger."""
+
+    level: Literal["warning", "error"]
+    text: str
+    code: str = ""
+    """That of its diagnostic, with which `text` also ends."""
+
+
 class Idle(Message, tag="idle"):
     """A simulation wants to move its clock. The program answers with `waiting`."""
 
 
 AnyMessage = (Hello | Opened | Closed | Fatal | Replayed | Turn | Evict) | (
-    Attempt | Stop | Closing | Written | Reply | Chunk | Idle | Page
+    Attempt | Stop | Closing | Written | Reply | Chunk | Idle | Page | Log
 )

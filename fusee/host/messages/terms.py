@@ -5,6 +5,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import UNSET, Meta, Raw, UnsetType
 
+from fusee.base.diagnostics.entry import Code
 from fusee.base.durations import LATEST_US
 from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.step_task import OnCancel
@@ -13,6 +14,7 @@ PROTOCOL = 1
 FEATURES = (
     "batches",
     "busy_poll",
+    "diagnostics",
     "loaded_max",
     "plain_values",
     "read",
@@ -49,6 +51,13 @@ class Error(msgspec.Struct, omit_defaults=True):
     cause: "Error | None" = None
     exact: bool = False
     """From the program: `data` is the application's own, so workflow code gets it without masks."""
+
+
+class DefinitionDiagnostic(msgspec.Struct):
+    """A diagnostic about a definition or an option, which the program has found before `open`."""
+
+    code: Code
+    text: str
 
 
 class Fields(msgspec.Struct, forbid_unknown_fields=True):

@@ -22,6 +22,7 @@ from fusee.host.time_skipping import margin_us
 from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
 from fusee.record.kinds import Status
+from fusee.runtime.config import policy_of
 from fusee.testing import report
 from fusee.testing.faults import Faults
 from fusee.testing.replay.worker import Replay
@@ -87,6 +88,8 @@ class Machine:
             watcher=self._watcher,
         )
         world.config = config
+        if "diagnostics" in opening.features:
+            world.forward = pipe.send_log
         pipe.loop, pipe.hold, pipe.draws = world.outside, self._hold, stream(seed, "draws")
         pipe.results = {}
         self.steps = Steps(pipe, proxies, world)
@@ -258,7 +261,7 @@ class Machine:
             return []
         table = RunTable(1)
         table.codec = runs[0].codec
-        replay = Replay(self._workflows, table)
+        replay = Replay(self._workflows, table, policy=policy_of(self.world.config))
         draws, self._pipe.draws, self._is_checking = self._pipe.draws, None, True
         results = self._pipe.results
         ended = {run.key for run in runs if run.closed_status in _WITH_RESULT} & results.keys()

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from fusee.testing.world.world import World
 
 StepNews = outgoing.Attempt | outgoing.Stop | outgoing.Closing | outgoing.Written
-StepMessage = incoming.Finish | incoming.Heartbeat | incoming.Write
+StepMessage = incoming.Finish | incoming.Heartbeat | incoming.Write | incoming.Diagnostic
 
 
 class Proxies(Attempts):
@@ -134,6 +134,9 @@ class Steps:
 
     def take(self, message: StepMessage) -> None:
         """Take a message of the program. The engine gets it only if its process still lives."""
+        if isinstance(message, incoming.Diagnostic):
+            self._proxies.diagnose(message)
+            return
         step = self._open.get(message.token)
         with suppress(PowerLost):
             if isinstance(message, incoming.Finish):

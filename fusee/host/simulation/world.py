@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import dataclasses
+import logging
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
 from fusee.api.requests import ResultRequest
+from fusee.base.diagnostics.entry import Finding
+from fusee.base.diagnostics.policy import entry_of
+from fusee.base.logging import CODE_FIELD, PROCESS
 from fusee.client.actor import ACTOR, attributed
+from fusee.host.messages import outgoing
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.testing.client import SimClient
 from fusee.testing.world.outside_loop import OutsideLoop
@@ -36,6 +41,17 @@ class HostWorld(World):
     """A machine whose engine has the settings of the program."""
 
     config: EngineConfig
+    forward: Callable[[outgoing.Log], None] | None = None
+    """Gets the diagnostics about the program's code, if the program wants them."""
+
+    def _keep(self, record: logging.LogRecord) -> None:
+        """Also forward each text once. Other diagnostics report the simulation's own faults."""
+        super()._keep(record)
+        code = getattr(record, CODE_FIELD, "")
+        if self.forward is not None and code and entry_of(code).stops in ("run", "call"):
+            text = record.getMessage()
+            if PROCESS.note(Finding(code, text, text)) is not None:
+                self.forward(outgoing.Log("warning", text, code))
 
     def _make_outside(self) -> OutsideLoop:
         return _CallLoop(self.scheduler, self._on_outside_error, self._run_until_done)

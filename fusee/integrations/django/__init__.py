@@ -26,7 +26,7 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import scope_of_step
-from fusee.integrations.stray_writes import is_write, warn_once
+from fusee.integrations.stray_writes import is_write, report_mistake
 from fusee.integrations.watchdog import WatchedPing
 from fusee.io.host.simulated import is_simulated
 from fusee.sdk.step import UNWRAP
@@ -296,7 +296,7 @@ class _Connection(Connection):
 
     async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         if self._is_nested and not is_simulated():
-            warn_once(function.__qualname__, _INSIDE_ATOMIC)
+            report_mistake(function.__qualname__, _INSIDE_ATOMIC)
         wrapper = connections[self._using]
         _close_old_connections()
         with ExitStack() as stack:
@@ -322,7 +322,7 @@ class _Connection(Connection):
         if alias == self._using:
             self.refuse_if_interrupted()
         elif is_write(sql):
-            warn_once(
+            report_mistake(
                 name,
                 f"writes through the alias '{alias}', but its transaction is on '{self._using}'."
                 " That write is not rolled back with the step, and may happen more than once. If a"

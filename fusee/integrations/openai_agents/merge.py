@@ -16,7 +16,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from fusee.integrations.fingerprints import warn_once
+from fusee.integrations.fingerprints import warn_of_difference
 from fusee.integrations.openai_agents.identities import digest_of
 from fusee.integrations.openai_agents.objects import (
     MISSING,
@@ -96,7 +96,7 @@ class MergeByValue:
 
     def _report_same_member(self, path: str) -> None:
         # A legacy run has merged such changes, and its replay must do so again.
-        warn_once(self._same_member_text(path))
+        warn_of_difference(self._same_member_text(path))
 
     def _same_member_text(self, path: str) -> str:
         return (

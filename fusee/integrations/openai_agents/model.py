@@ -40,8 +40,7 @@ from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 import fusee
-from fusee.integrations.fingerprints import warn_once
-from fusee.integrations.frameworks import is_transient_status, own_error, retry_after
+from fusee.integrations.frameworks import diagnose, is_transient_status, own_error, retry_after
 from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.retry_policy import RetryPolicy
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
@@ -260,9 +259,10 @@ class _Request:
         source = self.model.stream_response(instructions, input, settings, *others, **rest)
         response = _response_of(await self._read(source), settings)
         if settings.include_usage is None:
-            warn_once(
+            diagnose(
+                "agent-usage-incomplete",
                 "the provider refuses `stream_options`, so with `tokens=` it may report no usage;"
-                " leave out `tokens=` if you depend on the usage"
+                " leave out `tokens=` if you depend on the usage",
             )
         return _dump_response(response)
 

@@ -12,7 +12,7 @@ from agents import Agent, ModelRetrySettings, RunConfig
 from agents.exceptions import _HandoffGuardrailConfigError
 
 import fusee
-from fusee.integrations.fingerprints import warn_once
+from fusee.integrations.fingerprints import warn_of_difference
 from fusee.integrations.openai_agents.order import Batch, Order
 
 
@@ -88,4 +88,4 @@ def warn_or_refuse(problem: str) -> None:
     """Log a problem once, or raise `DurabilityError` if the agent has `strict_context`."""
     if (scope := CURRENT.get()) is not None and scope.options.strict_context:
         raise DurabilityError(problem)
-    warn_once(problem)
+    warn_of_difference(problem)

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import functools
 import inspect
-import logging
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -21,12 +19,11 @@ from fusee.integrations.fingerprints import (
     first_change,
     warn_unrecorded,
 )
+from fusee.integrations.frameworks import diagnose
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED, Classes, Unrecordable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
-
-_WARNINGS_MAX = 1024
 
 
 @dataclass(frozen=True)
@@ -46,14 +43,10 @@ class ContextRules:
         """Warn that a step does not behave as in a plain agent, or refuse that if strict."""
         if self.is_strict:
             raise Unrecordable(f"The step {step!r} {difference}.")
-        warn_once(f"step {step!r} {difference}. strict_context=True makes this warning an error")
-
-
-@functools.lru_cache(maxsize=_WARNINGS_MAX)
-def warn_once(message: str) -> None:
-    """Log a warning, unless it has been logged before."""
-    with suppress(Exception):  # A log handler that raises must not fail a tool after its effect.
-        logging.getLogger("fusee").warning("%s", message)
+        diagnose(
+            "agent-differs",
+            f"step {step!r} {difference}. strict_context=True makes this warning an error",
+        )
 
 
 def function_tools(agent: Any) -> list[tuple[str, int]]:

@@ -182,7 +182,7 @@ def check_file_system(path: Path, mount: Mount) -> None:
     if reason := refusal_reason(mount):
         raise DirectoryRefused(f"{path} {reason}")
     if warning := durability_warning(mount):
-        LOGGER.warning("%s %s", path, warning)
+        LOGGER.diagnose_or_refuse("volatile-directory", "%s %s", path, warning)
 
 
 def _check_files(path: Path) -> None:

@@ -44,7 +44,6 @@ class TlsFiles(msgspec.Struct, frozen=True):
 
 CHECK_S = 60
 """How often a node checks its certificate files when there are no new connections."""
-WARN_S = 86_400
 SOON_S = 14 * 86_400
 """A certificate that expires within this time causes a daily warning."""
 EXPIRED = "expired"
@@ -98,7 +97,7 @@ class Tls:
         self._fingerprint = _fingerprint_of(files)
         self._calling: ssl.SSLContext
         self._current: ssl.SSLContext
-        self._checked_at_s = self._warned_at_s = 0.0
+        self._checked_at_s = 0.0
         self._take(*_load(files))
         self.listening = _context(ssl.PROTOCOL_TLS_SERVER, files)
         """The listener's permanent context. It switches each handshake to the newest context."""
@@ -152,8 +151,10 @@ class Tls:
         try:
             self.reload()
         except (TlsRefused, OSError) as error:  # A file may vanish while it is read.
-            LOGGER.warning(
-                "the renewed certificates are not used, and the old ones stay in use: %s", error
+            LOGGER.diagnose(
+                "certificate-rejected",
+                "the renewed certificates are not used, and the old ones stay in use: %s",
+                error,
             )
         else:
             LOGGER.info("%s was renewed", self._files.certificate)
@@ -169,15 +170,15 @@ class Tls:
         if self.is_rejected and _are_usable(self._files):
             self._fingerprint = []  # A corrected permission, or a date that has come, changes none.
         self.refresh()
-        # abs() allows for a clock that was set back.
-        if now_s >= self.end.soon_s and abs(now_s - self._warned_at_s) >= WARN_S:
-            self._warned_at_s = now_s
-            LOGGER.warning(
+        if now_s >= self.end.soon_s:
+            LOGGER.diagnose(
+                "certificate-expiring",
                 "%s%s expires at %s: renew it, or no replica will connect to this one. Renewed"
                 " files are used without a restart",
                 self.end.issuer_name and f"the issuer {self.end.issuer_name!r} of ",
                 self._files.certificate,
                 datetime.fromtimestamp(self.expires_at_s, UTC).isoformat(" ", "seconds"),
+                subject=(self._files.certificate, self.expires_at_s),
             )
 
     def reload(self) -> None:
@@ -201,7 +202,6 @@ class Tls:
         self._current, self._calling = listening, calling
         self.names = names_of(chain[0])
         self.end = ChainEnd.of(chain)
-        self._warned_at_s = 0.0
 
     def _hand_over(self, handshake: Any, name: str | None, context: ssl.SSLContext) -> None:
         self.refresh()

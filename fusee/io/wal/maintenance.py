@@ -52,7 +52,6 @@ class LogMaintenance:
         self._working = self._is_closing = False
         self._job: BackgroundJob | None = None
         self._retry: asyncio.TimerHandle | None = None
-        self._warned = False
         self._space_due_ns = 0
         self._plan_due_ns = 0
         self._space_timer: asyncio.TimerHandle | None = None
@@ -133,13 +132,13 @@ class LogMaintenance:
             self._check_space()
 
     def _report_failure(self, failure: BaseException) -> None:
-        """After a temporary failure to create a segment, warn once and schedule a retry."""
+        """After a temporary failure to create a segment, warn and schedule a retry."""
         if isinstance(failure, NotBegun):
             # Set a timer: an engine whose batch waits for the segment has no more turns.
             self._retry = self._loop.call_later(SPACE_CHECK_S, self._plan_again)
-            if not self._warned:
-                LOGGER.warning("the next log segment cannot be made yet: %s", failure)
-        self._warned = isinstance(failure, NotBegun)
+            LOGGER.diagnose(
+                "log-segment-delayed", "the next log segment cannot be made yet: %s", failure
+            )
 
     def _plan_again(self) -> None:
         self._plan_due_ns = 0

@@ -155,7 +155,9 @@ class TrialOpen:
             raise DirectoryRefused(f"superblock: only {good} copies read back as written")
         if repaired := max(0, bad + good - sb.COPY_COUNT):
             self.copies_repaired += repaired
-            LOGGER.warning("damaged copies of the superblock were rewritten; check the disk")
+            LOGGER.diagnose(
+                "damaged-log", "damaged copies of the superblock were rewritten; check the disk"
+            )
         for number in segment_numbers(device.files(), log.superblock):
             yield
             if number >= log.superblock.base.segment:

@@ -74,7 +74,8 @@ class HandoverBridge:
             return
         slot = self._node.handover_policy.healthier_successor()
         if slot is not None:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "unhealthy-primary",
                 "%s; handing over to replica %s",
                 self._node.handover_policy.health_problem,
                 self._node.replica.state.table.members[slot].name,

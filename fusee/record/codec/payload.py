@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_WARNINGS_MAX = 16
 """How many different warnings about changed classes one codec gives."""
 _OBJECT_MARK = b'{"$fusee":["object",'
 _read_plain = msgspec.json.Decoder().decode
@@ -63,7 +62,6 @@ class Codec:
 
     __slots__ = (
         "_is_legacy",
-        "_warned",
         "annotation",
         "decode",
         "decode_stored",
@@ -79,7 +77,6 @@ class Codec:
     def __init__(self, annotation: Any, plan: Plan, where: str, limit: int) -> None:
         self._is_legacy = False
         self.has_classes = any(map(_has_fields, reachable(plan)))
-        self._warned: tuple[str, ...] = ()
         self.annotation = annotation
         self.label = label_of(annotation)
         self.plan = plan
@@ -128,16 +125,16 @@ class Codec:
         varying_defaults.check_defaults(value, data, self.where)
         if (found := self._compare(data)) is None:
             return value
-        self._warn(found.ambiguities)
+        self._warn("ambiguous-value", found.ambiguities)
         if not (found.moves or found.losses):
             return value
         with suppress(EncodeError):
             if self.encode(value) == data:  # The class writes this JSON itself.
                 return value
-        self._warn(found.losses)
+        self._warn("likely-rename", found.losses)
         if is_own and found.payload is not None:
             return self.decode_stored(found.payload)
-        self._warn(found.moves)
+        self._warn("likely-rename", found.moves)
         return value
 
     def _compare(self, data: bytes | memoryview) -> Adaptation | None:
@@ -153,12 +150,9 @@ class Codec:
         found = self._compare(data)
         return None if found is None or found.losses else found.payload
 
-    def _warn(self, texts: list[str]) -> None:
+    def _warn(self, code: str, texts: list[str]) -> None:
         for text in texts:
-            if text not in self._warned and len(self._warned) < _WARNINGS_MAX:
-                self._warned += (text,)
-                for warn in varying_defaults.listeners:
-                    warn(f"{self.where}: {text}")
+            varying_defaults.diagnose(code, f"{self.where}: {text}")
 
     def _lift(self, data: bytes | memoryview) -> Any:
         return self.plan.lift(_read_plain(data))

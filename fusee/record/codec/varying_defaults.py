@@ -21,15 +21,22 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 _CONSTANT = (None, msgspec.NODEFAULT, list, dict, set, frozenset, tuple, str, bytes, int, float)
-listeners: list[Callable[[str], None]] = []
-"""Each gets the text of a warning, once for each field. This layer cannot log."""
-_examined: set[tuple[str, str]] = set()
+listeners: list[Callable[[str, str], None]] = []
+"""Each gets the code and the text of a diagnostic about a stored value. This layer cannot log."""
+_varies: dict[tuple[str, str], bool] = {}
+"""By class and field, what its factory has shown. A factory may be slow, or have effects."""
 
 
 class _Field(msgspec.Struct, frozen=True):
     name: str
     keys: tuple[object, ...]
     factory: Any
+
+
+def diagnose(code: str, text: str) -> None:
+    """Report a diagnostic about a stored value."""
+    for listener in listeners:
+        listener(code, text)
 
 
 def check_defaults(value: object, data: bytes, where: str) -> None:
@@ -91,14 +98,14 @@ def fields_of(cls: Any) -> list[_Field]:
 
 
 def _examine(cls: type, field: _Field, where: str) -> None:
-    if (key := (class_name(cls), field.name)) in _examined:
-        return
-    _examined.add(key)
-    default = field.factory()
-    if isinstance(default, date) or default != field.factory():
-        for warn in listeners:
-            warn(
-                f"{where}: the stored value lacks {cls.__qualname__}.{field.name}, whose default"
-                " factory gives each replay another value; use a constant default such as None,"
-                " and fill the field from ctx.uuid4(), ctx.now() or a step"
-            )
+    if (key := (class_name(cls), field.name)) not in _varies:
+        _varies[key] = False  # The factory may raise.
+        default = field.factory()
+        _varies[key] = isinstance(default, date) or default != field.factory()
+    if _varies[key]:
+        diagnose(
+            "varying-default",
+            f"{where}: the stored value lacks {cls.__qualname__}.{field.name}, whose default"
+            " factory gives each replay another value; use a constant default such as None,"
+            " and fill the field from ctx.uuid4(), ctx.now() or a step",
+        )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import sys
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee.record.codec import hints, varying_defaults
@@ -27,14 +27,15 @@ def new_defaults(cls: type, recorded: Container[str]) -> dict[str, Any]:
 
 
 def warn_of_rename(cls: Any, recorded: tuple[str, ...]) -> None:
-    """Warn once if a class has both gained a field and lost one."""
+    """Warn if a class has both gained a field and lost one."""
     names = _field_names(cls)
     new = [name for name in names if name not in recorded]
     old = [name for name in recorded if name not in names and not name.startswith("_")]
     if new and old and _sets_fields(cls):
-        _warn_once(
+        varying_defaults.diagnose(
+            "likely-rename",
             f"a recorded error has {old[0]!r:.80}, but lacks {cls.__qualname__}.{new[0]}; if a"
-            " deploy has renamed the field, keep the old name until such runs have ended"
+            " deploy has renamed the field, keep the old name until such runs have ended",
         )
 
 
@@ -42,12 +43,6 @@ def _sets_fields(cls: Any) -> bool:
     """Return whether each instance has had all fields. A hand-written `__init__` may skip some."""
     code = getattr(cls.__init__, "__code__", None)
     return code is None or code.co_filename.startswith("<") or hints.is_pydantic(cls)
-
-
-@lru_cache(maxsize=256)
-def _warn_once(text: str) -> None:
-    for warn in varying_defaults.listeners:
-        warn(text)
 
 
 def _field_names(cls: Any) -> list[str]:

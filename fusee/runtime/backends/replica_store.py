@@ -80,7 +80,9 @@ class ReplicaStore:
         except DirectoryRefused as refused:
             if self._is_alone or refused.__cause__ is not None:
                 raise  # The store may be intact, and only fail to open at the moment.
-            LOGGER.warning("%s. The run store will be fetched from another replica", refused)
+            LOGGER.diagnose(
+                "store-rebuilt", "%s. The run store will be fetched from another replica", refused
+            )
             place, is_intact = MemoryLocation(), False  # A placeholder until that store arrives.
             database = create_database(place.connect(), StoreState(self._group_id))
         # Rebuilding needs the log before the checkpoint, which is never repaired (H-5).

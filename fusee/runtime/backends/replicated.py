@@ -105,7 +105,7 @@ async def open_replicated_backend(
     environment = replace(environment, timing=environment.timing or cluster.timing)
     tls = opening.tls = cluster.tls()
     if tls is not None and (mismatch := certificate_mismatch(cluster, tls)):
-        LOGGER.warning("%s", mismatch)
+        LOGGER.diagnose_or_refuse("certificate-mismatch", "%s", mismatch)
     directory = Directory.acquire(path)
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
@@ -438,7 +438,8 @@ def _report_uninitialized(cluster: Cluster, opening: OpenProgress) -> None:
             "If it is an additional replica of a running group: fusee cluster grow",
         ]
     advice.append(f"If the group is new, once all replicas wait: fusee cluster init {target}")
-    LOGGER.warning(
+    LOGGER.diagnose(
+        "awaiting-group",
         "replica %s belongs to no group yet and waits for one\n  %s",
         cluster.me,
         "\n  ".join(advice),
@@ -464,7 +465,8 @@ def check_identity(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
             " directory or the name"
         )
     if is_replaced(superblock):
-        LOGGER.warning(
+        LOGGER.diagnose(
+            "replica-replaced",
             "replica %s was replaced or removed in epoch %d. It no longer takes part, and only"
             " supplies data that the group may lack: once the group has a primary, shut it down"
             " for good",
@@ -474,7 +476,8 @@ def check_identity(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
     for member in (own if one.name == own.name else one for one in superblock.members):
         configured = cluster.replicas.get(member.name)
         if configured is not None and split_address(configured) != split_address(member.address):
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "address-differs",
                 "replica %s is at %s in the group's member table, but at %s in the configuration;"
                 " using the member table. If the replica has moved, run: fusee cluster set-address"
                 " %s=%s",

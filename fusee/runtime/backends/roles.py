@@ -146,9 +146,10 @@ class RoleController:
             self._reign = role.reign
         ended = self.roles.change(role)
         if self.roles.is_replaced and not was_replaced:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "replica-replaced",
                 "this replica was replaced or removed: its calls fail, and the other replicas will"
-                " refuse it. Once the group has a primary, shut it down for good"
+                " refuse it. Once the group has a primary, shut it down for good",
             )
         if has_led:
             self.local.fail_waiters(self._not_primary())
@@ -170,11 +171,13 @@ class RoleController:
             return
         for attempt in attempts:
             if attempt.has_permits:
-                LOGGER.warning(
+                LOGGER.diagnose(
+                    "step-outlives-engine",
                     "step '%s' of run %s still runs on this former primary, so the new one may"
                     " exceed its limit; make the function stop when it is cancelled",
                     attempt.task.name,
                     attempt.task.run_key,
+                    run_key=attempt.task.run_key,
                 )
 
     def _stall(self) -> StalledReign | None:

@@ -52,6 +52,9 @@ class StoreBackpressure:
             self._on_stuck(False)
 
     def _report_stuck(self) -> None:
-        LOGGER.warning("the run store is far behind the log and makes no progress: check its disk")
+        LOGGER.diagnose(
+            "store-behind",
+            "the run store is far behind the log and makes no progress: check its disk",
+        )
         self._is_stuck = True
         self._on_stuck(True)

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import PATCHES_MAX
-from fusee.engine.core import WARNING
 from fusee.journal.texts import missing_patch
 from fusee.loop.evict import Evicted
 from fusee.record.kinds import Patched
@@ -84,7 +84,8 @@ class Patches:
                 if is_first_call:
                     run = f"{machine.facts.workflow_id}/{machine.facts.ordinal}"
                     why = level_needed(f"patch {patch_id!r}", FormatLevel.RESETS)
-                    activation.say(WARNING, f"{run} takes the old branch: {why}")
+                    text = f"{run} takes the old branch: {why}"
+                    activation.take_finding(Finding("old-patch-branch", text, patch_id))
                 return self._take_old_branch(patch_id)
             machine.out.append(Patched(position, patch_id, machine.now_us))
             if patch_id in self._old_places:
@@ -109,7 +110,7 @@ class Patches:
                     " check this run. To give both places one answer, call ctx.patched once and"
                     " keep its result in a variable"
                 )
-                activation.say(WARNING, text)
+                activation.take_finding(Finding("split-patch", text, patch_id))
                 return
 
     def require(self, patch_id: str) -> None:

@@ -11,8 +11,8 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import StepCancelled
-from fusee.engine.core import WARNING
 from fusee.sdk.step import spec_of
 
 if TYPE_CHECKING:
@@ -28,12 +28,11 @@ IN_REPETITION: ContextVar[bool] = ContextVar("fusee_in_repeated_update", default
 class Repetitions:
     """Tells the updates without an ID in one loaded run from their repetitions."""
 
-    __slots__ = ("_first", "_has_warned")
+    __slots__ = ("_first",)
 
     def __init__(self) -> None:
         self._first: dict[tuple[str, bytes], int] = {}
         """By name and input, the position of the first such update."""
-        self._has_warned = False
 
     def note(
         self, activation: Activation, name: str, payload: bytes, variables: VarContext
@@ -44,15 +43,13 @@ class Repetitions:
         if first == machine.position:
             return
         variables.run(IN_REPETITION.set, True)
-        if not self._has_warned:
-            self._has_warned = True
-            text = (
-                f"{activation.run_state.key} has repetitions of update {name!r} at position"
-                f" {first}, from position {machine.position} on, which an earlier release of Fusee"
-                " made by mistake. Their unfinished steps do not run. Check the effects of the"
-                " finished ones with `fusee runs show --journal`"
-            )
-            activation.say(WARNING, text)
+        text = (
+            f"{activation.run_state.key} has repetitions of update {name!r} at position"
+            f" {first}, from position {machine.position} on, which an earlier release of Fusee"
+            " made by mistake. Their unfinished steps do not run. Check the effects of the"
+            " finished ones with `fusee runs show --journal`"
+        )
+        activation.take_finding(Finding("repeated-update", text))
 
 
 def withhold(op: StepOp[Any]) -> None:

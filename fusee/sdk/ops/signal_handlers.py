@@ -12,6 +12,7 @@ import weakref
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import DecodeError
 from fusee.base.format_levels import call_at_level
 from fusee.engine.program import UNDECODED, OpResult
@@ -32,7 +33,6 @@ from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.untyped_inputs import check_input
-from fusee.sdk.run_log import LOGGER
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
@@ -44,11 +44,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 R = TypeVar("R")
-FAILURES_MAX = 10_000
-_FAILURES: weakref.WeakKeyDictionary[object, dict[tuple[str, str], None]] = (
-    weakref.WeakKeyDictionary()
-)
-"""For each engine, the runs and handlers whose failure it has logged, oldest first."""
 
 
 class SignalDecorator(Generic[T]):
@@ -279,18 +274,18 @@ class SignalHandlers:
     def _log_failure(self, name: str, error: BaseException) -> None:
         activation, run = self._activation, self._activation.run_state
         # The journal has no outcome of a handler, so a replay cannot tell whether the error is new.
-        is_first = not run.viewing and _note_failure(activation.services, run.key, name)
-        if is_first and activation.machine.replaying:
-            # Not `say`, whose line would be lost if the run left memory without another turn.
-            LOGGER.warning(
-                "%s replays with an error in the handler of %s. If the log had no such"
+        if activation.machine.replaying and not run.viewing:
+            text = (
+                f"{run.key} replays with an error in the handler of {name}. If the log had no such"
                 " error when that signal arrived, changed code has lost the signal's effect: fix"
-                " the handler, and reset the run if it has gone on",
-                run.key,
-                name,
+                " the handler, and reset the run if it has gone on"
             )
+            activation.take_finding(Finding("handler-fails-on-replay", text, name))
+        elif not run.viewing:  # This process logs the error itself, so its replays need not.
+            activation.services.report(run, Finding("handler-fails-on-replay", "", name, run.key))
+        message = f"the handler of {name} failed, and the run goes on"
         activation.loop.call_exception_handler(
-            {"message": f"the handler of {name} failed, and the run goes on", "exception": error}
+            {"message": message, "exception": error, "code": "signal-handler-failed"}
         )
 
 
@@ -309,16 +304,6 @@ def deliver_to_handler(activation: Activation, arrival: OpResult) -> bool:
     if machine.mismatch is None:
         activation.run_turn()
     return True
-
-
-def _note_failure(engine: object, run_key: str, handler: str) -> bool:
-    """Remember that a handler of a run has failed. Return whether that is new to the engine."""
-    failures = _FAILURES.setdefault(engine, {})
-    is_new = (run_key, handler) not in failures
-    failures[run_key, handler] = None
-    if len(failures) > FAILURES_MAX:
-        del failures[next(iter(failures))]
-    return is_new
 
 
 def _accepts(function: Callable[..., object], *arguments: object) -> bool:

@@ -19,13 +19,13 @@ if TYPE_CHECKING:
     from fusee.sdk.run_log import RunLog
 
 _ANNOTATIONS: WeakKeyDictionary[CodeType, Any] = WeakKeyDictionary()
-"""The annotation of each handler's input. It becomes `Any` with the first warning."""
+"""The annotation of each handler's input."""
 
 
 def check_input(
     log: RunLog, kind: str, name: str, handler: Callable[..., object], value: object
 ) -> None:
-    """Warn once for each handler. `kind` is "signal" or "update". A replay must not call this."""
+    """Warn of a wrong value. `kind` is "signal" or "update". A replay must not call this."""
     code = getattr(handler, "__code__", None)
     # The handlers under one decorator share the code of its wrapper.
     if type(code) is not CodeType or hasattr(handler, "__wrapped__"):
@@ -35,14 +35,15 @@ def check_input(
     if _ANNOTATIONS[code] is Any or fits(value, _ANNOTATIONS[code]):
         return
     if not fits(value, _annotation_of(handler)):  # Handlers with equal code may differ in it.
-        _ANNOTATIONS[code] = Any
-        log.warning(
+        log.diagnose(
+            "untyped-input",
             "the handler of %s %r gets a value of the class %s, which its annotation does not"
             " allow; register it with a typed fusee.%s, so that Fusee checks and converts values",
             kind,
             name,
             type(value).__name__,
             kind.title(),
+            subject=(kind, name),
         )
 
 

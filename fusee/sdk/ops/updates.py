@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import (
     DecodeError,
     ReadOnlyViolation,
@@ -22,7 +23,6 @@ from fusee.base.errors import (
 )
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import FormatLevel, call_at_level
-from fusee.engine.core import WARNING
 from fusee.journal.texts import undone_update, without_handler
 from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.encode import encode_failure
@@ -138,8 +138,6 @@ class Updates:
         """Whether the main task has ended. The run then accepts no more updates."""
         self.is_deferring = False
         """Whether the code has called `ctx.defer_updates` (UP-10)."""
-        self.replay_warning = ""
-        """Describes the latest update that has ended in another way than its record says."""
         self._cancel_causes: dict[int, BaseException] = {}
         """Why Fusee has cancelled a running handler, by position."""
 
@@ -279,11 +277,11 @@ class Updates:
             machine.mismatch = undone_update(machine.facts, history.scheduled[position], error)
             return
         now, before = ("succeeds", "failed") if error is None else ("fails", "succeeded")
-        self.replay_warning = (
+        text = (
             f"run {activation.run_state.key}: on replay, the update at position {position} {now},"
             f" but its caller was told that it {before}; check the state of this run"
         )
-        activation.say(WARNING, self.replay_warning)
+        activation.take_finding(Finding("update-differs-on-replay", text, position))
 
     def cancel_handlers(self, cause: BaseException) -> None:
         """Cancel each running handler once. Its caller gets `cause` unless it still returns."""

@@ -332,7 +332,9 @@ class _Scheduler:
     def _miss(self, reason: MissReason, count: int) -> None:
         if count:
             self._count(reason, count)
-            self._ctx.log.warning("has skipped %d of its times (%s)", count, reason)
+            self._ctx.log.diagnose(
+                "schedule-skipped", "has skipped %d of its times (%s)", count, reason
+            )
 
     # ------------------------------------------------------------ runs
 
@@ -436,7 +438,9 @@ class _Scheduler:
             pauses = state.definition is not None and state.definition.pause_on_failure
             if pauses and not state.is_paused:
                 self._pause(what)
-            self._ctx.log.warning("%s%s", what, "; the schedule is paused" if pauses else "")
+            self._ctx.log.diagnose(
+                "schedule-run-failed", "%s%s", what, "; the schedule is paused" if pauses else ""
+            )
 
     def _keep_result(self, run: OpenRun, end: RunEnd) -> None:
         """Keep the result or the failure of a run for the next run of its lane."""
@@ -574,7 +578,8 @@ class _Scheduler:
     def _backfill(self, backfill: Backfill) -> BackfillResult:
         times_s = recorded(self._activation, list[int], lambda: self._times_of(backfill))
         if doubtful := started.doubtful(self.state.started, times_s):
-            self._ctx.log.warning(
+            self._ctx.log.diagnose(
+                "inexact-backfill",
                 "has skipped %d times of a backfill, from %s to %s, which may never have had a run:"
                 " its history of such old times is inexact. Check them, and backfill the missing"
                 " ones with a new, paused schedule",

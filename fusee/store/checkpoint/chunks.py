@@ -73,6 +73,9 @@ class ChunkFiles:
             if not names:
                 self._directory.rmdir()
         except OSError as error:
-            LOGGER.warning(
-                "cannot remove the obsolete checkpoint chunks in %s: %s", self._directory, error
+            LOGGER.diagnose(
+                "checkpoint-failed",
+                "cannot remove the obsolete checkpoint chunks in %s: %s",
+                self._directory,
+                error,
             )

@@ -109,7 +109,8 @@ class CheckpointTransfer:
         try:
             self._snapshots.append(_Snapshot(checkpoint, store_op, self._stores.snapshot(store_op)))
         except (OSError, sqlite3.Error) as error:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "checkpoint-failed",
                 "cannot take a snapshot of the run store: %s. A replica that is far behind cannot"
                 " copy this store until a snapshot succeeds; if this repeats, check this disk",
                 error,
@@ -136,7 +137,8 @@ class CheckpointTransfer:
         needed_bytes = size_bytes + STORAGE_RESERVE_BYTES
         was_short, self._is_short = self._is_short, self._stores.free_bytes() < needed_bytes
         if self._is_short and not was_short:
-            LOGGER.warning(
+            LOGGER.diagnose(
+                "checkpoint-failed",
                 "a checkpoint transfer is waiting for space on this disk: it needs %d MiB free",
                 needed_bytes // MIB,
             )
@@ -196,7 +198,9 @@ class CheckpointTransfer:
         except EngineStopped:
             return ()
         except (OSError, sqlite3.Error, RunStoreDamaged) as error:
-            LOGGER.warning("a checkpoint could not be made for another replica: %s", error)
+            LOGGER.diagnose(
+                "checkpoint-failed", "a checkpoint could not be made for another replica: %s", error
+            )
             if is_damage(error):
                 self.on_damaged(store_op)
             return ()
@@ -247,7 +251,11 @@ class CheckpointTransfer:
                     return content_id(database.state)
             raise RunStoreDamaged("the store built from its chunks exports different chunks")
         except RunStoreDamaged as error:
-            LOGGER.warning("discarding an invalid checkpoint from another replica: %s", error)
+            LOGGER.diagnose(
+                "checkpoint-failed",
+                "discarding an invalid checkpoint from another replica: %s",
+                error,
+            )
             self._stores.remove(checkpoint.op)
             return NO_HASH
 

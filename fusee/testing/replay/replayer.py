@@ -6,15 +6,17 @@ import os
 import pickle
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from fusee.base.diagnostics.entry import Action
 from fusee.base.errors import KeyMissing, RunNotFound
 from fusee.io.encryption.keys import KeySource, load_keys
+from fusee.runtime.config import EngineConfig, check_config, policy_of
 from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow, Workflows
@@ -77,6 +79,8 @@ class Replayer:
         hash_seeds: How many values of `PYTHONHASHSEED` to try.
         key: The keys of an encrypted directory, as for `Engine.open`.
         interceptors: As for `Engine.open`. Only their method `run` is called, in a pickled copy.
+        strict: As for `Engine.open`. A run whose replay has an error counts as different.
+        diagnostics: As for `Engine.open`.
 
     Raises:
         ConfigError: `key` is invalid.
@@ -92,7 +96,12 @@ class Replayer:
         hash_seeds: int = 1,
         key: KeySource | None = None,
         interceptors: Iterable[Interceptor] = (),
+        strict: bool = False,
+        diagnostics: Mapping[str, Action] | None = None,
     ) -> None:
+        config = EngineConfig(strict=strict, diagnostics=diagnostics)
+        check_config(config)
+        self._policy = policy_of(config)
         if type(hash_seeds) is not int or hash_seeds < 1:
             raise ValueError(f"hash_seeds={hash_seeds!r}: expected an integer of at least 1")
         given: Any = workflows
@@ -126,14 +135,16 @@ class Replayer:
         path = Path(directory)
         check_directory(path)
         import_path = [os.path.abspath(p) for p in sys.path]
-        task = Task(str(path.absolute()), self._places, import_path, self._keys, self._pickled)
+        task = Task(
+            str(path.absolute()), self._places, import_path, self._keys, self._pickled, self._policy
+        )
         found = [_replay(task, hash_seed) for hash_seed in range(1, self._hash_seeds + 1)]
         different: dict[str, str] = {}
         for hash_seed, replayed in enumerate(found, start=1):
             for key, text in replayed.different.items():
                 different.setdefault(key, f"{text} (with PYTHONHASHSEED={hash_seed})")
         first = found[0]
-        first.log_warnings()
+        first.log_warnings(self._policy)
         same = first.same + len(first.different) - len(different)
         changed = {
             key: text
@@ -163,11 +174,13 @@ class Replayer:
 
         path = Path(directory)
         check_directory(path)
-        found = replay_directory(path, self._workflows, self._keys, workflow_id, self._interceptors)
+        found = replay_directory(
+            path, self._workflows, self._keys, workflow_id, self._interceptors, self._policy
+        )
         _check_key(found, str(path))
         if not (found.same or found.different or found.without_code):
             raise RunNotFound(f"{directory} has no run with the ID {workflow_id!r}")
-        found.log_warnings()
+        found.log_warnings(self._policy)
         skipped = tuple(found.without_code)
         return Replays(str(directory), found.same, found.different, skipped, found.changed_inputs)
 

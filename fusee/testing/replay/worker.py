@@ -11,13 +11,17 @@ import os
 import pickle
 import platform
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.base.logging import logger
+from fusee.base.diagnostics.entry import Finding, Line
+from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, entry_of, stop_text
+from fusee.base.diagnostics.tracker import Tracker
+from fusee.base.logging import claiming, emit
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
@@ -29,16 +33,15 @@ from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.clock import SystemClock
-from fusee.journal.texts import changed_inputs_text
+from fusee.journal.texts import changed_inputs_finding
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
 from fusee.offline.runs import OfflineDirectory
-from fusee.record.codec import varying_defaults
 from fusee.record.kinds import Stage, Status
 from fusee.runtime.backends.standalone import open_memory_backend
+from fusee.runtime.finding_router import FindingRouter
 from fusee.runtime.loader import Loader
-from fusee.sdk.activation import Activation
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 
@@ -63,6 +66,7 @@ class Task(msgspec.Struct, frozen=True):
     keys: list[bytes] = []
     interceptors: bytes = b""
     """A pickled list, or nothing."""
+    policy: Policy = DEFAULT_POLICY
 
 
 class ReplayResult(msgspec.Struct):
@@ -77,13 +81,14 @@ class ReplayResult(msgspec.Struct):
     """The ID of an encryption key that a run needs, and that was not given."""
     changed_inputs: dict[str, str] = {}
     """By run key, how the inputs of a run in `same` differ."""
-    warnings: list[str] = []
-    """Updates that end differently, and in a subprocess also values whose classes have changed."""
+    warnings: list[Finding] = []
+    """The other diagnostics of the replays that are no errors."""
 
-    def log_warnings(self) -> None:
-        """Log each of the `warnings`."""
-        for text in self.warnings:
-            logger("fusee.workflow").warning(text)
+    def log_warnings(self, policy: Policy) -> None:
+        """Log the `warnings`, by the rule that an engine has."""
+        tracker = Tracker(policy, SystemClock().wall_us)
+        for finding in self.warnings:
+            emit(tracker.note(finding))
 
 
 class NoSteps:
@@ -116,7 +121,11 @@ class Replay:
         workflows: Iterable[Workflow[Any, Any]],
         table: RunTable,
         interceptors: Iterable[Interceptor] = (),
+        policy: Policy = DEFAULT_POLICY,
     ) -> None:
+        self._policy = policy
+        self._findings: list[Finding] = []
+        """Those of the run that is being replayed."""
         self._program: Program | None = None
         self._load = Loader(
             Registry(workflows, interceptors=interceptors),
@@ -131,9 +140,15 @@ class Replay:
             steps=NoSteps(),
             load_program=self._loaded,
             random=Random(0),
+            say=self._collect,
         )
         load_corrections(self._core)
         self._scheduler = RunScheduler(self._core, RunningLoop)
+
+    def _collect(self, lines: Sequence[Line]) -> None:
+        """Keep what the replay finds. What the code does beyond its journal does not count."""
+        findings = (line for line in lines if isinstance(line, Finding) and line.text)
+        self._findings += (one for one in findings if entry_of(one.code).is_of_replay)
 
     def _loaded(self, run: RunState, machine: Machine) -> Program | Hold:
         loaded = self._load(run, machine)
@@ -159,7 +174,8 @@ class Replay:
         hooks = AsyncgenHooks()
         hooks.ensure()
         try:
-            return self._each(runs)
+            with claiming(FindingRouter(self._core).claim):
+                return self._each(runs)
         finally:
             hooks.restore()
 
@@ -175,18 +191,26 @@ class Replay:
             elif text:
                 result.different[key] = text
             else:
-                result.same += 1
-                changed = None if self._program is None else self._program.machine.changed_inputs
-                if text := changed_inputs_text(changed):
-                    result.changed_inputs[key] = text
-                updates = self._program.updates if isinstance(self._program, Activation) else None
-                if updates is not None and updates.replay_warning:
-                    result.warnings.append(updates.replay_warning)
+                self._judge_findings(key, result)
         return result
+
+    def _judge_findings(self, key: str, result: ReplayResult) -> None:
+        """Count a run that matches its journal as different if one of its findings is an error."""
+        changed = None if self._program is None else self._program.machine.changed_inputs
+        inputs = None if changed is None else changed_inputs_finding(changed)
+        others = [one for one in self._findings if inputs is None or one.code != inputs.code]
+        for finding in filter(None, (inputs, *others)):
+            if self._policy.stops(finding.code):
+                result.different[key] = stop_text(finding)
+                return
+        result.same += 1
+        result.warnings += others
+        if inputs is not None:
+            result.changed_inputs[key] = inputs.text
 
     def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:
         """Replay one run. Return the reason and message if it differs, else two empty strings."""
-        core, self._program = self._core, None
+        core, self._program, self._findings = self._core, None, []
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         run.viewing = True  # Replay it even if it is paused, and ignore its deadline.
         run.skips_inputs = False
@@ -238,10 +262,11 @@ def replay_directory(
     keys: list[bytes],
     workflow_id: str | None = None,
     interceptors: Iterable[Interceptor] = (),
+    policy: Policy = DEFAULT_POLICY,
 ) -> ReplayResult:
     """Replay the runs of a data directory in this process."""
     return OfflineDirectory(directory, cipher_of(keys) if keys else None).ask(
-        lambda found: Replay(workflows, found.table, interceptors).all(workflow_id)
+        lambda found: Replay(workflows, found.table, interceptors, policy).all(workflow_id)
     )
 
 
@@ -266,10 +291,9 @@ def main() -> None:
     sys.path[:] = task.path
     workflows = [workflow_at(module, name) for module, name in task.workflows]
     interceptors = pickle.loads(task.interceptors) if task.interceptors else ()
-    warnings: list[str] = []
-    varying_defaults.listeners.append(warnings.append)
-    replayed = replay_directory(Path(task.directory), workflows, task.keys, None, interceptors)
-    replayed.warnings += warnings
+    replayed = replay_directory(
+        Path(task.directory), workflows, task.keys, None, interceptors, task.policy
+    )
     answer = msgspec.json.encode(replayed)
     # Put the result on the last line, after anything that imported modules have printed.
     sys.stdout.flush()

@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
+from fusee.base.logging import detach
 from fusee.embed.engine import Engine
 from fusee.engine.lifecycle import reload
 from fusee.engine.run_state import RunState
@@ -129,6 +130,8 @@ class Process:
             step_processes=0,  # Such steps run like other sync steps here.
             web=WebConfig(step_lease=STEP_LEASE_S),
             memory_bytes=settings.memory_bytes,
+            strict=settings.is_strict,
+            diagnostics=settings.diagnostics,
         )
 
     def _make_timetable(self) -> Timetable:
@@ -192,6 +195,7 @@ class Process:
         """
         with self.world.unwinding(), modules_of(self.registry):
             if self.has_opened:
+                detach(self.engine.runtime.diagnostics)
                 core = self.engine.runtime.core
                 for run in [*core.table.in_memory(), *core.ready, *core.replaying]:
                     if isinstance(run, RunState) and run.program is not None:

@@ -13,10 +13,12 @@ from __future__ import annotations
 
 import logging
 from collections import deque
+from collections.abc import Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from fusee.base.diagnostics.entry import Action
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import MEMORY_BYTES, TURNS_PER_ITERATION_MAX
 from fusee.log.segment import SegmentSizes
@@ -73,6 +75,8 @@ class Settings:
     latency_us_max: int = 300
     shuffles_ties: bool = False
     drift_ppm: int = 0
+    is_strict: bool = False
+    diagnostics: Mapping[str, Action] | None = None
 
 
 class WorldWatcher:
@@ -186,7 +190,7 @@ class World:
 
         def keep(record: logging.LogRecord) -> bool:
             if not self.is_unwinding and not _reports_crash(record):
-                self.log.append(f"{moment(self.now_us)} {record.levelname} {record.getMessage()}")
+                self._keep(record)
             return False
 
         for logger in LOGGERS:
@@ -196,6 +200,9 @@ class World:
         finally:
             for logger in LOGGERS:
                 logger.removeFilter(keep)
+
+    def _keep(self, record: logging.LogRecord) -> None:
+        self.log.append(f"{moment(self.now_us)} {record.levelname} {record.getMessage()}")
 
     def _step(self, task: asyncio.Task[Any]) -> None:
         if self.scheduler.events_run >= self._events_max:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.api.requests import OverviewRequest
+from fusee.base.diagnostics.policy import entry_of
+from fusee.base.durations import instant
 from fusee.base.errors import UpgradeRequired
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.reports.page_types import PERIODS
@@ -14,7 +16,10 @@ from fusee.web.ui.page import Page
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from datetime import datetime
 
+    from fusee.base.diagnostics.entry import Diagnostic
+    from fusee.base.diagnostics.tracker import Tally
     from fusee.engine.reports.page_types import ProblemGroup, WorkflowActivity
     from fusee.web.ui.charts import Series
     from fusee.web.ui.page import PageCall
@@ -57,6 +62,7 @@ async def overview_page(call: PageCall) -> Page:
             (group, query_of(group, kinds, is_encrypted=overview.is_encrypted))
             for group in overview.problems
         ],
+        "diagnostics": [_diagnostic_row(tally) for tally in overview.diagnostics],
         "axis": axis,
         "workflows": [
             (one, charts_of(one, axis), duration_rows(one.durations), percentiles(one.durations))
@@ -64,6 +70,11 @@ async def overview_page(call: PageCall) -> Page:
         ],
     }
     return Page("overview.html", values)
+
+
+def _diagnostic_row(tally: Tally) -> tuple[Tally, Diagnostic, datetime, list[tuple[str, str]]]:
+    runs = [key.rpartition("/")[::2] for key in tally.run_keys]
+    return tally, entry_of(tally.code), instant(tally.last_us), runs
 
 
 def query_of(group: ProblemGroup, kinds: Mapping[str, str] = KINDS, *, is_encrypted: bool) -> str:

@@ -49,6 +49,8 @@ type HostMessage struct {
 	Entries        []StreamEntry     `json:"entries,omitzero"`
 	Ordinal        int               `json:"ordinal,omitzero"`
 	After          int               `json:"after,omitzero"`
+	Level          string            `json:"level,omitzero"`
+	Code           string            `json:"code,omitzero"`
 }
 
 // One line from the program.
@@ -64,23 +66,24 @@ type SimulationReport struct {
 
 // The program's first message.
 type OpenMessage struct {
-	Type       tagOfOpenMessage           `json:"type"`
-	Protocol   int                        `json:"protocol"`
-	Clock      float64                    `json:"clock"`
-	Features   []string                   `json:"features,omitzero"`
-	Dir        string                     `json:"dir,omitzero"`
-	Config     string                     `json:"config,omitzero"`
-	Settings   map[string]json.RawMessage `json:"settings,omitzero"`
-	Workflows  []WorkflowFields           `json:"workflows,omitzero"`
-	Checked    []int                      `json:"checked,omitzero"`
-	Limits     []LimitFields              `json:"limits,omitzero"`
-	Queues     []QueueFields              `json:"queues,omitzero"`
-	LoadedMax  int                        `json:"loaded_max,omitzero"`
-	Schemas    []CallSchemas              `json:"schemas,omitzero"`
-	Work       *WorkFields                `json:"work,omitzero"`
-	SkipTime   bool                       `json:"skip_time,omitzero"`
-	Replay     string                     `json:"replay,omitzero"`
-	Simulation *SimulationFields          `json:"simulation,omitzero"`
+	Type        tagOfOpenMessage           `json:"type"`
+	Protocol    int                        `json:"protocol"`
+	Clock       float64                    `json:"clock"`
+	Features    []string                   `json:"features,omitzero"`
+	Dir         string                     `json:"dir,omitzero"`
+	Config      string                     `json:"config,omitzero"`
+	Settings    map[string]json.RawMessage `json:"settings,omitzero"`
+	Workflows   []WorkflowFields           `json:"workflows,omitzero"`
+	Checked     []int                      `json:"checked,omitzero"`
+	Limits      []LimitFields              `json:"limits,omitzero"`
+	Queues      []QueueFields              `json:"queues,omitzero"`
+	LoadedMax   int                        `json:"loaded_max,omitzero"`
+	Schemas     []CallSchemas              `json:"schemas,omitzero"`
+	Work        *WorkFields                `json:"work,omitzero"`
+	Diagnostics []DefinitionDiagnostic     `json:"diagnostics,omitzero"`
+	SkipTime    bool                       `json:"skip_time,omitzero"`
+	Replay      string                     `json:"replay,omitzero"`
+	Simulation  *SimulationFields          `json:"simulation,omitzero"`
 }
 
 type tagOfOpenMessage struct{}
@@ -108,6 +111,7 @@ type CommandsMessage struct {
 	Commands []Command            `json:"commands,omitzero"`
 	Early    bool                 `json:"early,omitzero"`
 	Hold     string               `json:"hold,omitzero"`
+	Slow     bool                 `json:"slow,omitzero"`
 	Effect   Effect               `json:"effect,omitzero"`
 	More     bool                 `json:"more,omitzero"`
 }
@@ -133,6 +137,21 @@ func (tagOfStrayMessage) MarshalText() ([]byte, error) {
 
 func (m *StrayMessage) SetSite(value string) {
 	m.Site = value
+}
+
+// Reports a diagnostic outside a turn.
+type DiagnosticMessage struct {
+	Type    tagOfDiagnosticMessage `json:"type"`
+	Code    string                 `json:"code"`
+	Text    string                 `json:"text"`
+	Subject string                 `json:"subject,omitzero"`
+	Token   int                    `json:"token,omitzero"`
+}
+
+type tagOfDiagnosticMessage struct{}
+
+func (tagOfDiagnosticMessage) MarshalText() ([]byte, error) {
+	return []byte("diagnostic"), nil
 }
 
 // An attempt is making progress.
@@ -401,6 +420,7 @@ type Event struct {
 	Handler     int               `json:"handler,omitzero"`
 	Reason      string            `json:"reason,omitzero"`
 	Schema      int               `json:"schema,omitzero"`
+	PassedOver  bool              `json:"passed_over,omitzero"`
 }
 
 // An item of a stream, or a restart, which says that earlier items are void.
@@ -464,6 +484,12 @@ type WorkFields struct {
 	CertFile  string           `json:"cert_file,omitzero"`
 	KeyFile   string           `json:"key_file,omitzero"`
 	KillAfter string           `json:"kill_after,omitzero"`
+}
+
+// A diagnostic about a definition or an option, which the program has found before Open.
+type DefinitionDiagnostic struct {
+	Code string `json:"code"`
+	Text string `json:"text"`
 }
 
 // The arguments of `fusee.testing.Simulator`.
@@ -852,6 +878,25 @@ func (tagOfLogCommand) MarshalText() ([]byte, error) {
 }
 
 func (m *LogCommand) SetSite(value string) {
+	m.Site = value
+}
+
+// Reports a diagnostic about the run's code. If it is an error, the host holds the run.
+type DiagnosticCommand struct {
+	Type    tagOfDiagnosticCommand `json:"type"`
+	Code    string                 `json:"code"`
+	Text    string                 `json:"text"`
+	Subject string                 `json:"subject,omitzero"`
+	Site    string                 `json:"site,omitzero"`
+}
+
+type tagOfDiagnosticCommand struct{}
+
+func (tagOfDiagnosticCommand) MarshalText() ([]byte, error) {
+	return []byte("diagnostic"), nil
+}
+
+func (m *DiagnosticCommand) SetSite(value string) {
 	m.Site = value
 }
 

@@ -44,6 +44,8 @@ pub struct HostMessage {
     pub entries: Vec<StreamEntry>,
     pub ordinal: u64,
     pub after: u64,
+    pub level: String,
+    pub code: String,
 }
 
 #[derive(Default, serde::Deserialize)]
@@ -88,6 +90,7 @@ pub struct Event {
     pub handler: u64,
     pub reason: String,
     pub schema: u64,
+    pub passed_over: bool,
 }
 
 #[derive(Default, serde::Deserialize)]

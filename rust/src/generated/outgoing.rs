@@ -24,6 +24,11 @@ pub fn stray_message(run: impl Into<Field>) -> Fields {
     Fields::tagged("stray").with("run", run)
 }
 
+/// Reports a diagnostic outside a turn.
+pub fn diagnostic_message(code: impl Into<Field>, text: impl Into<Field>) -> Fields {
+    Fields::tagged("diagnostic").with("code", code).with("text", text)
+}
+
 /// An attempt is making progress.
 pub fn heartbeat_message(token: impl Into<Field>) -> Fields {
     Fields::tagged("heartbeat").with("token", token)
@@ -174,6 +179,11 @@ pub fn log_command(text: impl Into<Field>) -> Fields {
     Fields::tagged("log").with("text", text)
 }
 
+/// Reports a diagnostic about the run's code. If it is an error, the host holds the run.
+pub fn diagnostic_command(code: impl Into<Field>, text: impl Into<Field>) -> Fields {
+    Fields::tagged("diagnostic").with("code", code).with("text", text)
+}
+
 /// Registers the handler of a signal.
 pub fn on_signal_command(name: impl Into<Field>) -> Fields {
     Fields::tagged("on_signal").with("name", name)
@@ -240,6 +250,7 @@ impl Fields {
     pub fn commands(self, value: impl Into<Field>) -> Self { self.with("commands", value) }
     pub fn config(self, value: impl Into<Field>) -> Self { self.with("config", value) }
     pub fn details(self, value: impl Into<Field>) -> Self { self.with("details", value) }
+    pub fn diagnostics(self, value: impl Into<Field>) -> Self { self.with("diagnostics", value) }
     pub fn dir(self, value: impl Into<Field>) -> Self { self.with("dir", value) }
     pub fn drain(self, value: impl Into<Field>) -> Self { self.with("drain", value) }
     pub fn duration(self, value: impl Into<Field>) -> Self { self.with("duration", value) }
@@ -280,7 +291,9 @@ impl Fields {
     pub fn simulation(self, value: impl Into<Field>) -> Self { self.with("simulation", value) }
     pub fn site(self, value: impl Into<Field>) -> Self { self.with("site", value) }
     pub fn skip_time(self, value: impl Into<Field>) -> Self { self.with("skip_time", value) }
+    pub fn slow(self, value: impl Into<Field>) -> Self { self.with("slow", value) }
     pub fn stopped(self, value: impl Into<Field>) -> Self { self.with("stopped", value) }
+    pub fn subject(self, value: impl Into<Field>) -> Self { self.with("subject", value) }
     pub fn timeout(self, value: impl Into<Field>) -> Self { self.with("timeout", value) }
     pub fn token(self, value: impl Into<Field>) -> Self { self.with("token", value) }
     pub fn trace(self, value: impl Into<Field>) -> Self { self.with("trace", value) }

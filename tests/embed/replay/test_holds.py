@@ -60,7 +60,8 @@ async def sound(ctx: Context) -> int:
 class Scene:
     """One run, whose code a test can break, and the engines that own it one after another."""
 
-    def __init__(self, stack, mode, keys):
+    def __init__(self, stack, mode, keys, config):
+        self.config = config
         self.mode, self.keys, self.fault = mode, keys, None
         self.engine = self.server = None
         self.loop = asyncio.get_running_loop()
@@ -94,7 +95,9 @@ class Scene:
         enter, cipher = self._stack.enter_async_context, cipher_of(self.keys) if self.keys else None
         if self.mode == "group":
             await self._group.settle()
-            replica = await enter(self._group.joined(*self.workflows, config=CONFIG, cipher=cipher))
+            replica = await enter(
+                self._group.joined(*self.workflows, config=self.config, cipher=cipher)
+            )
             self._group.notify_backups()
             self._group.elect(replica)
             self.engine = replica.engine
@@ -103,10 +106,12 @@ class Scene:
                 await self.engine.close()
             if self.mode == "worker":
                 url, key = self.server.url, self.keys or None
-                engine = Engine.open(url, workflows=self.workflows, config=CONFIG, key=key)
+                engine = Engine.open(url, workflows=self.workflows, config=self.config, key=key)
             else:
                 world = World(ManualClock(), MemoryLog(), self._log)
-                engine = Engine(world.assemble, Registry(self.workflows), CONFIG, cipher=cipher)
+                engine = Engine(
+                    world.assemble, Registry(self.workflows), self.config, cipher=cipher
+                )
             self.engine = await enter(engine)
         await self.check_others_run()
 
@@ -150,10 +155,10 @@ class Scene:
 
 
 @asynccontextmanager
-async def waiting_run(directory, mode, keys):
+async def waiting_run(directory, mode, keys, config=CONFIG):
     Parcel.is_refused = False
     async with AsyncExitStack() as stack:
-        scene = Scene(stack, mode, keys)
+        scene = Scene(stack, mode, keys, config)
         if mode == "worker":
             server = Server.open(":memory:", socket=directory / "s", lease=600)
             scene.server = await stack.enter_async_context(server)
@@ -424,6 +429,8 @@ async def test_a_cause_outside_the_code_holds_only_its_run(tmp_path, cause, mome
 
 def test_every_reason_has_a_case():
     reasons = [reason for reason, _ in (*FAULTS.values(), *MOVES.values(), *HOSTED_FAULTS.values())]
+
+    reasons.append("diagnostic")  # Its cases are in test_diagnostics.py.
 
     assert {one.partition(":")[0] for one in (*reasons, *CAUSES.values())} == {*get_args(HoldKind)}
 

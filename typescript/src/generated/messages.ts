@@ -21,7 +21,8 @@ export type HostMessage =
   | ReplyMessage
   | ChunkMessage
   | IdleMessage
-  | PageMessage;
+  | PageMessage
+  | LogMessage;
 
 /** One line from the program. */
 export type ProgramMessage =
@@ -29,6 +30,7 @@ export type ProgramMessage =
   | CloseMessage
   | CommandsMessage
   | StrayMessage
+  | DiagnosticMessage
   | HeartbeatMessage
   | WriteMessage
   | FinishMessage
@@ -189,6 +191,15 @@ export interface PageMessage {
   status?: string;
 }
 
+/** With the feature `diagnostics`: a warning or an error for the program's logger. */
+export interface LogMessage {
+  type: "log";
+  level: "error" | "warning";
+  text: string;
+  /** That of its diagnostic, with which `text` also ends. */
+  code?: string;
+}
+
 /** The program's first message. */
 export interface OpenMessage {
   type: "open";
@@ -209,6 +220,8 @@ export interface OpenMessage {
   schemas?: CallSchemas[];
   /** With this, the host opens no engine, and is a step worker. */
   work?: WorkFields;
+  /** If one of them is an error, the host refuses to open. */
+  diagnostics?: DefinitionDiagnostic[];
   skip_time?: boolean;
   replay?: string;
   /** Runs the engine on a simulated machine. */
@@ -228,6 +241,8 @@ export interface CommandsMessage {
   commands?: Command[];
   early?: boolean;
   hold?: string;
+  /** The `hold` is for a turn that has passed the SDK's time limit, so the host tries it again. */
+  slow?: boolean;
   effect?: Effect;
   /** The program takes the next event of the turn's `next`, and answers that next. */
   more?: boolean;
@@ -238,6 +253,16 @@ export interface StrayMessage {
   type: "stray";
   run: number;
   site?: string;
+}
+
+/** Reports a diagnostic outside a turn. */
+export interface DiagnosticMessage {
+  type: "diagnostic";
+  code: string;
+  text: string;
+  subject?: string;
+  /** The attempt that it concerns. If it is an error, the host holds that attempt's run. */
+  token?: number;
 }
 
 /** An attempt is making progress. */
@@ -473,6 +498,12 @@ export interface WorkFields {
   kill_after?: string | number;
 }
 
+/** A diagnostic about a definition or an option, which the program has found before `open`. */
+export interface DefinitionDiagnostic {
+  code: string;
+  text: string;
+}
+
 /** The arguments of `fusee.testing.Simulator`. */
 export interface SimulationFields {
   seed?: number;
@@ -499,6 +530,7 @@ export type Command =
   | WriteCommand
   | StatusCommand
   | LogCommand
+  | DiagnosticCommand
   | OnSignalCommand
   | OnQueryCommand
   | OnUpdateCommand
@@ -584,6 +616,8 @@ export interface CheckEvent {
   type: "check";
   schema: number;
   value?: Json;
+  /** An SDK of 0.4.0 may have left this signal unread, so its rule for unknown keys applies. */
+  passed_over?: boolean;
 }
 
 /** A step that a step worker has. */
@@ -754,6 +788,16 @@ export interface LogCommand {
   type: "log";
   text: string;
   level?: "debug" | "error" | "info" | "warning";
+  site?: string;
+}
+
+/** Reports a diagnostic about the run's code. If it is an error, the host holds the run. */
+export interface DiagnosticCommand {
+  type: "diagnostic";
+  code: string;
+  text: string;
+  /** What tells its occurrences apart, such as a place in the code or a signal's name. */
+  subject?: string;
   site?: string;
 }
 

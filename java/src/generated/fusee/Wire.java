@@ -52,6 +52,8 @@ final class Wire {
         @JsonProperty("entries") List<StreamEntry> entries = List.of();
         @JsonProperty("ordinal") long ordinal;
         @JsonProperty("after") long after;
+        @JsonProperty("level") String level;
+        @JsonProperty("code") String code;
     }
 
     static final class Event {
@@ -74,6 +76,7 @@ final class Wire {
         @JsonProperty("handler") long handler;
         @JsonProperty("reason") String reason;
         @JsonProperty("schema") long schema;
+        @JsonProperty("passed_over") boolean passedOver;
     }
 
     static final class SimulationReport {
@@ -142,6 +145,7 @@ final class Wire {
         OpenMessage loadedMax(long value) { put("loaded_max", value); return this; }
         OpenMessage schemas(List<CallSchemas> value) { put("schemas", value); return this; }
         OpenMessage work(Object value) { put("work", value); return this; }
+        OpenMessage diagnostics(List<DefinitionDiagnostic> value) { put("diagnostics", value); return this; }
         OpenMessage skipTime(boolean value) { put("skip_time", value); return this; }
         OpenMessage replay(String value) { put("replay", value); return this; }
         OpenMessage simulation(Object value) { put("simulation", value); return this; }
@@ -158,6 +162,7 @@ final class Wire {
         CommandsMessage commands(List<Message> value) { put("commands", value); return this; }
         CommandsMessage early(boolean value) { put("early", value); return this; }
         CommandsMessage hold(String value) { put("hold", value); return this; }
+        CommandsMessage slow(boolean value) { put("slow", value); return this; }
         CommandsMessage effect(String value) { put("effect", value); return this; }
         CommandsMessage more(boolean value) { put("more", value); return this; }
     }
@@ -166,6 +171,14 @@ final class Wire {
         StrayMessage() { put("type", "stray"); }
         StrayMessage run(long value) { put("run", value); return this; }
         StrayMessage site(String value) { put("site", value); return this; }
+    }
+
+    static final class DiagnosticMessage extends Message {
+        DiagnosticMessage() { put("type", "diagnostic"); }
+        DiagnosticMessage code(String value) { put("code", value); return this; }
+        DiagnosticMessage text(String value) { put("text", value); return this; }
+        DiagnosticMessage subject(String value) { put("subject", value); return this; }
+        DiagnosticMessage token(long value) { put("token", value); return this; }
     }
 
     static final class HeartbeatMessage extends Message {
@@ -308,6 +321,11 @@ final class Wire {
         WorkFields certFile(String value) { put("cert_file", value); return this; }
         WorkFields keyFile(String value) { put("key_file", value); return this; }
         WorkFields killAfter(Duration value) { put("kill_after", value); return this; }
+    }
+
+    static final class DefinitionDiagnostic extends Message {
+        DefinitionDiagnostic code(String value) { put("code", value); return this; }
+        DefinitionDiagnostic text(String value) { put("text", value); return this; }
     }
 
     static final class SimulationFields extends Message {
@@ -465,6 +483,14 @@ final class Wire {
         LogCommand text(String value) { put("text", value); return this; }
         LogCommand level(String value) { put("level", value); return this; }
         LogCommand site(String value) { put("site", value); return this; }
+    }
+
+    static final class DiagnosticCommand extends Message {
+        DiagnosticCommand() { put("type", "diagnostic"); }
+        DiagnosticCommand code(String value) { put("code", value); return this; }
+        DiagnosticCommand text(String value) { put("text", value); return this; }
+        DiagnosticCommand subject(String value) { put("subject", value); return this; }
+        DiagnosticCommand site(String value) { put("site", value); return this; }
     }
 
     static final class OnSignalCommand extends Message {

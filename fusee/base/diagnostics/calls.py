@@ -1,0 +1,153 @@
+"""The diagnostics about clients' calls, messages between runs, and schedules."""
+
+from __future__ import annotations
+
+from fusee.base.diagnostics.entry import Diagnostic
+
+ENTRIES = (
+    Diagnostic(
+        "large-payload",
+        "The input of a start, a signal or an update is large, which slows the log and every"
+        " replay.",
+        "Store it elsewhere, and pass a reference.",
+        stops="call",
+    ),
+    Diagnostic(
+        "start-input-differs",
+        "A start has found an existing run with another input. The new input is ignored.",
+        "Give different work different workflow IDs, or send the new data as a signal.",
+        stops="call",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "signal-id-reused",
+        "A signal has the ID of an earlier one, but another name or value. It is dropped.",
+        "Give each signal an ID of its own.",
+        stops="call",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "update-id-reused",
+        "An update has the ID of an earlier one, but another name or value. Its caller gets the"
+        " result of the first.",
+        "Give each update an ID of its own.",
+        stops="call",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "start-repeats-work",
+        "A start has begun a new run for an ID whose last run did not complete. The new run"
+        " repeats that run's steps under new idempotency keys.",
+        "To go on where the earlier run stopped, retry it instead. To forbid the start, set the"
+        " option `reuse`.",
+        stops="call",
+    ),
+    Diagnostic(
+        "unchecked-queue",
+        "No engine has reported its queues yet, so a start in a queue is accepted without a check"
+        " of its name.",
+        "Start a worker that defines the queue. The run waits until then.",
+        stops="call",
+        per="queue",
+    ),
+    Diagnostic(
+        "late-debounce",
+        "A debounced start waits behind a delayed run that cannot take its input.",
+        "Terminate that run to go on now. If it is a child, start it with a debounce instead of a"
+        " delay.",
+    ),
+    Diagnostic(
+        "dropped-search-attributes",
+        "A run takes the input of a debounced start, but not its search attributes.",
+        "Set them in the workflow's code.",
+        per="workflow",
+    ),
+    Diagnostic(
+        "unordered-versions",
+        "Fusee cannot tell from their names which version of a workflow is the newest.",
+        "Name the version in each start, or give the versions names that have an order.",
+        per="versions",
+    ),
+    Diagnostic(
+        "incomplete-bulk-call",
+        "Runs start or continue as new faster than a bulk call can list them, so the call may"
+        " miss some.",
+        "Repeat the call, with the same ID if it is a signal.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "void-items",
+        "A reader of a stream has passed into a reset or a retry, and gets no marker for the"
+        " items that were taken back.",
+        "If the reader must drop those items, ask for all restarts.",
+        is_strict=True,
+        per="stream",
+    ),
+    Diagnostic(
+        "dropped-reason",
+        "A client without the key has taken an action, and its reason could not be encrypted. The"
+        " action has no reason.",
+        "Give the client the key.",
+    ),
+    Diagnostic(
+        "undelivered-message",
+        "A message from one run to another has not been delivered yet. Fusee tries again.",
+        "Correct the cause that the message names, if it lasts.",
+        per="engine",
+        again_s=60,
+    ),
+    Diagnostic(
+        "lost-close-policy",
+        "A child was retried or reset, and its parent's close policy no longer applies to it.",
+        "If the child must stop with its parent, cancel it then.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "stored-call-waits",
+        "A server has stored a start or a signal that no worker can execute yet.",
+        "Start a worker that has the workflow. `fusee calls list` shows the calls and why they"
+        " wait.",
+    ),
+    Diagnostic(
+        "stored-call-refused",
+        "A worker has refused a start or a signal that its server had stored.",
+        "Correct the cause, and repeat the call with `fusee calls retry`.",
+    ),
+    Diagnostic(
+        "stored-start-repeats",
+        "A stored start has waited for longer than its workflow's retention, and may take effect"
+        " a second time.",
+        "Terminate the new run if its work was done, and give the workflow a longer retention.",
+        is_strict=True,
+        per="start",
+    ),
+    Diagnostic(
+        "schedule-skipped",
+        "A schedule has skipped some of its times.",
+        "See the reason in the message, and backfill the times that need a run.",
+    ),
+    Diagnostic(
+        "schedule-run-failed",
+        "A run that a schedule started has failed or timed out.",
+        "Look at the run with `fusee runs show`. If the schedule is paused, resume it afterwards.",
+    ),
+    Diagnostic(
+        "schedule-ignores-run",
+        "A run of a schedule was retried or reset, but the schedule could not be told. Its"
+        " overlap policy ignores the run.",
+        "Pause the schedule until that run has ended, if they must not overlap.",
+    ),
+    Diagnostic(
+        "inexact-backfill",
+        "A backfill has skipped old times, because the schedule no longer knows whether they had"
+        " a run.",
+        "Check those times, and backfill the missing ones with a new, paused schedule.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "schedule-backlog",
+        "While a restored directory is paused, so many definitions of a schedule wait that a"
+        " crash could lose the newest.",
+        "After `fusee backup resume`, put the schedule again.",
+    ),
+)

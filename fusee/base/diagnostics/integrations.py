@@ -1,0 +1,117 @@
+"""The diagnostics about the application's database, and about agents."""
+
+from __future__ import annotations
+
+from fusee.base.diagnostics.entry import Diagnostic
+
+ENTRIES = (
+    Diagnostic(
+        "write-outside-transaction",
+        "A transactional step writes in a way that does not commit with the step. That write may"
+        " be lost, or may happen more than once.",
+        "Write only through the session or the alias that the step was given.",
+        stops="run",
+        is_strict=True,
+        per="step",
+    ),
+    Diagnostic(
+        "stored-result-of-other-run",
+        "After a restore, a transactional step returns a stored result that may belong to another"
+        " start or message. Its function was not called.",
+        "Check whether its work is missing. Give each start a `request_id`.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "write-repeated-after-restore",
+        "After a restore, a transactional step is called although an equal call has committed"
+        " before.",
+        "Check whether its writes were applied twice. Give repeated starts one `request_id`.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "transaction-retries",
+        "A transactional step has tried many transactions without a commit, and goes on.",
+        "Correct the conflict or the outage that the message names.",
+    ),
+    Diagnostic(
+        "ignored-request-id",
+        "A signal in the outbox has the option `request_id`, which applies only to starts. A"
+        " repeated call sends the signal again.",
+        "Pass `signal_id` instead.",
+        stops="call",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "outbox-row-late",
+        "The relay has found a row of the outbox late, so later rows may have overtaken it.",
+        "Check that row's run, if the order matters.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "outbox-start-repeats",
+        "A start in the outbox is sent again, although an earlier attempt may have started a run"
+        " that is gone.",
+        "If someone has deleted that run, check whether its work is done twice.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "outbox-row-not-encrypted",
+        "The relay has a key, but a row of the outbox is not encrypted.",
+        "Give the key to the `Database` that writes the rows.",
+        per="engine",
+    ),
+    Diagnostic(
+        "outbox-delivery-failed",
+        "The relay could not deliver a row, or could not reach its database. It tries again.",
+        "Correct the cause that the message names, if it lasts.",
+    ),
+    Diagnostic(
+        "outbox-backlog",
+        "So many rows of the outbox wait that later rows wait for them too.",
+        "Deliver or delete the rows that fail.",
+    ),
+    Diagnostic(
+        "outbox-without-relay",
+        "This process does not deliver the rows of the outbox.",
+        "Create the outbox's tables, or name the database with `--relay`.",
+        per="reason",
+    ),
+    Diagnostic(
+        "relay-isolation-level",
+        "A listener of the application fixes the isolation level, so the relay may cause"
+        " serialization failures.",
+        "Give the relay an engine without that listener.",
+    ),
+    Diagnostic(
+        "untested-framework",
+        "The installed release of an agent framework is newer than the one that Fusee was tested"
+        " with.",
+        "Check your open runs with `fusee replay` before you deploy it.",
+        stops="opening",
+        per="framework",
+    ),
+    Diagnostic(
+        "agent-change-lost",
+        "A tool has changed an object that the journal does not record, so the change is lost"
+        " after a restart.",
+        "Nothing, if the object is a cache. Return other state from the tool.",
+        stops="run",
+        is_strict=True,
+        per="change",
+    ),
+    Diagnostic(
+        "agent-differs",
+        "A tool or a hook behaves differently in a durable agent than in a plain one.",
+        "Follow the advice in the message.",
+        stops="run",
+        is_strict=True,
+        per="difference",
+    ),
+    Diagnostic(
+        "agent-usage-incomplete",
+        "The usage that an agent reports lacks some requests.",
+        "Run nested agents in workflow code. If the provider reports no usage for streams, leave"
+        " out `tokens=`.",
+        per="step",
+    ),
+)

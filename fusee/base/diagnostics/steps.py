@@ -1,0 +1,166 @@
+"""The diagnostics about steps, their limits and the queues of their runs."""
+
+from __future__ import annotations
+
+from fusee.base.diagnostics.entry import Diagnostic
+
+ENTRIES = (
+    Diagnostic(
+        "failing-step",
+        "A step has failed at least three times, and is retried again.",
+        "Correct the cause that the message names. The runs then go on by themselves.",
+        per="workflow",
+        again_s=600,
+    ),
+    Diagnostic(
+        "large-result",
+        "The result of a step is large, which slows the log and every replay.",
+        "Store it elsewhere, and return a reference.",
+        stops="run",
+    ),
+    Diagnostic(
+        "recorded-input-used",
+        "An unfinished step runs again with its recorded input, although the code now passes"
+        " another. One idempotency key always has one input.",
+        "Nothing. If the old input is wrong, reset the run to before the step.",
+    ),
+    Diagnostic(
+        "step-cut-off",
+        "A step's function was still running when its engine closed, its run ended or its worker"
+        " lost its server.",
+        "If its run is open, the step runs again with the same key. To let steps finish, raise"
+        " `drain`.",
+    ),
+    Diagnostic(
+        "step-outlives-engine",
+        "A step's function ignores the request to stop, and still runs after its engine has"
+        " closed or has lost its run.",
+        "Make the function stop when it is cancelled.",
+    ),
+    Diagnostic(
+        "step-may-repeat",
+        "Steps have finished on a replica or worker that lost their runs, and their outcomes did"
+        " not reach the new owner.",
+        "Nothing, if the steps use their idempotency keys. They run again.",
+        per="reason",
+        again_s=60,
+    ),
+    Diagnostic(
+        "timeout-after-commit",
+        "A transactional step has committed, but code after the commit has outlasted the step's"
+        " timeout.",
+        "Give that code a time limit of its own, or move it into another step.",
+    ),
+    Diagnostic(
+        "conflicting-limit",
+        "Two definitions of one limit have different sizes, and the first applies.",
+        "Define the limit once, at the top level of a module.",
+        is_strict=True,
+        per="limit",
+    ),
+    Diagnostic(
+        "slot-freed-early",
+        "A step still runs although its run has ended and left its slot in a queue, so the next"
+        " run may work beside it.",
+        "Give the step a limit too.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "queue-deadlock",
+        "Runs wait for each other's slots in a queue, and none can go on.",
+        "Cancel or terminate one of them, or raise the bound of the queue.",
+        per="cycle",
+        again_s=3_600,
+    ),
+    Diagnostic(
+        "too-many-queues",
+        "The code defines more queues than an engine keeps, and the further ones are ignored.",
+        "Remove old queues with `fusee queue reset`. Use keys instead of many queues.",
+    ),
+    Diagnostic(
+        "removed-queue",
+        "A run needs a queue that was removed, so the queue is created again with a concurrency"
+        " of 1.",
+        "Define the queue in the code, to set its bounds.",
+    ),
+    Diagnostic(
+        "too-many-rate-keys",
+        "Too many keys of rate limits are in use to record them all. After a restart, some keys"
+        " start with full buckets.",
+        "Use fewer keys, or shorter periods.",
+        per="engine",
+    ),
+    Diagnostic(
+        "crash-suspect",
+        "A run was working when its process ended or its primary stalled, more than once. It is"
+        " held if it proves to be the cause.",
+        "Look for a step that exhausts the memory, crashes the interpreter or blocks the process.",
+    ),
+    Diagnostic(
+        "ambiguous-remote-step",
+        "Two modules have a step of the same name in the same pool, and a step worker runs its"
+        " one function for both.",
+        "If they differ, give one of them another pool or name.",
+        is_strict=True,
+        per="step",
+    ),
+    Diagnostic(
+        "step-not-in-pool",
+        "A step worker has a step of this name, but in another pool. The attempt waits for"
+        " another step worker.",
+        "Use the same pool in the workflow and in the step worker.",
+        per="step",
+    ),
+    Diagnostic(
+        "step-workers-lost",
+        "Several step workers were lost while they ran one step.",
+        "Look for a crash, a lack of memory or a blocked process.",
+    ),
+    Diagnostic(
+        "unreadable-step-report",
+        "A heartbeat, a stream item or an outcome of a remote step cannot be encoded or read.",
+        "Give step workers and engines the same keys, and send details that are valid JSON.",
+    ),
+    Diagnostic(
+        "hung-step",
+        "A function on a step worker goes on after it was asked to stop. The step worker may"
+        " restart itself to end it.",
+        "Make the function stop when it is cancelled, and give its calls time limits.",
+    ),
+    Diagnostic(
+        "engine-unreachable",
+        "A step worker gets no answer from the HTTP API, and keeps trying.",
+        "Check the address, the network and the engine.",
+    ),
+    Diagnostic(
+        "broker-failed",
+        "Remote steps wait, because the primary or the server does not take them.",
+        "Check the group with `fusee cluster status`.",
+        per="error",
+        again_s=60,
+    ),
+    Diagnostic(
+        "blocked-event-loop",
+        "Code outside a turn, such as an async step, blocks the event loop, and with it the"
+        " engine.",
+        "Await the call, or make the step synchronous, so that it runs in a thread.",
+        per="place",
+    ),
+    Diagnostic(
+        "blocked-program",
+        "A program in another language has not answered a turn, and no run can go on meanwhile.",
+        "Move long computations to another thread or process.",
+    ),
+    Diagnostic(
+        "unused-stub",
+        "A test has a stub that no step has called.",
+        "Check the stub's name.",
+        per="step",
+    ),
+    Diagnostic(
+        "waiting-test-step",
+        "A test that skips time waits for a step that does not end.",
+        "Let the step end, start its step worker, or use a simulation with a stub.",
+        per="step",
+    ),
+)

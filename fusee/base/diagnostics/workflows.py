@@ -1,0 +1,336 @@
+"""The diagnostics about workflow code, in any language."""
+
+from __future__ import annotations
+
+from fusee.base.diagnostics.entry import Diagnostic
+
+ENTRIES = (
+    Diagnostic(
+        "unawaited-failure",
+        "An operation, a task or a callback has failed, and no code has awaited it. The run goes"
+        " on as if it had succeeded.",
+        "Await it, or catch the error inside the task.",
+        stops="run",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "unawaited-operation",
+        "The code has begun a sleep, a wait or a completion, and never awaits it. The workflow"
+        " goes on without its delay or its approval.",
+        "Await it, or cancel it.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "unfinished-tasks",
+        "The workflow has returned before some of its tasks ended. Their further work and their"
+        " cleanup are lost.",
+        "Await or cancel each task before the workflow returns.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "cancelled-tasks",
+        "A run that failed or was cancelled had tasks that were still running, and they were"
+        " cancelled or cut off.",
+        "If a task must finish, put it into a task group or a shield.",
+        per="run",
+    ),
+    Diagnostic(
+        "abandoned-steps",
+        "The workflow has returned without awaiting some steps, and they did not end within 30 s."
+        " Their outcomes are not recorded.",
+        "Await the steps, or move them into a child with the close policy `abandon`.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "leaked-task",
+        "A task caught the exception with which Fusee unloads its run, and went on. Its memory is"
+        " leaked.",
+        "Re-raise in every `except BaseException` and bare `except` of workflow code.",
+        per="workflow",
+    ),
+    Diagnostic(
+        "ignored-cancellation",
+        "A run or a task was cancelled, but it goes on, returns a result or continues as new.",
+        "Clean up, and then pass the error of the cancellation on.",
+        stops="run",
+        per="run",
+    ),
+    Diagnostic(
+        "forgotten-wait",
+        "A wait that the code no longer awaits has taken a signal, so the code never sees that"
+        " signal.",
+        "Cancel a wait when the code stops waiting for it, or keep using the same wait.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "unreadable-signal",
+        "No wait or handler can decode a signal as its type. The signal stays unread, and the"
+        " wait goes on.",
+        "Correct the type or the sender. `fusee runs show` prints the reason. If the sender was"
+        " wrong, send the signal again.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "unread-signals",
+        "A run has ended with signals that it never read.",
+        "Nothing, if they were late or repeated. Otherwise check their names, and read them"
+        " before the workflow returns.",
+        per="run",
+    ),
+    Diagnostic(
+        "signal-handler-failed",
+        "The handler of a signal has raised an error. The signal counts as read, and the run goes"
+        " on without its effect.",
+        "Correct the handler, or catch the error in it.",
+        stops="run",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "late-signal-handler",
+        "A handler gets a signal only after the workflow has returned, so the result lacks the"
+        " signal's effect.",
+        "Register the handler before an earlier wait, and wait for running handlers before the"
+        " workflow returns.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "untyped-input",
+        "A handler that is registered under a plain name gets a value that its annotation does"
+        " not allow.",
+        "Register it with a typed `fusee.Signal` or `fusee.Update`, so that Fusee checks and"
+        " converts values.",
+        stops="run",
+        is_strict=True,
+        per="workflow",
+    ),
+    Diagnostic(
+        "handlers-at-continue",
+        "The code chose the input of the next run while handlers were running, so the next run"
+        " lacks what they still change.",
+        "Defer updates, and wait until no handler runs. Then continue as new.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "work-after-continue",
+        "The code has chosen the input of the next run, but then goes on or takes a signal. The"
+        " next run lacks that work.",
+        "Make the call that continues as new the workflow's last, and return its value.",
+        stops="run",
+        is_strict=True,
+        per="run",
+    ),
+    Diagnostic(
+        "withheld-signal",
+        "The code waits for a signal after it has asked to continue as new. The signal is left to"
+        " the next run.",
+        "Wait for signals before that call, and cancel the tasks that read them.",
+        per="run",
+    ),
+    Diagnostic(
+        "ignored-option",
+        "A step has an option that applies only to children, or a child has one that applies only"
+        " to steps.",
+        "Remove the option, or move it to the call that the message names.",
+        stops="run",
+        per="workflow",
+    ),
+    Diagnostic(
+        "enum-key",
+        "A member of an enum is the key of a limit or a queue. Its value is equal to it, but"
+        " counts as another key.",
+        "Pass the member's value everywhere.",
+        stops="run",
+        per="enum",
+    ),
+    Diagnostic(
+        "large-arguments",
+        "The arguments of a step are near the size at which the call fails.",
+        "Shorten or summarize a history that grows, or store it elsewhere and pass a reference.",
+        stops="run",
+        per="run",
+    ),
+    Diagnostic(
+        "large-journal",
+        "A run has used a large share of the operations or bytes that its journal may have. At"
+        " the limit it is held.",
+        "Let its loop continue as new.",
+        stops="run",
+    ),
+    Diagnostic(
+        "slow-turn",
+        "One turn of workflow code has blocked the engine for too long. The run is held if that"
+        " keeps happening.",
+        "Move the slow work into a step.",
+    ),
+    Diagnostic(
+        "old-patch-branch",
+        "The group's format level cannot record a patch, so a new run takes the old branch.",
+        "Finalize the upgrade.",
+        stops="run",
+        per="run",
+    ),
+    Diagnostic(
+        "old-clock",
+        "A run read the time before an operator corrected it, and keeps its wrong clock.",
+        "Continue it as a new run, or end it and start it again.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="run",
+    ),
+    Diagnostic(
+        "child-not-started",
+        "A run has ended, and a child that it had called could not be started.",
+        "Await the start of the child before the workflow returns.",
+        is_strict=True,
+    ),
+    Diagnostic(
+        "inexact-error-copy",
+        "The recorded copy of an error lacks a field of the original, or answers a test"
+        " differently. Workflow code always gets the copy.",
+        "Register the error's type, or give it fields that can be stored.",
+        stops="run",
+        per="workflow",
+    ),
+    Diagnostic(
+        "unobserved-failure",
+        "A run has failed, and no caller or parent waits for its result.",
+        "Look at the error with `fusee runs show`. Correct its cause, and retry or dismiss the"
+        " run.",
+    ),
+    Diagnostic(
+        "run-held",
+        "A run cannot go on with the present code or settings. It has not failed, and keeps its"
+        " progress.",
+        "See [Fixing runs](fixing-runs.md) for the reason that the message names.",
+        per="hold",
+        lines_max=20,
+        last_line="If more runs are held, `fusee runs list --status held` lists them",
+    ),
+)
+
+REPLAYS = (
+    Diagnostic(
+        "changed-input",
+        "On replay, the code passes another input to a call than the journal has. The call keeps"
+        " its recorded outcome.",
+        "Nothing, if a deploy changed the input on purpose. Otherwise take the value from a step"
+        " or from the context.",
+        stops="run",
+        is_of_replay=True,
+        per="run",
+        last_line="The log leaves out further such runs this hour; `fusee replay` lists all",
+    ),
+    Diagnostic(
+        "moved-input",
+        "On replay, a recorded input has moved to another call of the same name, which gets the"
+        " wrong outcome. The run is older than format level 6, or `check_inputs` is off.",
+        "Give the calls a fixed order, for example with `sorted`, and check the run's effects.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="run",
+        last_line="The log leaves out further such runs this hour; `fusee replay` lists all",
+    ),
+    Diagnostic(
+        "renamed-parameter",
+        "A run was started with an argument that its workflow no longer has, and a parameter"
+        " takes its default instead.",
+        "Keep the old name until such runs have ended, or give the workflow a new version.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="run",
+    ),
+    Diagnostic(
+        "likely-rename",
+        "A stored value has a key that its type lacks, and lacks a field that its type has. A"
+        " deploy may have renamed the field.",
+        "Keep the old name, or an alias for it, until such runs have ended.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="workflow",
+    ),
+    Diagnostic(
+        "varying-default",
+        "A stored value lacks a field whose default differs each time, so each replay gives the"
+        " code another value.",
+        "Use a constant default, and fill the field from the context or a step.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="field",
+    ),
+    Diagnostic(
+        "ambiguous-value",
+        "After a change of its type, a stored value may be read as another member of a union than"
+        " the one that was written.",
+        "Keep the earlier type until such runs have ended, or give the members a tag.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="value",
+    ),
+    Diagnostic(
+        "split-patch",
+        "A run took the old branch of a patch at one place, and takes the new branch at another.",
+        "Ask about the patch once, and keep the answer in a variable. Check this run.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="run",
+    ),
+    Diagnostic(
+        "handler-fails-on-replay",
+        "The handler of a signal raises an error on replay. If it did not when the signal"
+        " arrived, changed code has lost the signal's effect.",
+        "Look for the same error in the earlier log. If there is none, correct the handler, and"
+        " reset the run if it has gone on.",
+        stops="run",
+        is_of_replay=True,
+        per="run",
+    ),
+    Diagnostic(
+        "update-differs-on-replay",
+        "On replay, the handler of an update succeeds although its caller was told that it"
+        " failed, or the reverse.",
+        "Restore the handler's earlier behaviour for open runs with a patch, and check the state"
+        " of this run.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="run",
+    ),
+    Diagnostic(
+        "repeated-update",
+        "An earlier release has recorded one update several times. The unfinished steps of the"
+        " repetitions do not run.",
+        "Check the effects of the finished ones with `fusee runs show --journal`.",
+        stops="run",
+        is_of_replay=True,
+        per="run",
+    ),
+    Diagnostic(
+        "guessed-items",
+        "Changed code writes other stream items before its wait, and Fusee cannot tell which of"
+        " them are new.",
+        "Check the stream for repeated or missing items. To avoid this, give the changed workflow"
+        " a new version.",
+        is_strict=True,
+    ),
+)

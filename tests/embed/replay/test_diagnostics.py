@@ -1,0 +1,334 @@
+"""A diagnostic that is an error holds its run or refuses its call, and changes no result."""
+
+import asyncio
+import logging
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from uuid import uuid4
+
+import pytest
+
+from fusee import (
+    AlreadyFinished,
+    ConfigError,
+    Context,
+    Engine,
+    Limit,
+    RunNotFound,
+    Signal,
+    WorkflowCancelled,
+    WorkflowFailed,
+    WorkflowTerminated,
+    current_step,
+    workflow,
+)
+from fusee.base.limits import PAYLOAD_BYTES_WARN
+from fusee.testing import Replayer, Simulator
+from tests.embed.replay.test_holds import CONFIG, Parcel, in_each_mode, waiting_run
+from tests.support.aio import in_loop, until
+
+STRICT = replace(CONFIG, strict=True, diagnostics={"large-result": "error", "enum-key": "error"})
+LARGE = "x" * (PAYLOAD_BYTES_WARN + 1)
+
+
+class Bank(str, Enum):  # noqa: UP042 - its text is not its value
+    NORTH = "north"
+
+
+def codes_in(caplog):
+    return [record.fusee_code for record in caplog.records if hasattr(record, "fusee_code")]
+
+
+async def fail() -> None:
+    raise ValueError("declined")
+
+
+async def forgets_a_sleep(scene, ctx):
+    ctx.sleep("1d")
+
+
+async def drops_a_failed_callback(scene, ctx):
+    asyncio.get_running_loop().call_soon(int, "no number")
+
+
+async def fails_in_a_handler(scene, ctx):
+    @ctx.on_signal("poke")
+    async def poke() -> None:
+        raise ValueError("no total")
+
+    await ctx.external("w").signal("poke")
+    await ctx.sleep(0)
+
+
+async def cannot_read_a_signal(scene, ctx):
+    await ctx.external("w").signal("parcel", "heavy")
+    await ctx.external("w").signal("parcel", Parcel(3))
+    assert await ctx.wait_for(Signal[Parcel]("parcel")) == Parcel(3)
+
+
+async def leaves_a_task(scene, ctx):
+    scene.task = asyncio.create_task(asyncio.Event().wait())
+
+
+async def gets_a_large_result(scene, ctx):
+    async def download() -> str:
+        scene.keys_seen = {*getattr(scene, "keys_seen", ()), current_step().key}
+        return LARGE
+
+    await ctx.step(download)
+
+
+async def uses_an_enum_as_a_key(scene, ctx):
+    Limit("bank", 1).key(Bank.NORTH)
+
+
+MISTAKES = {
+    forgets_a_sleep: "unawaited-operation",
+    drops_a_failed_callback: "unawaited-failure",
+    fails_in_a_handler: "signal-handler-failed",
+    cannot_read_a_signal: "unreadable-signal",
+    leaves_a_task: "unfinished-tasks",
+    gets_a_large_result: "large-result",
+}
+
+
+@in_each_mode
+@pytest.mark.parametrize("mistake", MISTAKES)
+@in_loop
+async def test_an_error_holds_its_run_across_restarts_until_the_setting_is_relaxed(
+    tmp_path, caplog, mistake, mode, keys
+):
+    reason = f"diagnostic:{MISTAKES[mistake]}"
+    async with waiting_run(tmp_path, mode, keys, STRICT) as scene:
+        scene.fault = mistake
+        await scene.run.signal("end")
+        await scene.run.signal("go")
+        assert (await scene.held()).reason == reason
+        await scene.restart()
+        held = await scene.held()
+
+        scene.config = CONFIG
+        await scene.restart()
+
+        assert await scene.run.result() is None
+    assert (held.reason, 'give it the action "warn"' in held.text) == (reason, True)
+    assert codes_in(caplog).count(MISTAKES[mistake]) == 3  # Two holds, and then the warning.
+    assert len(getattr(scene, "keys_seen", "1")) == 1
+
+
+@in_each_mode
+@pytest.mark.parametrize("mistake", [one for one in MISTAKES if one is not leaves_a_task])
+@in_loop
+async def test_strict_lets_the_turns_that_are_recorded_replay(
+    tmp_path, caplog, mistake, mode, keys
+):
+    async with waiting_run(tmp_path, mode, keys) as scene:
+        scene.fault = mistake
+        await scene.run.signal("go")
+        await until(scene.run.describe, lambda info: "end" in [op.name for op in info.pending])
+        assert MISTAKES[mistake] in codes_in(caplog)
+
+        scene.config = STRICT
+        await scene.restart()
+        await scene.run.signal("end")
+
+        assert await scene.run.result() is None
+
+
+@in_loop
+async def test_an_ignored_code_leaves_no_line(tmp_path, caplog):
+    config = replace(STRICT, diagnostics={"unawaited-operation": "ignore"})
+    async with waiting_run(tmp_path, "standalone", [], config) as scene:
+        scene.fault = forgets_a_sleep
+        await scene.run.signal("end")
+        await scene.run.signal("go")
+
+        assert await scene.run.result() is None
+    assert caplog.records == []
+
+
+@pytest.mark.parametrize(
+    ("end", "error"), [("cancel", WorkflowCancelled), ("terminate", WorkflowTerminated)]
+)
+@in_loop
+async def test_an_operator_can_end_a_run_that_an_error_holds(tmp_path, end, error):
+    async with waiting_run(tmp_path, "standalone", [], STRICT) as scene:
+        scene.fault = gets_a_large_result
+        await scene.run.signal("go")
+        await scene.held()
+
+        await getattr(scene.run, end)()
+        await scene.restart()
+
+        with pytest.raises(error):
+            await scene.run.result()
+
+
+@workflow
+async def keyed(ctx: Context, in_step: bool) -> str:
+    async def pay() -> None:
+        Limit("bank", 1).key(Bank.NORTH)
+
+    try:
+        await (ctx.step(pay) if in_step else uses_an_enum_as_a_key(None, ctx))
+    except Exception:
+        return "the code has seen an error"
+    return "paid"
+
+
+@pytest.mark.parametrize("in_step", [False, True])
+@in_loop
+async def test_shared_code_holds_the_run_of_the_engine_that_calls_it(in_step):
+    async with (
+        Engine.open(":memory:", workflows=[keyed], config=STRICT) as strict,
+        Engine.open(":memory:", workflows=[keyed]) as lenient,
+    ):
+        run = await strict.start(keyed, "a", in_step)
+
+        assert await lenient.run(keyed, "a", in_step) == "paid"
+        assert (await until(run.describe, lambda info: info.held)).held == "diagnostic:enum-key"
+
+
+@workflow
+async def races_a_timer(ctx: Context) -> bool:
+    timer = asyncio.create_task(asyncio.sleep(60))
+    done, _ = await asyncio.wait([ctx.step(str), timer], return_when=asyncio.FIRST_COMPLETED)
+    return timer in done
+
+
+@in_loop
+async def test_a_race_with_a_timer_gives_no_warning(caplog):
+    async with Engine.open(":memory:", workflows=[races_a_timer], strict=True) as engine:
+        assert await engine.run(races_a_timer, "a") is False
+
+    assert caplog.records == []
+
+
+# ---------------------------------------------------------------- replays
+
+
+@dataclass
+class Order:
+    total: int
+
+
+@dataclass
+class LaterOrder:
+    total: int
+    id: str = field(default_factory=lambda: str(uuid4()))
+
+
+@workflow(name="shop")
+async def shop(ctx: Context, order: Order) -> None:
+    await ctx.step(str)
+    await ctx.wait_for("go")
+
+
+@workflow(name="shop")
+async def later_shop(ctx: Context, order: LaterOrder) -> None:
+    await ctx.step(str)
+    await ctx.wait_for("go")
+
+
+@in_loop
+async def test_a_diagnostic_of_a_replay_holds_the_run_and_fails_a_strict_replay_test(tmp_path):
+    async with Engine.open(tmp_path, workflows=[shop]) as engine:
+        run = await engine.start(shop, "a", Order(5))
+        await until(run.describe, lambda info: "go" in [op.name for op in info.pending])
+
+    async with Engine.open(tmp_path, workflows=[later_shop], strict=True) as engine:
+        run = engine.get(later_shop, "a")
+        await run.signal("go")
+        info = await until(run.describe, lambda info: info.held)
+    lenient = await asyncio.to_thread(Replayer([later_shop]).replay_id, tmp_path, "a")
+    strict = await asyncio.to_thread(Replayer([later_shop], strict=True).replay_id, tmp_path, "a")
+
+    assert info.held == "diagnostic:varying-default"
+    assert (lenient.same, strict.same) == (1, 0)
+    assert "the stored value lacks LaterOrder.id" in strict.different["a/1"]
+
+
+# ---------------------------------------------------------------- calls and openings
+
+
+@workflow
+async def cart(ctx: Context, note: str) -> None:
+    if note == "fail":
+        await ctx.step(fail)
+    await ctx.wait_for("go")
+
+
+@in_loop
+async def test_strict_refuses_a_call_whose_value_would_be_dropped():
+    async with Engine.open(":memory:", workflows=[cart], strict=True) as engine:
+        again = engine.options(on_conflict="use_existing")
+        run = await engine.start(cart, "a", "tea")
+        await run.signal("add", 1, signal_id="click")
+
+        await again.start(cart, "a", "tea")
+        await run.signal("add", 1, signal_id="click")
+
+        with pytest.raises(ValueError, match="diagnostic start-input-differs is an error"):
+            await again.start(cart, "a", "coffee")
+        with pytest.raises(ValueError, match="diagnostic signal-id-reused is an error"):
+            await run.signal("add", 2, signal_id="click")
+
+
+@in_loop
+async def test_a_refused_start_records_nothing():
+    actions = {"large-payload": "error", "start-repeats-work": "error"}
+    async with Engine.open(":memory:", workflows=[cart], diagnostics=actions) as engine:
+        with pytest.raises(WorkflowFailed, match="declined"):
+            await engine.run(cart, "failed", "fail")
+
+        with pytest.raises(ValueError, match="large-payload"):
+            await engine.start(cart, "large", LARGE)
+        with pytest.raises(AlreadyFinished, match="start-repeats-work"):
+            await engine.start(cart, "failed", "tea")
+
+        with pytest.raises(RunNotFound):
+            await engine.get(cart, "large").describe()
+        assert (await engine.get(cart, "failed").describe()).ordinal == 1
+
+
+@pytest.mark.parametrize(("action", "levels"), [("ignore", []), ("warn", [logging.WARNING])])
+def test_the_variables_decide_about_their_own_diagnostic(monkeypatch, caplog, action, levels):
+    monkeypatch.setenv("FUSEE_DIR", ":memory:")
+    monkeypatch.setenv("FUSEE_DRAINS", "5s")
+
+    monkeypatch.setenv("FUSEE_DIAGNOSTICS", f" misspelt-variable = {action.upper()}, ")
+    Engine.open(workflows=[])
+    assert [record.levelno for record in caplog.records] == levels
+
+    monkeypatch.setenv("FUSEE_DIAGNOSTICS", "misspelt-variable=error")
+    with pytest.raises(ConfigError, match="did you mean FUSEE_DRAIN"):
+        Engine.open(workflows=[])
+
+
+@pytest.mark.parametrize(
+    ("actions", "message"),
+    [
+        ({"large_payload": "warn"}, "did you mean 'large-payload'"),
+        ({"large-payload": "off"}, 'large-payload must be "ignore", "warn" or "error"'),
+        (["large-payload"], "a table such as"),
+    ],
+)
+def test_a_wrong_setting_is_refused_with_advice(actions, message):
+    for create in (lambda **given: Engine.open(":memory:", **given), Simulator, Replayer):
+        with pytest.raises(ValueError, match=message):
+            create(workflows=[], diagnostics=actions)
+
+
+@workflow
+async def forgetful(ctx: Context) -> int:
+    ctx.sleep("1d")
+    return 1
+
+
+def test_a_strict_simulation_fails_at_a_diagnostic():
+    async def scenario(sim):
+        return await sim.engine.run(forgetful, "a")
+
+    assert Simulator([forgetful]).run(scenario) == 1
+    with pytest.raises(AssertionError, match="diagnostic unawaited-operation is an error"):
+        Simulator([forgetful], strict=True).run(scenario)
