@@ -139,6 +139,7 @@ nav:
       - docs/web-access.md
   - Operate:
       - docs/troubleshooting.md
+      - docs/diagnostics.md
       - docs/fixing-runs.md
       - docs/backup.md
       - docs/upgrading.md
@@ -156,6 +157,7 @@ nav:
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md
+      - docs/diagnostic-codes.md
       - docs/compatibility.md
       - CHANGELOG.md
       - docs/performance.md
@@ -170,6 +172,7 @@ nav:
       - docs/internals/failures.md
       - docs/internals/encryption.md
       - docs/internals/journal.md
+      - docs/internals/diagnostics.md
       - docs/internals/steps.md
       - docs/internals/remote-steps.md
       - docs/internals/queues.md
