@@ -76,7 +76,7 @@ class RawCodec(Codec):
         self._is_plain, self._limit = is_plain, limit
         self.encode, self.roundtrip = self._encode, self._roundtrip
         self.decode = self.decode_stored = self._decode
-        self.snapshot = self.snapshot_argument = self._snapshot
+        self.snapshot = self._snapshot
 
     def has_tag_key(self, data: bytes) -> bool:
         """Return whether a payload and the program's value may differ."""
