@@ -80,11 +80,7 @@ func (c *Context) Sleep(name string, duration time.Duration) error {
 
 // StartSleep is like [Context.Sleep], but does not wait.
 func (c *Context) StartSleep(name string, duration time.Duration) *Future[None] {
-	x := c.act()
-	if duration > 0 && duration < time.Microsecond {
-		x.warn("the duration of a sleep seems to lack its unit, as in 30*time.Second", "site", callSite())
-	}
-	return &Future[None]{p: x.begin(&wire.SleepCommand{Name: name, Duration: wire.Duration(duration)}, nil)}
+	return &Future[None]{p: c.act().begin(&wire.SleepCommand{Name: name, Duration: wire.Duration(duration)}, nil)}
 }
 
 // SleepUntil waits until a time.

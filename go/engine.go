@@ -22,6 +22,11 @@ type Config struct {
 	Queues    []Queue
 	Limits    []Limit
 
+	// Strict makes an error of each diagnostic that can mean a wrong result. Such an error holds its run.
+	Strict bool
+	// Diagnostics has the action for some codes, such as "unfinished-tasks". It outranks Strict.
+	Diagnostics map[string]Action
+
 	// File is the path of a configuration file.
 	File string
 	// Settings override that file, under its names, such as "api", "cluster", "drain" and
@@ -31,19 +36,31 @@ type Config struct {
 	// Command starts the host, as in {"uv", "run", "fusee"}. The default is the first of: the variable
 	// FUSEE_COMMAND, the bundle in the folder fusee beside the program, and `fusee` on the PATH.
 	Command []string
-	// HostLog gets the host's log. The default is [os.Stderr].
+	// HostLog gets what the host logs besides its warnings and errors. The default is [os.Stderr].
 	HostLog io.Writer
-	// Logger gets the lines of [Context.Logger] and of the SDK. The default is [slog.Default].
+	// Logger gets the lines of [Context.Logger] and of the SDK, and the warnings and errors of the
+	// host, whose attribute "code" names their diagnostic. The default is [slog.Default].
 	Logger     *slog.Logger
 	Propagator Propagator
 
 	// TurnTimeout is how long workflow code may run without waiting for its context, while all other
-	// runs stand still. Its run is then held. The default is two seconds; a debugger needs [Forever].
+	// runs stand still. The third such turn in a row holds its run. The default is two seconds; a
+	// debugger needs [Forever].
 	TurnTimeout time.Duration
 	// LoadedMax is how many runs may be in memory before the engine evicts those that only wait. The
 	// default is 1,000. Raise it if more runs are active at a time, because each eviction costs a replay.
 	LoadedMax int
 }
+
+// An Action says what a diagnostic does, for [Config.Diagnostics].
+type Action string
+
+// The actions.
+const (
+	ActionIgnore Action = "ignore"
+	ActionWarn   Action = "warn"
+	ActionError  Action = "error" // It holds the run, or refuses the call or the opening.
+)
 
 // An Engine is this program's workflows together with the host that makes them durable.
 type Engine struct {
@@ -68,6 +85,12 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	open.Settings, err = encodeSettings(config.Settings)
 	if err := cmp.Or(err, toWire(&open.Queues, config.Queues), toWire(&open.Limits, config.Limits)); err != nil {
 		return nil, errorf(ErrConfig, "%v", err)
+	}
+	if config.Strict {
+		open.Settings["strict"] = []byte("true")
+	}
+	if config.Diagnostics != nil {
+		open.Settings["diagnostics"], _ = wire.Marshal(config.Diagnostics) // It has only strings.
 	}
 	if config.TurnTimeout != 0 && config.TurnTimeout < watchTick {
 		return nil, errorf(ErrConfig, "TurnTimeout must be at least %v, not %v", watchTick, config.TurnTimeout)

@@ -54,7 +54,7 @@ type execution struct {
 	handlers map[int]*root
 	readers  map[readerKey]reader
 	checks   []signalCheck
-	unread   map[int]bool            // The numbers of the signals that no Get has returned.
+	unread   map[int]*promise        // By number, the wait of each signal that no Get has returned.
 	putBack  map[string][]wire.Event // By name, the signals of waits that were cancelled.
 	next     *wire.ContinueCommand
 
@@ -75,7 +75,7 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		tasks:      map[int]*task{},
 		handlers:   map[int]*root{},
 		readers:    map[readerKey]reader{},
-		unread:     map[int]bool{},
+		unread:     map[int]*promise{},
 		putBack:    map[string][]wire.Event{},
 	}
 	if start := begin.Schedule; start != nil {
@@ -159,21 +159,21 @@ func isOnlyCancellation(err error) bool {
 	return !slices.ContainsFunc(wrapped, func(err error) bool { return !isOnlyCancellation(err) })
 }
 
-// leave deals with the outcomes that the workflow has not looked at before its end.
-func (x *execution) leave() {
+// leave deals with the outcomes that the workflow has not looked at. An error is a reason to leave them.
+func (x *execution) leave(hasSucceeded bool) {
 	for _, order := range slices.Sorted(maps.Keys(x.failed)) {
-		x.warn("an operation or a task has failed, and the workflow has not called its Get", "error", x.failed[order].err)
+		if p := x.failed[order]; p.isCancelled || hasSucceeded && !p.isCompared {
+			x.warn("unawaited-failure", "an operation or a task has failed, and the workflow has not called its Get: %v", p.err)
+		}
 	}
-	if count := len(x.main.tasks); count > 0 {
-		x.warn("the workflow ends before some of its tasks, whose further work and cleanup is lost; call Get or"+
-			" Cancel on each", "tasks", count)
+	if hasSucceeded && slices.ContainsFunc(slices.Collect(maps.Keys(x.main.tasks)), func(t *task) bool { return !t.outcome.isCompared }) {
+		x.warn("unfinished-tasks", "the workflow ends before some of its tasks, whose further work and cleanup is lost;"+
+			" call Get or Cancel on each")
 	}
-	if x.next != nil {
-		for _, number := range slices.Sorted(maps.Keys(x.unread)) {
+	for _, number := range slices.Sorted(maps.Keys(x.unread)) {
+		if x.next != nil {
 			x.commands = append(x.commands, &wire.UnreadCommand{Number: number})
 		}
-	} else if len(x.unread) > 0 {
-		x.warn("the workflow ends without having read some signals that its waits have taken", "signals", len(x.unread))
 	}
 }
 
@@ -192,6 +192,9 @@ func (x *execution) deliver(event *wire.Event) {
 	case event.Error != nil:
 		p.settle(withOriginal(errorOf(event.Error, x), original))
 	case event.TimedOut:
+		for _, earlier := range x.unread {
+			x.warnIfForgotten(earlier, p)
+		}
 		p.settle(errorf(ErrTimeout, "the wait for the signal %q has timed out", p.signal))
 	case p.signal != "" && x.next != nil && p.root == x.main:
 		delete(x.operations, id)
@@ -199,8 +202,10 @@ func (x *execution) deliver(event *wire.Event) {
 	default:
 		p.value, p.signalNumber = event.Value, event.Number
 		if p.signal != "" {
-			x.unread[event.Number] = true
-			x.warnIfForgotten(p)
+			x.unread[event.Number] = p
+			for _, later := range x.operations {
+				x.warnIfForgotten(p, later)
+			}
 		}
 		p.settle(nil)
 	}
@@ -226,8 +231,10 @@ func (x *execution) begin(command operation, code stepCode) *promise {
 	if p.isDone() {
 		return p
 	}
-	if t := x.current; t.cancelled != nil && t.root.end != nil && !t.isShielded() && code == nil {
-		x.warn("a cancelled task goes on, and keeps its run open; a loop must return at ErrCancelled", "site", callSite())
+	_, isSleep := command.(*wire.SleepCommand) // Cleanup that must sleep belongs into a shield.
+	if t := x.current; isSleep && t.cancelled != nil && t.root.end != nil && !t.isShielded() {
+		x.warn("ignored-cancellation", "a cancelled task goes on, and keeps its run open; a loop must return at"+
+			" ErrCancelled, at %s", callSite())
 	}
 	x.lastID++
 	p.id, x.operations[x.lastID] = x.lastID, p

@@ -14,10 +14,12 @@ import (
 // A spy collects the failures that a test is meant to have.
 type spy struct {
 	testing.TB
-	failures string
+	failures, lines string
 }
 
 func (s *spy) Errorf(format string, args ...any) { s.failures += fmt.Sprintf(format, args...) }
+
+func (s *spy) Logf(format string, args ...any) { s.lines += fmt.Sprintf(format, args...) }
 
 func TestTheTestEngineFindsMistakes(t *testing.T) {
 	t.Parallel()

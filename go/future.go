@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
 
@@ -20,6 +19,7 @@ type promise struct {
 	err         error
 	isCancelled bool
 	hasLost     bool // A race has cancelled it.
+	isCompared  bool // First, Race or All has had it, so the code may leave its outcome alone.
 	abort       func(err error, reason string)
 	release     func()
 	tasks       map[int]*task // For a task: itself and those below it, until they end.
@@ -98,8 +98,7 @@ func (f *Future[T]) Get() (T, error) {
 func (f *Future[T]) get() (T, error) {
 	err := f.p.await()
 	if err == nil && f.p.value != nil {
-		f.value, err = values.Decode[T](f.p.value)
-		f.p.x.require(err, "the type for the recorded result of", f.name)
+		f.value = readRecorded[T](f.p.x, f.p.value, "the type for the recorded result of", f.name)
 		f.p.value = nil
 	}
 	return f.value, err
@@ -130,7 +129,7 @@ func (p *promise) cancel(err error) {
 }
 
 func (p *promise) hasUnreadSignal() bool {
-	return p.signal != "" && p.isDone() && p.err == nil && p.x.unread[p.signalNumber]
+	return p.signal != "" && p.isDone() && p.err == nil && p.x.unread[p.signalNumber] != nil
 }
 
 // Go starts a task, which begins once the caller waits. The tasks of a run take turns, so they can
@@ -199,6 +198,10 @@ func (x *execution) first(promises []*promise) (int, error) {
 	})
 	winner := -1
 	for i, p := range promises {
+		p.isCompared = true
+		for _, below := range p.tasks {
+			below.outcome.isCompared = true
+		}
 		if p.isDone() && (winner < 0 || p.order < promises[winner].order) {
 			winner = i
 		}
@@ -259,6 +262,7 @@ func (x *execution) all(promises []*promise) error {
 	t, left := x.current, len(promises)
 	onEnd := func(p *promise) {
 		left--
+		p.isCompared = true
 		if p.err != nil && (failed == nil || p.order < failed.order) {
 			failed = p
 		}

@@ -19,7 +19,7 @@ type readerKey struct{ event, name string }
 // A signalCheck lets the host keep a signal of the wrong type unread, so that it holds no run.
 type signalCheck struct {
 	of    reflect.Type
-	check reader
+	check func(json.RawMessage, values.Need) error
 }
 
 // schemaOf returns the number under which the host may ask whether a signal is a T, or 0.
@@ -36,9 +36,9 @@ func schemaOf[T any](x *execution, name string) int {
 	return len(x.checks)
 }
 
-func checkAs[T any](value json.RawMessage) (json.RawMessage, error) {
-	_, err := decode[T](value)
-	return value, err
+func checkAs[T any](value json.RawMessage, need values.Need) error {
+	_, err := decodeBy[T](value, need)
+	return err
 }
 
 // checkInput returns the input that a start stores. If an Unmarshal method draws a default, such as
@@ -60,8 +60,9 @@ func (x *execution) isAnswering() bool {
 
 func (x *execution) read(event *wire.Event) (json.RawMessage, error) {
 	if event.Type == "check" {
-		_, err := x.checks[event.Schema-1].check(event.Value)
-		return nil, err
+		// A signal that release 0.4.0 has left unread must stay so. A host of that release does not mark it.
+		need := values.Need(event.PassedOver || !x.session.hasDiagnostics)
+		return nil, x.checks[event.Schema-1].check(event.Value, need)
 	}
 	return x.readers[readerKey{event.Type, event.Name}](event.Value)
 }
@@ -96,8 +97,8 @@ func (x *execution) callHandler(event *wire.Event) {
 		return
 	}
 	if event.Type == "signal" && x.main.end != nil {
-		x.warn("a handler gets a signal after the workflow has returned, so the result lacks its effect;"+
-			" to take buffered signals at once, use Wait with the timeout 0", "signal", event.Name)
+		x.warn("late-signal-handler", "a handler gets a signal after the workflow has returned, so the result lacks its"+
+			" effect; to take buffered signals at once, use Wait with the timeout 0 for %q", event.Name)
 	}
 	x.handlers[event.Handler] = x.spawnRoot(func() wire.Command {
 		value, err := x.read(event)
@@ -124,13 +125,23 @@ func (x *execution) cancelHandlers(event *wire.Event) {
 	}
 }
 
+// readRecorded returns a value of the journal, or holds the run. A replay test also looks for a rename.
+func readRecorded[T any](x *execution, recorded json.RawMessage, what, name string) T {
+	value, err := values.Decode[T](recorded)
+	x.require(err, what, name)
+	if x.session.open.Replay != "" {
+		if _, err := values.DecodeBy[T](recorded, values.All); err != nil {
+			x.warn("likely-rename", "%s %q may have a renamed field: %v", what, name, err)
+		}
+	}
+	return value
+}
+
 // callRecorded calls workflow code with a recorded input, and returns its result for the journal.
 func callRecorded[I, O any](
 	ctx *Context, name string, code func(*Context, I) (O, error), recorded json.RawMessage,
 ) (json.RawMessage, error) {
-	input, err := values.Decode[I](recorded)
-	ctx.x.require(err, "the type for the recorded input of", name)
-	output, err := code(ctx, input)
+	output, err := code(ctx, readRecorded[I](ctx.x, recorded, "the type for the recorded input of", name))
 	if x := ctx.x; err != nil || x.next != nil && x.current == x.main.first {
 		return nil, err
 	}
@@ -154,16 +165,10 @@ func (x *execution) giveBack(name string, signal wire.Event) {
 	slices.SortFunc(x.putBack[name], func(a, b wire.Event) int { return a.Number - b.Number })
 }
 
-// warnIfForgotten warns of a wait that takes a signal while the code awaits only a later one.
-func (x *execution) warnIfForgotten(wait *promise) {
-	if len(wait.watchers) > 0 {
-		return
-	}
-	for _, other := range x.operations {
-		if other.signal == wait.signal && len(other.watchers) > 0 {
-			x.warn("an earlier wait has taken the signal that the code awaits; cancel that wait, or use Race"+
-				" instead of First", "signal", wait.signal)
-			return
-		}
+// warnIfForgotten warns if a wait has taken a signal while the code awaits only a later wait for it.
+func (x *execution) warnIfForgotten(wait, later *promise) {
+	if later.signal == wait.signal && len(later.watchers) > 0 && len(wait.watchers) == 0 && wait.err == nil {
+		x.warn("forgotten-wait", "an earlier wait has taken the signal that the code awaits; cancel that wait, or use"+
+			" Race instead of First for %q", wait.signal)
 	}
 }

@@ -2,7 +2,10 @@ package fusee
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+
+	"fusee.invalid/fusee/internal/wire"
 )
 
 // Logger returns [Config.Logger] with the run's ID. It is quiet while the code replays or is evicted.
@@ -14,10 +17,12 @@ func (x *execution) logger() *slog.Logger {
 	return x.session.logger.With("workflow", x.info.Workflow, "id", x.info.ID, "ordinal", x.info.Ordinal)
 }
 
-// warn logs a warning of the SDK's own within a turn.
-func (x *execution) warn(text string, args ...any) {
-	if !x.turn.Replaying {
-		x.logger().Warn("fusee: "+text, args...)
+// warn reports a diagnostic within a turn. The host logs it once, or holds the run.
+func (x *execution) warn(code, format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); x.session.hasDiagnostics {
+		x.commands = append(x.commands, &wire.DiagnosticCommand{Code: code, Text: text})
+	} else if !x.turn.Replaying || code == "likely-rename" {
+		x.logger().Warn("fusee: "+text+" ["+code+"]", "code", code)
 	}
 }
 

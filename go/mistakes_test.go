@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,9 +16,7 @@ type private struct{ cents int }
 
 func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 	t.Parallel()
-	var log logBuffer
-	config := newConfig()
-	config.HostLog = &log
+	config, log := newLoggedConfig()
 	engine := open(t, config)
 	for want, mistake := range map[string]func(*fusee.Context){
 		"foreign goroutine": func(ctx *fusee.Context) {
@@ -101,7 +98,7 @@ func TestAMistakeHoldsOnlyItsRunAndNamesItsLine(t *testing.T) {
 		isFixed.Store(true)
 		must(run.Retry(t.Context()))
 		returns(t, run, "")
-		eventually(t, func() bool { return strings.Contains(log.String(), "create-invoice") })
+		logs(t, log, "create-invoice")
 	})
 	t.Run("a changed type holds the run until it is changed back", func(t *testing.T) {
 		var deploy atomic.Int32

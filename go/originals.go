@@ -48,8 +48,8 @@ func (e *Error) compare(call, remedy string, matches func(error) bool) {
 	}
 	recorded := *e
 	recorded.original = nil
-	if answer := matches(&recorded); answer != matches(e.original) {
-		e.run.logger().Warn("fusee: "+call+" answers differently for the recorded copy of a step's error than for the"+
-			" original; "+remedy+", or inspect the error in the step", "answer", answer, "site", callSite())
+	if answer := matches(&recorded); answer != matches(e.original) && e.run.owner.Load() == goroutineID() && !e.run.isAnswering() {
+		e.run.warn("inexact-error-copy", "%s answers differently for the recorded copy of a step's error than for the"+
+			" original; %s, or inspect the error in the step (it is %v at %s)", call, remedy, answer, callSite())
 	}
 }

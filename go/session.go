@@ -22,6 +22,8 @@ const closeGrace = time.Second
 // exitTimeout is how long a closing host may take beyond the drain of its steps.
 var exitTimeout = 30 * time.Second
 
+var hostLevels = map[string]slog.Level{"warning": slog.LevelWarn, "error": slog.LevelError}
+
 // A session is the life of one host. Its goroutine reads the host's messages, and takes the turns.
 type session struct {
 	host       *host.Process
@@ -40,6 +42,8 @@ type session struct {
 	turnLock sync.Mutex // It is held for each turn, and guards the next two fields.
 	runs     map[int]*execution
 	tick     chan struct{} // It is closed at the watchdog's next tick, and nil if none is due.
+
+	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
 
 	opened, done chan struct{}
 	hasClosed    bool
@@ -144,6 +148,8 @@ func (s *session) receive(m *wire.HostMessage) {
 		}
 	case "reply", "page":
 		s.calls.receive(m)
+	case "log":
+		s.logger.Log(context.Background(), hostLevels[m.Level], "fusee: "+m.Text, "code", m.Code)
 	case "idle":
 		s.spawn(s.calls.answerIdle)
 	}
@@ -152,6 +158,9 @@ func (s *session) receive(m *wire.HostMessage) {
 func (s *session) greet(hello *wire.HostMessage) {
 	lacks := func(feature string) bool { return !slices.Contains(hello.Features, feature) }
 	s.open.Protocol, s.open.Clock = wire.Protocol, s.clock()
+	if s.hasDiagnostics = !lacks("diagnostics"); s.hasDiagnostics {
+		s.open.Features = append(s.open.Features, "diagnostics")
+	}
 	if hello.Protocol != wire.Protocol || slices.ContainsFunc(s.open.Features, lacks) {
 		s.err = errorf(ErrConfig, "the host of Fusee %s has protocol %d with the features %v, but this SDK needs"+
 			" protocol %d with %v; use the host of the SDK's release", hello.Version, hello.Protocol, hello.Features,
@@ -191,7 +200,8 @@ func (s *session) close(drain string) error {
 		select {
 		case <-ended:
 		case <-time.After(closeGrace):
-			s.logger.Warn("fusee: a step that ignores its context, or blocked workflow code, outlives the engine")
+			s.logger.Warn("fusee: a step that ignores its context, or blocked workflow code, outlives the engine"+
+				" [step-outlives-engine]", "code", "step-outlives-engine")
 		}
 	})
 	return s.err

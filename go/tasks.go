@@ -147,7 +147,8 @@ func (x *execution) endRoot(r *root) {
 		if _, continues := r.end.(*wire.ContinueCommand); continues && x.isNextCancelled {
 			r.end = &wire.CancelledCommand{}
 		}
-		x.leave()
+		_, returns := r.end.(*wire.ReturnCommand)
+		x.leave(returns || r.end == x.next)
 	}
 	x.commands = append(x.commands, r.end)
 }

@@ -69,7 +69,7 @@ func (s *session) takeTurn(x *execution, turn *wire.HostMessage, event *wire.Eve
 	if !x.isDead.Load() {
 		done := make(chan []wire.Command, 1)
 		go x.play(turn, event, done)
-		answer.Commands = s.awaitTurn(x, done)
+		answer.Commands, answer.Slow = s.awaitTurn(x, done)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *session) takeTurn(x *execution, turn *wire.HostMessage, event *wire.Eve
 	return answer
 }
 
-func (s *session) awaitTurn(x *execution, done <-chan []wire.Command) []wire.Command {
+func (s *session) awaitTurn(x *execution, done <-chan []wire.Command) (_ []wire.Command, isSlow bool) {
 	limit := cmp.Or(s.config.TurnTimeout, turnTimeout)
 	for left := limit / watchTick; left > 0; s.tick = nil {
 		if s.tick == nil { // Quick turns share one timer, because setting a timer wakes another thread.
@@ -91,16 +91,14 @@ func (s *session) awaitTurn(x *execution, done <-chan []wire.Command) []wire.Com
 		}
 		select {
 		case commands := <-done:
-			return commands
+			return commands, false
 		case <-s.tick:
 		}
 	}
-	stack := stackOf(x.owner.Load())
+	isSlow = !x.isDead.Load() // Otherwise the code has made another mistake.
 	x.hold(fmt.Sprintf("a turn of over %v, which blocks every run; wait only through the context, and move"+
-		" timers, channels, locks, requests and long computations into a step:%s", limit, stack), "")
-	// The code may be blocked in the logger itself.
-	go x.logger().Error("fusee: workflow code has blocked its turn", "stack", stack)
-	return nil
+		" timers, channels, locks, requests and long computations into a step:%s", limit, stackOf(x.owner.Load())), "")
+	return nil, isSlow
 }
 
 // takeEarly gives a step's value to its run before the host does, which saves a round trip. It

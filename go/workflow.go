@@ -53,11 +53,12 @@ func (w Workflow[I, O]) ContinueAsNew(ctx *Context, input I, options ...Continue
 	data, err := values.EncodeInput(input)
 	x.require(err, "the next input of", string(w))
 	if len(x.handlers) > 0 {
-		x.warn("handlers still run at ContinueAsNew, and the next input lacks what they change; first call"+
-			" ctx.DeferUpdates() and ctx.Condition(ctx.HandlersDone, fusee.Forever)", "site", callSite())
+		x.warn("handlers-at-continue", "handlers still run at ContinueAsNew, and the next input lacks what they change; first call"+
+			" ctx.DeferUpdates() and ctx.Condition(ctx.HandlersDone, fusee.Forever) at %s", callSite())
 	}
 	if x.current.cancelled != nil && x.current.unseen == nil {
-		x.warn("a cancelled run continues as new, and the next run is not cancelled; return ctx.Err()", "site", callSite())
+		x.warn("ignored-cancellation", "a cancelled run continues as new, and the next run is not cancelled; return"+
+			" ctx.Err() at %s", callSite())
 	}
 	x.isNextCancelled = x.current.unseen != nil
 	x.next = &wire.ContinueCommand{Input: data, Version: merged(options).Version, Site: callSite()}

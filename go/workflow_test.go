@@ -397,7 +397,7 @@ func TestAnEvictionPerformsNoStepAndLogsNothing(t *testing.T) {
 	equal(t, len(fuseetest.Calls[none](engine, "undo")), 0)
 	returns(t, run, "")
 	equal(t, len(fuseetest.Calls[none](engine, "undo")), 1)
-	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get", "tasks=1"} {
+	for _, line := range []string{"waiting", "stepping", "leaving", "has not called its Get", "code=unfinished-tasks"} {
 		if strings.Count(log.String(), line) != 1 {
 			t.Errorf("%q is not there once:\n%s", line, &log)
 		}

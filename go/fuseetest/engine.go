@@ -123,7 +123,7 @@ func (e *Engine) begin(t testing.TB) {
 		}
 		for name := range e.stubs {
 			if !slices.ContainsFunc(report.Calls, func(call wire.StepCall) bool { return call.Name == name }) {
-				t.Logf("fuseetest: no step has used the stub %q", name)
+				t.Logf("fuseetest: no step has used the stub %q [%s]", name, "unused-stub")
 			}
 		}
 		if len(report.Problems) > 0 {

@@ -15,7 +15,8 @@ import (
 // to a directory. It calls no step.
 //
 // It fails the test for a run that would be held or has no code, and if there is no run. It logs
-// each run whose code now passes another input, which a deploy may do.
+// each run whose code now passes another input, which a deploy may do. A value whose optional field
+// seems renamed is the diagnostic likely-rename, which fails the test under config.Strict.
 func Replay(t testing.TB, config fusee.Config, dir string) {
 	t.Helper()
 	if dir == "" {

@@ -121,6 +121,9 @@ func (c checker) findings(body *ast.BlockStmt) (found []finding) {
 			harmless[node.Comm] = true // The finding for its select covers it.
 		case *ast.CallExpr:
 			called[callee(node.Fun)] = true
+			if lacksUnit(c.TypesInfo, node) {
+				f.Problem = noUnit
+			}
 			if name := c.sortedSource(node); name != nil {
 				harmless[name] = true
 			}

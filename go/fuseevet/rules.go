@@ -2,6 +2,7 @@ package main
 
 import (
 	"go/ast"
+	"go/constant"
 	"go/token"
 	"go/types"
 	"strings"
@@ -15,6 +16,7 @@ const (
 	clock     = "reads the clock; use ctx.Now"
 	timer     = "uses a timer; use ctx.Sleep or ctx.StartSleep"
 	random    = "uses random numbers; use ctx.Random, ctx.UUID or a step"
+	noUnit    = "sleeps for less than a microsecond; give the duration a unit, as in 30*time.Second"
 	mapOrder  = "reads a map in random order; use slices.Sorted(maps.Keys(m))"
 )
 
@@ -41,6 +43,16 @@ func problemOfSyntax(info *types.Info, node ast.Node) string {
 		}
 	}
 	return ""
+}
+
+// lacksUnit reports whether a call sleeps for a constant such as 30, which counts nanoseconds.
+func lacksUnit(info *types.Info, call *ast.CallExpr) bool {
+	name, _ := callee(call.Fun).(*ast.Ident)
+	if method := fullName(info.Uses[name]); method != "(*"+sdk+".Context).Sleep" && method != "(*"+sdk+".Context).StartSleep" {
+		return false
+	}
+	duration := info.Types[call.Args[len(call.Args)-1]].Value
+	return duration != nil && constant.Sign(duration) > 0 && constant.Compare(duration, token.LSS, constant.MakeInt64(1000))
 }
 
 // mayBe reports whether a type is a T, or a type parameter whose constraint lists one.

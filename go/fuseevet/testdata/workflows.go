@@ -38,6 +38,9 @@ func clocks(ctx *fusee.Context) {
 	time.Sleep(1)                                       // want timer
 	time.NewTicker(1)                                   // want timer
 	_, _ = context.WithTimeout(context.Background(), 1) // want timer
+	ctx.Sleep("", 30)                                   // want give the duration a unit
+	ctx.StartSleep("", 30*time.Second)
+	ctx.Sleep("", 0)
 	_ = ctx.Now().Add(time.Hour).After(time.Unix(0, 0))
 }
 

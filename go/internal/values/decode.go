@@ -11,12 +11,15 @@ import (
 var timeType = reflect.TypeFor[time.Time]()
 
 // Decode reads JSON as a T. Absent JSON counts as null.
-func Decode[T any](data []byte) (T, error) {
+func Decode[T any](data []byte) (T, error) { return DecodeBy[T](data, Required) }
+
+// DecodeBy is like [Decode], with a choice of the fields that an object with an unknown key must have.
+func DecodeBy[T any](data []byte, need Need) (T, error) {
 	var value T
 	if err := Check(reflect.TypeFor[T]()); err != nil || reflect.TypeFor[T]() == none {
 		return value, err
 	}
-	err := decodeInto(data, &value)
+	err := decodeInto(data, &value, need)
 	return value, err
 }
 
@@ -27,7 +30,7 @@ func TakesAnything[T any]() bool {
 }
 
 // decodeInto takes a pointer to a zero value.
-func decodeInto(data []byte, target any) error {
+func decodeInto(data []byte, target any, need Need) error {
 	v := reflect.ValueOf(target).Elem()
 	t := v.Type()
 	defer fixZones(v)
@@ -54,7 +57,7 @@ func decodeInto(data []byte, target any) error {
 	if err := Unmarshal(data, &plain); err != nil {
 		return err
 	}
-	return checkFit(t, plain)
+	return need.checkFit(t, plain)
 }
 
 // fixZones replaces the zone time.Local, which a decoded time gets if its offset happens to match.

@@ -12,8 +12,16 @@ import (
 	"sync"
 )
 
+// A Need says which fields an object must have if it has an unknown key.
+type Need bool
+
+const (
+	Required Need = false // Those that are neither pointers nor left out when they are empty.
+	All      Need = true  // This also finds a renamed optional field, but refuses some correct values.
+)
+
 // checkFit compares a type with JSON that has been decoded both as that type and, in plain, as `any`.
-func checkFit(t reflect.Type, plain any) error {
+func (need Need) checkFit(t reflect.Type, plain any) error {
 	if plain == nil {
 		if !takesNull(t) {
 			return fmt.Errorf("null would become the zero value of %v; use a pointer if the value is optional", t)
@@ -26,9 +34,9 @@ func checkFit(t reflect.Type, plain any) error {
 	switch kind := t.Kind(); {
 	case s.readsItself || s.isLenient:
 	case kind == reflect.Pointer:
-		return checkFit(t.Elem(), plain)
+		return need.checkFit(t.Elem(), plain)
 	case kind == reflect.Struct:
-		return checkFields(t, object)
+		return need.checkFields(t, object)
 	case kind == reflect.Array && len(items) != t.Len():
 		return fmt.Errorf("a list of length %d does not fit %v; use a slice", len(items), t)
 	case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
@@ -36,7 +44,7 @@ func checkFit(t reflect.Type, plain any) error {
 			items = append(items, object[key])
 		}
 		for _, item := range items {
-			if err := checkFit(t.Elem(), item); err != nil {
+			if err := need.checkFit(t.Elem(), item); err != nil {
 				return err
 			}
 		}
@@ -44,9 +52,9 @@ func checkFit(t reflect.Type, plain any) error {
 	return nil
 }
 
-// checkFields refuses an object that both lacks a field and has an unknown key. Either alone is
+// checkFields refuses an object that both lacks a needed field and has an unknown key. Either alone is
 // an added or a removed field. Together they suggest a new name, which would turn an amount into 0.
-func checkFields(t reflect.Type, object map[string]any) error {
+func (need Need) checkFields(t reflect.Type, object map[string]any) error {
 	s := shapeOf(t)
 	isPresent := make([]bool, len(s.fields))
 	var unknown []string
@@ -63,13 +71,14 @@ func checkFields(t reflect.Type, object map[string]any) error {
 		if object[key] == nil && s.isOneWay { // The struct's MarshalJSON may write null for a zero value.
 			continue
 		}
-		if err := checkFit(s.fields[i].Type, object[key]); err != nil {
+		if err := need.checkFit(s.fields[i].Type, object[key]); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 	}
 	for i, f := range s.fields {
 		// A struct's MarshalJSON may add keys, also to a value whose optional fields are empty.
-		if len(unknown) > 0 && !isPresent[i] && !(f.isOptional && s.isOneWay) {
+		mayLack := f.isOptional && s.isOneWay || need == Required && (f.isOptional || f.Type.Kind() == reflect.Pointer)
+		if len(unknown) > 0 && !isPresent[i] && !mayLack {
 			return fmt.Errorf("the value lacks the key %q of %v, and has the unknown key %q; give a renamed field"+
 				" its old key as a tag, keep a removed field, or accept the loss with the field"+
 				" _ struct{} `fusee:\"lenient\"`", f.key, t, unknown[0])

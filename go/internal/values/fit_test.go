@@ -46,11 +46,24 @@ func reads[T any](t *testing.T, text, want string) {
 	}
 }
 
-func TestARenamedOptionalFieldIsRefused(t *testing.T) {
-	refuses[invoice](t, `{"amount":5}`, `lacks the key "cents"`)
-	refuses[map[string][]*invoice](t, `{"a":[{"amount":5}]}`, `unknown key "amount"`)
-	reads[[]invoice](t, `[{},{"cents":5,"old":1}]`, "[{0} {5}]")
-	reads[tagged](t, `{"kind":"invoice"}`, "{0}")
+func TestAnUnknownKeyIsRefusedOnlyIfARequiredFieldIsMissing(t *testing.T) {
+	type bill struct {
+		Cents int
+		Note  *string
+	}
+	refuses[bill](t, `{"amount":5}`, `lacks the key "Cents"`)
+	refuses[map[string][]*bill](t, `{"a":[{"amount":5}]}`, `unknown key "amount"`)
+	reads[bill](t, `{"Cents":5,"channel":"web"}`, "{5 <nil>}")
+	reads[[]invoice](t, `[{},{"cents":5,"old":1},{"channel":"web"}]`, "[{0} {5} {0}]")
+}
+
+func TestTheNeedForAllFieldsFindsARenamedOptionalOne(t *testing.T) {
+	if _, err := values.DecodeBy[[]invoice]([]byte(`[{"amount":5}]`), values.All); err == nil {
+		t.Error("the renamed field was not found")
+	}
+	if _, err := values.DecodeBy[tagged]([]byte(`{"kind":"invoice"}`), values.All); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestNullNeverBecomesAZeroValue(t *testing.T) {

@@ -1,0 +1,187 @@
+package fusee_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"fusee.invalid/fusee"
+	"fusee.invalid/fusee/fuseetest"
+)
+
+type approval struct {
+	By   string `json:"by"`
+	Note string `json:"note,omitempty"`
+}
+
+const (
+	Approve      = fusee.Signal[approval]("approve")
+	NewerApprove = fusee.Signal[map[string]string]("approve")
+)
+
+func newLoggedConfig() (fusee.Config, *logBuffer) {
+	config, log := newConfig(), &logBuffer{}
+	config.Logger = slog.New(slog.NewTextHandler(log, nil))
+	return config, log
+}
+
+func logs(t *testing.T, log *logBuffer, text string) {
+	t.Helper()
+	eventually(t, func() bool { return strings.Contains(log.String(), text) })
+}
+
+func leavesATask(ctx *fusee.Context, _ int) (string, error) {
+	task(ctx, func() error { return ctx.Sleep("", time.Hour) })
+	return "done", mark(ctx, "a")
+}
+
+func TestEachWarningReachesTheLoggerWithItsCode(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	engine := fuseetest.Open(t, config)
+	for _, c := range []struct {
+		code    string
+		mistake func(*fusee.Context)
+	}{
+		{"unawaited-failure", func(ctx *fusee.Context) { task(ctx, func() error { return errSoldOut }) }},
+		{"unfinished-tasks", func(ctx *fusee.Context) { task(ctx, func() error { return ctx.Sleep("", fusee.Forever) }) }},
+		{"forgotten-wait", func(ctx *fusee.Context) { // The signal comes during the later wait.
+			Poke.StartWait(ctx, fusee.Forever)
+			_, _ = Poke.Wait(ctx, 24*time.Hour)
+		}},
+		{"forgotten-wait", func(ctx *fusee.Context) { // It comes before.
+			must(fusee.First(ctx, Poke.StartWait(ctx, fusee.Forever), ctx.StartSleep("", 0)))
+			_ = ctx.Sleep("", time.Hour)
+			_, _ = Poke.Wait(ctx, time.Hour)
+		}},
+		{"unreadable-signal", func(ctx *fusee.Context) { _, _ = fusee.Signal[string]("poke").Wait(ctx, time.Hour) }},
+		{"ignored-cancellation", func(ctx *fusee.Context) {
+			f := task(ctx, func() error {
+				for range 3 {
+					_ = ctx.Sleep("", 24*time.Hour)
+				}
+				return nil
+			})
+			_ = ctx.Sleep("", 0)
+			f.Cancel()
+		}},
+		{"handlers-at-continue", func(ctx *fusee.Context) {
+			Poke.Handle(ctx, func(ctx *fusee.Context, _ int) error { return ctx.Sleep("", 24*time.Hour) })
+		}},
+	} {
+		t.Run(c.code, func(t *testing.T) {
+			before := len(log.String())
+			run := start(t, engine, func(ctx *fusee.Context, round int) (string, error) {
+				if round == 0 {
+					c.mistake(ctx)
+				}
+				if err := ctx.Sleep("", time.Hour); round > 0 || c.code != "handlers-at-continue" {
+					return "", err
+				}
+				return Script.ContinueAsNew(ctx, 1)
+			})
+			engine.Skip(time.Minute)
+			ok(t, Poke.Send(t.Context(), run, 1))
+			returns(t, run, "")
+			contains(t, log.String()[before:], "level=WARN", t.Name(), "["+c.code+"]", "code="+c.code)
+		})
+	}
+}
+
+func TestStrictHoldsARunUntilItsCodeIsRelaxed(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	config.Dir, config.Strict = t.TempDir(), true
+	engine := open(t, config)
+	contains(t, heldText(t, start(t, engine, leavesATask)), "unfinished-tasks")
+	ok(t, engine.Close())
+
+	before := log.String()
+	config.Diagnostics = map[string]fusee.Action{"unfinished-tasks": fusee.ActionIgnore}
+	engine = open(t, config)
+	returns(t, Script.Get(engine, t.Name()), "done")
+	ok(t, engine.Close())
+	equal(t, log.String(), before)
+
+	config.Diagnostics = map[string]fusee.Action{"unfinished-tasks": "shout"}
+	is(t, errorOf(fusee.Open(t.Context(), config)), fusee.ErrConfig)
+}
+
+func TestTheTestEngineTakesActionsAndReportsAnUnusedStub(t *testing.T) {
+	t.Parallel()
+	config, found := newConfig(), &spy{TB: t}
+	config.Diagnostics = map[string]fusee.Action{"unfinished-tasks": fusee.ActionError}
+	t.Cleanup(func() {
+		contains(t, found.failures, "is held", "unfinished-tasks")
+		contains(t, found.lines, `"misspelt" [unused-stub]`)
+	})
+	engine := fuseetest.Open(found, config)
+	fuseetest.Stub(engine, "misspelt", echo[int])
+	contains(t, heldText(t, start(t, engine, leavesATask)), "unfinished-tasks")
+}
+
+func TestAReplayTestReportsALikelyRename(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	config.Dir = t.TempDir()
+	engine, export := open(t, config), t.TempDir()+"/export"
+	returns(t, start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+		quote := func(context.Context, none) (any, error) { return map[string]any{"by": "ann", "remark": "ok"}, nil }
+		return "", errorOf(fusee.Step(ctx, "quote", quote, none{}))
+	}), "")
+	ok(t, engine.Close())
+	output(t, command("export", export, "--dir", config.Dir))
+	scripts.Store(t.Name(), func(ctx *fusee.Context, _ int) (string, error) {
+		return "", errorOf(fusee.Step(ctx, "quote", func(context.Context, none) (approval, error) { return approval{}, nil }, none{}))
+	})
+
+	fuseetest.Replay(t, config, export)
+	contains(t, log, "remark", "note", "code=likely-rename")
+	found := &spy{TB: t}
+	config.Strict = true
+	fuseetest.Replay(found, config, export)
+	contains(t, found.failures, "remark", "likely-rename")
+}
+
+func TestOneSlowTurnIsTriedAgain(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	config.Strict, config.TurnTimeout = true, time.Second
+	var tries atomic.Int32
+	mayEnd := make(chan none)
+	defer close(mayEnd)
+	returns(t, start(t, open(t, config), func(ctx *fusee.Context, _ int) (string, error) {
+		if must(0, mark(ctx, "a")); tries.Add(1) == 1 {
+			<-mayEnd
+		}
+		return "done", nil
+	}), "done")
+	contains(t, log, "code=slow-turn", "diagnostics_test.go:")
+}
+
+func TestAStepThatFailsWhileItsEngineClosesRunsAgain(t *testing.T) {
+	t.Parallel()
+	config := newConfig()
+	config.Dir, config.Settings = t.TempDir(), map[string]any{"drain": time.Minute}
+	engine, begun := open(t, config), make(chan none)
+	var calls atomic.Int32
+	upload := func(context.Context, none) (string, error) {
+		if calls.Add(1) > 1 {
+			return "stored", nil
+		}
+		close(begun)
+		// With its own context, the step would run again by another rule.
+		for errorOf(engine.Count(context.Background(), "")) == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return "", io.ErrUnexpectedEOF
+	}
+	start(t, engine, func(ctx *fusee.Context, _ int) (string, error) { return fusee.Step(ctx, "put", upload, none{}) })
+	<-begun
+	ok(t, engine.Close())
+	returns(t, Script.Get(open(t, config), t.Name()), "stored")
+}

@@ -1,0 +1,73 @@
+package fusee_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"fusee.invalid/fusee"
+	"fusee.invalid/fusee/internal/host"
+)
+
+// unpackRelease takes release 0.4.0 from git. It returns its folder, and the command of its host.
+func unpackRelease(t *testing.T) (dir, command string) {
+	dir = t.TempDir()
+	output(t, exec.Command("sh", "-c", `git -C .. archive dbf1cead fusee go | tar -x -C "$0"`, dir))
+	launcher := "#!/bin/sh\nPYTHONPATH='" + dir + "' exec '" + host.Command(nil)[0] + "' \"$@\"\n"
+	ok(t, os.WriteFile(dir+"/launcher", []byte(launcher), 0o600))
+	// Another process makes the copy, because this one's forks would keep it open for writing.
+	output(t, exec.Command("install", dir+"/launcher", dir+"/host"))
+	return dir, dir + "/host"
+}
+
+func TestTheLastRelease(t *testing.T) {
+	t.Parallel()
+	release, oldHost := unpackRelease(t)
+
+	t.Run("its runs go on", func(t *testing.T) {
+		config, log := newLoggedConfig()
+		config.Dir = t.TempDir()
+		old := exec.Command("go", "run", must(os.Getwd())+"/testdata/release/main.go", config.Dir)
+		old.Dir, old.Env = release+"/go", append(os.Environ(), "FUSEE_COMMAND="+oldHost)
+		contains(t, output(t, old), "differ only in their closure", "leaves signal 1 unread")
+
+		for id, payees := range map[string][]string{"held": {"a", "b"}, "open": {"a"}, "stale": nil} {
+			scripts.Store(id, func(ctx *fusee.Context, _ int) (paid string, _ error) {
+				for _, to := range payees {
+					paid += must(fusee.Step(ctx, "pay", func(context.Context, int) (string, error) { return "new " + to, nil }, 5)) + ", "
+				}
+				if id == "stale" {
+					must(fusee.Signal[none]("go").Wait(ctx, fusee.Forever))
+					_, _ = Approve.Wait(ctx, time.Millisecond)
+				}
+				ctx.SetStatus("waiting")
+				return paid + must(Approve.Wait(ctx, fusee.Forever)).By, nil
+			})
+		}
+		engine := open(t, config)
+		for id, want := range map[string]string{"held": "old a, new b, ann", "open": "old a, ann", "stale": "ann"} {
+			ok(t, NewerApprove.Send(t.Context(), Script.Get(engine, id), map[string]string{"by": "ann", "via": "web"}))
+			returns(t, Script.Get(engine, id), want)
+		}
+		ok(t, engine.Close())
+		for line := range strings.Lines(log.String()) {
+			contains(t, line, "stale/1", "unread")
+		}
+	})
+
+	t.Run("its host still serves", func(t *testing.T) {
+		config, log := newLoggedConfig()
+		config.Command = []string{oldHost}
+		run := start(t, open(t, config), func(ctx *fusee.Context, _ int) (string, error) {
+			task(ctx, func() error { return ctx.Sleep("", time.Hour) })
+			return must(Approve.Wait(ctx, fusee.Forever)).By, nil
+		})
+		ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "unread, as in that release", "via": "web"}))
+		ok(t, Approve.Send(t.Context(), run, approval{By: "ann"}))
+		returns(t, run, "ann")
+		contains(t, log, "[unfinished-tasks]", "code=unfinished-tasks")
+	})
+}
