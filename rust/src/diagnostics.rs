@@ -13,27 +13,26 @@ use std::task::Poll;
 thread_local!(static PANIC_SITE: Cell<Option<String>> = const { Cell::new(None) });
 
 /// Logs a line. A program without a logger gets it on standard error, so that no warning is lost.
-pub(crate) fn log(level: Level, text: Arguments) {
+pub(crate) fn log(level: Level, code: Option<&str>, text: Arguments) {
     // A closed pipe makes `eprintln!` panic, which must not hold a run.
-    _ = catch(|| {
-        if log::max_level() != log::LevelFilter::Off {
-            log::log!(target: "fusee", level, "{text}");
-        } else if level <= Level::Info {
-            eprintln!("fusee {level}: {text}");
+    _ = catch(|| match code {
+        _ if log::max_level() == log::LevelFilter::Off && level <= Level::Info => {
+            eprintln!("fusee {level}: {text}")
         }
+        Some(code) => log::log!(target: "fusee", level, code; "{text}"),
+        None => log::log!(target: "fusee", level, "{text}"),
     });
+}
+
+/// Logs a diagnostic that no host can take.
+pub(crate) fn warn(code: &str, text: &str) {
+    log(Level::Warn, Some(code), format_args!("{text} [{code}]"));
 }
 
 /// Adds a hook in front of the program's own, because only a hook learns the line of a panic.
 pub(crate) fn note_panic_sites() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        if cfg!(panic = "abort") {
-            log(
-                Level::Warn,
-                format_args!("with panic = \"abort\", a panic in one run ends the program at every start"),
-            );
-        }
         let earlier = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             _ = PANIC_SITE.try_with(|site| site.set(info.location().map(ToString::to_string)));

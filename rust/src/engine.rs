@@ -1,8 +1,7 @@
 //! Opens and closes an engine.
 
-use crate::diagnostics::log;
 use crate::fields::{Field, Fields, Json};
-use crate::options::{Limit, Queue};
+use crate::options::{Action, Limit, Queue};
 use crate::session::{Owner, Session, Setup};
 use crate::values::{self, Check};
 use crate::workflow::{Code, Site, code_of};
@@ -117,6 +116,17 @@ impl<S> Config<S> {
         self.option("settings", Fields::default().with(name.to_owned(), value.into()))
     }
 
+    /// Makes an error of each diagnostic that can mean a wrong result. Such an error holds its run.
+    pub fn strict(self, is_strict: bool) -> Self {
+        self.setting("strict", is_strict)
+    }
+
+    /// Sets the action for a diagnostic's code, such as `"unfinished-tasks"`. It outranks [`Self::strict`].
+    pub fn diagnostic(self, code: &str, action: Action) -> Self {
+        let action = format!("{action:?}").to_lowercase();
+        self.option("settings", Fields::one("diagnostics", Fields::default().with(code.to_owned(), action)))
+    }
+
     /// Adds a workflow. Add every version that an open run needs, and none for the client of a server.
     pub fn workflow(mut self, definition: Definition<S>) -> Self {
         let checked = definition.code.check.map(|_| vec![self.setup.workflows.len()]);
@@ -142,8 +152,8 @@ impl<S> Config<S> {
         self
     }
 
-    /// Sets how long workflow code may run without waiting, while all other runs stand still. Its run is
-    /// then held. The default is two seconds; a debugger needs `Duration::MAX`.
+    /// Sets how long workflow code may run without waiting, while all other runs stand still. The third
+    /// such turn in a row holds its run. The default is two seconds; a debugger needs `Duration::MAX`.
     pub fn turn_timeout(mut self, timeout: Duration) -> Self {
         self.setup.turn_timeout = timeout;
         self
@@ -169,7 +179,7 @@ impl Engine {
     /// Starts a host, and returns once its engine is open and continues its runs. Steps run on the caller's
     /// tokio runtime. The SDK installs no signal handler.
     pub async fn open<S>(config: Config<S>) -> Result<Self, Failure> {
-        check_ignored_variables(&config.setup.open)?;
+        check_ignored_key(&config.setup.open)?;
         let owner = Session::open(config.setup).await?;
         Ok(Self { client: Client::of(owner.0.clone()), owner })
     }
@@ -197,26 +207,19 @@ impl Engine {
     }
 }
 
-fn check_ignored_variables(open: &Fields) -> Result<(), Failure> {
-    if open.text_of("dir").is_none_or(|dir| dir == ":memory:") || open.get("config").is_some() {
+/// Refuses to store plain text while the environment names a key that the engine would ignore.
+fn check_ignored_key(open: &Fields) -> Result<(), Failure> {
+    let reads_variables =
+        open.text_of("dir").is_none_or(|dir| dir == ":memory:") || open.get("config").is_some();
+    let has_key =
+        matches!(open.get("settings"), Some(Field::Object(all)) if all.get("encryption_key_file").is_some());
+    if reads_variables || has_key || std::env::var_os(KEY_VARIABLE).is_none_or(|path| path.is_empty()) {
         return Ok(());
     }
-    let is_given =
-        |name: &str| matches!(open.get("settings"), Some(Field::Object(all)) if all.get(name).is_some());
-    for (name, value) in std::env::vars_os() {
-        let name = name.to_string_lossy();
-        let setting = name.strip_prefix("FUSEE_").map(str::to_lowercase);
-        if setting.is_some_and(|setting| setting != "command" && !value.is_empty() && !is_given(&setting)) {
-            let text = format!(
-                "with `dir`, the engine reads no setting from {name}; use FUSEE_DIR instead, or `setting`"
-            );
-            if name == KEY_VARIABLE {
-                return Err(Failure::new(kind::CONFIG, text));
-            }
-            log(log::Level::Warn, format_args!("{text}"));
-        }
-    }
-    Ok(())
+    let text = format!(
+        "with `dir`, the engine reads no setting from {KEY_VARIABLE}; use FUSEE_DIR instead, or `setting`"
+    );
+    Err(Failure::new(kind::CONFIG, text))
 }
 
 impl Deref for Engine {

@@ -116,3 +116,15 @@ conversions! {
     SearchValue: SystemTime => |time| Fields::one("time", Timestamp(time)).into();
     ResetPoint: u64, &str => |point| point.into();
 }
+
+/// What a diagnostic does, for [`Config::diagnostic`](crate::Config::diagnostic).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Action {
+    /// Nothing.
+    Ignore,
+    /// The log gets a warning.
+    Warn,
+    /// The engine holds the run, or refuses the call or the opening.
+    Error,
+}

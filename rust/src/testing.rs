@@ -18,7 +18,7 @@
 //! # }
 //! ```
 
-use crate::diagnostics::{catch_async, lock};
+use crate::diagnostics::{catch_async, lock, warn};
 use crate::fields::{Field, Fields, Json};
 use crate::incoming::{HostMessage, SimulationReport, StepCall};
 use crate::options::groups;
@@ -81,7 +81,8 @@ pub async fn run_seeds<S>(
 /// Checks that the workflows can continue the runs that `fusee export` has written. It calls no step.
 ///
 /// It panics for a run that would be held or has no code, and if there is no run. It prints each run whose
-/// code now passes another input, which a deploy may do.
+/// code now passes another input, which a deploy may do. A value whose optional field seems renamed is the
+/// diagnostic `likely-rename`, at which it panics under [`Config::strict`].
 pub async fn replay<S>(config: Config<S>, export: impl AsRef<Path>) {
     let config = config.option("dir", Field::of(&())).option("replay", export.as_ref());
     let engine = Engine::open(config).await.expect("cannot replay the export");
@@ -158,7 +159,7 @@ impl<S> TestEngine<S> {
     async fn verify(&self, outcome: Result<Result<()>, Failure>) {
         let (report, stubs) = (self.report(REPLAYS).await, take(&mut *lock(&self.stubs)));
         for name in stubs.by_name.keys().filter(|name| report.calls.iter().all(|call| call.name != **name)) {
-            eprintln!("fusee: no step has used the stub {name:?}");
+            warn("unused-stub", &format!("no step has used the stub {name:?}"));
         }
         let own = outcome.map_err(Error).flatten().err();
         let own = own.map(|error| format!("{error:?}\nat {}", error.stack().unwrap_or("an unknown line")));

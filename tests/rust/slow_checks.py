@@ -5,10 +5,13 @@ import re
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
 from tests.rust.records import CRATE, FEATURES, ROOT, SURFACE, surface
+from tests.support.release import FIVE_LANGUAGES_RELEASE, unpack_release
+from tests.support.waiting import HANG_S
 
 BUGS = {
     "all of chains": (  # The newest task runs first.
@@ -59,6 +62,59 @@ def test_the_suite_catches_a_planted_bug(copy, scenario):
     done = subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
     assert done.returncode != 0
     assert "differs" in done.stdout + done.stderr
+
+
+@pytest.fixture(scope="module")
+def upgrade(tmp_path_factory):
+    """Return a function that runs an action of upgrade.rs, on the released host or on this one."""
+    folder = unpack_release(tmp_path_factory.mktemp("upgrade"), FIVE_LANGUAGES_RELEASE, "rust")
+    (folder / "Cargo.toml").write_text(
+        f"""
+        package = {{ name = "upgrade", edition = "2024" }}
+        bin = [{{ name = "upgrade", path = "{Path(__file__).with_name("upgrade.rs")}" }}]
+        profile.dev.debug = false
+        [dependencies]
+        old = {{ package = "fusee", path = "rust" }}
+        new = {{ package = "fusee", path = "{CRATE}" }}
+        serde = "1"
+        serde_json = "1"
+        tokio = "1"
+        """
+    )
+    shutil.copy(CRATE / "Cargo.lock", folder)
+    options = ["-q", "--offline", "--target-dir", CRATE / "target"]
+    subprocess.run(["cargo", "build", *options], cwd=folder, check=True)
+
+    def run(action, directory, *, is_host_old):
+        program = CRATE / "target/debug/upgrade"
+        command = [program, action, directory, ROOT / ".venv/bin/fusee"]
+        env = os.environ | {"PYTHONPATH": str(folder if is_host_old else ROOT)}
+        done = subprocess.run(
+            command, env=env, capture_output=True, text=True, timeout=HANG_S, check=False
+        )
+        assert done.returncode == 0, done.stderr
+        return done
+
+    return run
+
+
+@pytest.mark.timeout(600)
+def test_the_runs_of_the_last_release_go_on(upgrade, tmp_path):
+    before = upgrade("leave", tmp_path, is_host_old=True).stderr
+    assert "differ only in their captured variables" in before
+    assert "leaves signal 1 unread" in before
+    after = upgrade("continue", tmp_path, is_host_old=False)
+    assert after.stdout.splitlines() == ["old a, new b, ann", "old a, ann", "ann"]
+    assert [
+        line for line in after.stderr.splitlines() if not re.search("stale/1.*unread", line)
+    ] == []
+
+
+@pytest.mark.timeout(600)
+def test_the_host_of_the_last_release_still_serves(upgrade):
+    done = upgrade("use", ":memory:", is_host_old=True)
+    assert done.stdout == "new a, new b, ann\n"
+    assert "further work is lost [unfinished-tasks]" in done.stderr
 
 
 def test_the_public_surface_is_the_recorded_one():

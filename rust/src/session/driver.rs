@@ -2,12 +2,13 @@
 
 use super::host::{BUFFER_BYTES, Output};
 use super::{Notice, Phase, Session, stopped};
-use crate::diagnostics::{catch, lock};
+use crate::diagnostics::{catch, lock, log, warn};
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage};
 use crate::step::Attempt;
 use crate::workflow::Execution;
 use crate::{Failure, kind, outgoing};
+use log::Level;
 use mio::{Events, Poll};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind};
@@ -107,6 +108,14 @@ impl<'a> Driver<'a> {
                 let caller = lock(&session.calls).open.remove(&message.id);
                 caller.map(|caller| caller.send(message).ok());
             }
+            "log" => {
+                let level = if message.level == "error" { Level::Error } else { Level::Warn };
+                log(
+                    level,
+                    Some(&*message.code).filter(|code| !code.is_empty()),
+                    format_args!("{}", message.text),
+                );
+            }
             "idle" => self.idle = Some((Instant::now() + IDLE_GAP, lock(&session.calls).changes)),
             _ => {}
         }
@@ -127,12 +136,20 @@ impl<'a> Driver<'a> {
         let mut open =
             outgoing::open_message(protocol, self.session.clock()).features(setup.features.clone());
         open.extend(setup.open.clone());
+        let (code, text) =
+            ("panic-abort", "with panic = \"abort\", a panic in one run ends the program at every start");
+        if *self.session.diagnostics.get_or_init(|| hello.features.iter().any(|one| one == "diagnostics")) {
+            let aborts = cfg!(panic = "abort").then(|| vec![Fields::one("code", code).with("text", text)]);
+            open = open.features(vec!["diagnostics"]).diagnostics(aborts);
+        } else if cfg!(panic = "abort") {
+            warn(code, text);
+        }
         self.session.host.queue(&open)
     }
 
     fn check_input(&self, event: Event) {
         let check = self.session.setup.workflows[event.schema as usize].check;
-        let outcome = catch(|| check.map_or(Ok(()), |check| check(&event.value))).flatten();
+        let outcome = catch(|| check.map_or(Ok(()), |check| check(&event.value, false))).flatten();
         self.answer(
             outgoing::commands_message(0),
             Ok(vec![outgoing::answer_command().outcome(outcome.map(|()| event.value))]),
@@ -156,8 +173,7 @@ impl<'a> Driver<'a> {
             let may_go_on =
                 commands.as_ref().is_ok_and(|all| all.iter().all(|one| BATCHED.contains(&one.tag)));
             let next = further.next().filter(|next| may_go_on && run.awaits(next.id.number()));
-            let is_sent = self
-                .answer(outgoing::commands_message(turn.run).more(next.is_some().then_some(true)), commands);
+            let is_sent = self.answer(run.head().more(next.is_some().then_some(true)), commands);
             let Some(next) = next.filter(|_| is_sent) else { return };
             event = next;
         }
@@ -203,7 +219,7 @@ impl<'a> Driver<'a> {
                 ..Event::default()
             };
             let commands = run.play(&HostMessage { now, ..HostMessage::default() }, event);
-            self.answer(outgoing::commands_message(number).early(true), commands);
+            self.answer(run.head().early(true), commands);
         }
         _ = self.session.host.queue(&outgoing::finish_message(token).value(value));
     }

@@ -82,6 +82,8 @@ pub(crate) struct Session {
     pub watchdog: Watchdog,
     pub attempts: Mutex<BTreeMap<u64, Arc<Attempt>>>,
     pub replayed: OnceLock<HostMessage>,
+    /// Whether the host has the feature `diagnostics`. One of 0.4.0 does not.
+    diagnostics: OnceLock<bool>,
     began: Instant,
     notices: Mutex<Notices>,
     calls: Mutex<Calls>,
@@ -131,6 +133,7 @@ impl Session {
             runtime,
             attempts: Mutex::default(),
             replayed: OnceLock::new(),
+            diagnostics: OnceLock::new(),
             began: Instant::now(),
             notices: Mutex::default(),
             calls: Mutex::default(),
@@ -181,7 +184,7 @@ impl Session {
     pub fn fail(&self, mut reason: Failure) {
         if *self.phase.borrow() == Phase::Open && !self.is_stopped() {
             reason = stopped(format!("the engine has stopped: {reason}")).with_cause(reason);
-            log(Level::Error, format_args!("{reason}"));
+            log(Level::Error, None, format_args!("{reason}"));
         }
         self.stop(Err(reason));
     }
@@ -218,6 +221,10 @@ impl Session {
         let (sender, receiver) = oneshot::channel::<()>();
         self.notify(Notice::Timer(Instant::now() + duration, Box::new(|| drop(sender))));
         _ = receiver.await;
+    }
+
+    pub fn has_diagnostics(&self) -> bool {
+        self.diagnostics.get() == Some(&true)
     }
 
     pub fn is_simulated(&self) -> bool {

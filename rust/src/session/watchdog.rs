@@ -2,8 +2,7 @@
 
 use super::{Phase, Session, stopped};
 use crate::Info;
-use crate::diagnostics::{lock, log};
-use log::Level;
+use crate::diagnostics::{lock, warn};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -66,11 +65,9 @@ impl Watchdog {
                 if !keys.is_empty() {
                     let advice =
                         "If they block, tokio waits for them at the end of `main`; call `std::process::exit`";
-                    log(
-                        Level::Warn,
-                        format_args!(
-                            "the steps {keys:?} still run {GRACE:?} after the engine's end. {advice}"
-                        ),
+                    warn(
+                        "step-outlives-engine",
+                        &format!("the steps {keys:?} still run {GRACE:?} after the engine's end. {advice}"),
                     );
                 }
                 session.phase.send_replace(Phase::Ended);
@@ -90,12 +87,11 @@ impl Watchdog {
             }
             if let Some(run) = self.tick() {
                 let (Info { id, ordinal, workflow, .. }, limit) = (&*run, self.turn_timeout);
-                let advice = "It is held when it returns. If it does not return soon, the engine stops";
-                log(
-                    Level::Error,
-                    format_args!(
-                        "run {id}/{ordinal} of {workflow} has blocked all runs for {limit:?}. {advice}"
-                    ),
+                let advice = "If it does not return soon, the engine stops";
+                // The host waits for this turn, and the thread that would read its log is the one that blocks.
+                warn(
+                    "slow-turn",
+                    &format!("run {id}/{ordinal} of {workflow} has blocked all runs for {limit:?}. {advice}"),
                 );
             }
             thread::sleep(TICK);

@@ -30,8 +30,8 @@ pub trait Payload: Serialize + DeserializeOwned + Debug + 'static {}
 
 impl<T: Serialize + DeserializeOwned + Debug + 'static> Payload for T {}
 
-/// A function that fails unless a value has some type.
-pub(crate) type Check = fn(&Json) -> Result<(), Failure>;
+/// A function that fails unless a value has some type. With `true`, it also refuses a likely rename.
+pub(crate) type Check = fn(&Json, bool) -> Result<(), Failure>;
 
 /// Reads a text as some type, and returns the fingerprint of the value.
 type Reread = fn(&str) -> serde_json::Result<u64>;
@@ -47,7 +47,7 @@ fn is_unit<T: Payload>() -> bool {
 /// Returns the check for a type, unless the type takes any value.
 pub(crate) fn check_of<T: Payload>() -> Option<Check> {
     let takes_anything = is_unit::<T>() || TypeId::of::<T>() == TypeId::of::<Value>();
-    (!takes_anything).then_some(|json| decode::<T>(json).map(drop))
+    (!takes_anything).then_some(|json, refuses_renames| read::<T>(json, refuses_renames).map(drop))
 }
 
 pub(crate) fn encode<T: Payload>(value: &T) -> Result<Json, Failure> {
@@ -119,6 +119,10 @@ fn is_too_deep(text: &str) -> bool {
 
 /// Reads a value. An absent one counts as null, and `()` ignores any value.
 pub(crate) fn decode<T: Payload>(json: &Json) -> Result<T, Failure> {
+    read(json, false)
+}
+
+pub(crate) fn read<T: Payload>(json: &Json, refuses_renames: bool) -> Result<T, Failure> {
     let text = if is_unit::<T>() { "null" } else { json.or_null() };
     let refusal =
         |why| Failure::new(kind::DECODE, format!("cannot read the value as {}: {why}", type_name::<T>()));
@@ -126,25 +130,28 @@ pub(crate) fn decode<T: Payload>(json: &Json) -> Result<T, Failure> {
     if let Ok(rewritten) = serde_json::to_string(&Sorted(&value))
         && rewritten != text
     {
-        verify_read(text, &rewritten, reread::<T>).map_err(refusal)?;
+        verify_read(text, &rewritten, reread::<T>, refuses_renames).map_err(refusal)?;
     }
     Ok(value)
 }
 
 /// Checks a value that its type writes in another way than it was given.
-fn verify_read(given: &str, rewritten: &str, reread: Reread) -> Result<(), String> {
+fn verify_read(given: &str, rewritten: &str, reread: Reread, refuses_renames: bool) -> Result<(), String> {
     let print = reread(given).map_err(|error| error.to_string())?;
     if reread(given).ok() != Some(print) {
         return Err(
             "each reading gives another value, so a replay would differ; a default must be constant".into()
         );
     }
+    if !refuses_renames {
+        return Ok(());
+    }
     let (Ok(given), Ok(rewritten)) = (given.parse::<Value>(), rewritten.parse()) else { return Ok(()) };
     Renamings { whole: &given, reread, ignored: BTreeMap::new() }.refuse(&given, &rewritten, "")
 }
 
 /// Finds an object that has both lost and gained a key. Either alone is a removed or an added field.
-/// Together they suggest a new name, which would turn an amount into `None` or 0.
+/// Together they suggest a new name, which would turn an amount into `None` or 0. That is only a guess.
 struct Renamings<'a> {
     whole: &'a Value,
     reread: Reread,

@@ -67,16 +67,20 @@ impl State {
         let has_effects = matches!(kind, "step" | "completion" | "child" | "send" | "cancel_run");
         let is_unstarted =
             self.tasks.get(&id).is_some_and(|task| !task.has_begun || task.role == Role::Group);
-        if (has_effects || is_unstarted) && !(goes_on || was_awaited || cancelled_at.is_some()) {
-            self.warnings.push(format!(
+        // After another outcome, it may have lost a `select!` that has never polled it.
+        let is_ignored = !(goes_on || was_awaited || cancelled_at.is_some()) && self.polls.is_fresh(id);
+        if (has_effects || is_unstarted) && is_ignored {
+            self.warnings.push(("unawaited-operation", format!(
                 "the {kind} of {site} was started but never awaited, and dropping it cancels what is left \
                  of it; await it, or call `detach` or `cancel`"
-            ));
+            )));
         }
         self.promise(id).is_detached = true;
-        if self.promise(id).outcome.is_some() {
+        if let Some((order, _)) = self.promises[&id].outcome {
             self.give_back(id);
-            self.discard(id);
+            let has_lost_race = cancelled_at.is_none()
+                && (was_awaited || self.polls.taken.is_some_and(|winner| winner < order));
+            if has_lost_race { _ = self.remove(id) } else { self.discard(id) }
         } else if goes_on && kind == "child" {
             self.set_owner(id, None); // Only its close policy applies now.
         } else if !goes_on && self.can_cancel(id) {
@@ -115,16 +119,6 @@ impl State {
             promise.kind == "step" && (*other < since || is_run_cancelled)
                 || !promise.is_abandoned && self.lineage(*other).skip(1).any(cleans_up)
         };
-        if self.operations.values().any(is_under_way) {
-            return None;
-        }
-        if is_run_cancelled {
-            self.warnings.push(format!(
-                "the cancelled task of {} waits only for a channel or a lock, so the SDK drops it; to clean up, \
-                 also select `ctx.cancelled()`",
-                self.promises[&id].site
-            ));
-        }
-        Some(id)
+        (!self.operations.values().any(is_under_way)).then_some(id)
     }
 }

@@ -4,7 +4,7 @@ use super::messages::Messages;
 use super::polls::{Plan, Polls, Rank};
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
-use crate::diagnostics::{catch, log};
+use crate::diagnostics::{catch, log, warn};
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage, Recorded};
 use crate::session::Session;
@@ -57,7 +57,8 @@ pub(super) struct State {
     pub patches: Option<Vec<String>>,
     pub recorded: Recorded,
     pub commands: Vec<Fields>,
-    pub warnings: Vec<String>,
+    /// The code and the text of each diagnostic of the turn.
+    pub warnings: Vec<(&'static str, String)>,
 
     /// The run is held or evicted.
     pub is_dead: bool,
@@ -65,6 +66,8 @@ pub(super) struct State {
     pub is_answering: bool,
     /// What the code has made that holds the run, or fails the query.
     pub mistake: Option<String>,
+    /// That mistake is only a slow turn, which the host tries again.
+    is_slow: bool,
     pub panic: Option<Failure>,
 
     /// The source of IDs, and of the order of outcomes.
@@ -154,10 +157,19 @@ impl Execution {
             }
             _ => drop(state),
         }
-        for warning in warnings {
-            self.log(Level::Warn, &warning);
+        if !warnings.is_empty() && self.session.has_diagnostics() {
+            let warnings = warnings.into_iter().map(|(code, text)| outgoing::diagnostic_command(code, text));
+            return Ok(warnings.chain(commands).collect());
+        }
+        for (code, text) in warnings.iter().filter(|(code, _)| !self.is_quiet() || *code == "likely-rename") {
+            warn(code, &format!("run {}/{}: {text}", self.info.id, self.info.ordinal));
         }
         Ok(commands)
+    }
+
+    /// Returns the answer to the newest turn, without its commands or its hold.
+    pub fn head(&self) -> Fields {
+        outgoing::commands_message(self.number).slow(self.state().is_slow.then_some(true))
     }
 
     /// Makes this the current execution, for a function that runs users' code.
@@ -168,7 +180,8 @@ impl Execution {
             self.hold_for_panic(panic);
         }
         if self.session.watchdog.end_turn() && !self.state().is_answering {
-            self.hold_near("a turn that has blocked every run; move sleeps, locks, requests and long computations into a step");
+            let mistake = "a turn that has blocked every run; move sleeps, locks, requests and long computations into a step";
+            self.state().is_slow = self.hold_near(mistake);
         }
         CURRENT.set(None);
     }
@@ -248,8 +261,22 @@ impl Execution {
 
     pub(super) fn log(&self, level: Level, text: &dyn std::fmt::Display) {
         if !self.is_quiet() {
-            log(level, format_args!("run {}/{}: {text}", self.info.id, self.info.ordinal));
+            log(level, None, format_args!("run {}/{}: {text}", self.info.id, self.info.ordinal));
         }
+    }
+
+    /// Returns a value of the journal, or else holds the run. A replay test also looks for a rename.
+    pub(super) fn read<T: Payload>(&self, json: &Json, what: &str, site: Site) -> Option<T> {
+        let value = self.require(values::decode(json), what, site)?;
+        if self.is_quiet()
+            && self.session.setup.open.get("replay").is_some()
+            && let Err(why) = values::read::<T>(json, true)
+        {
+            self.state()
+                .warnings
+                .push(("likely-rename", format!("{what} at {site} may have a renamed field: {why}")));
+        }
+        Some(value)
     }
 
     /// Returns a value, or else holds the run.
@@ -306,13 +333,18 @@ impl State {
             (Err(error), _) if is_cancelled && error.is_cancelled() => outgoing::cancelled_command(),
             (Err(error), _) => outgoing::fail_command(&error),
         };
-        if is_cancelled && !is_interrupted && matches!(end.tag, "return" | "continue") {
-            self.warnings.push("the workflow has got a cancellation, and has not returned that error".into());
+        if is_cancelled && end.tag == "continue" {
+            let text =
+                "the workflow has got a cancellation, and has not returned that error, but continues as new";
+            self.warnings.push(("ignored-cancellation", text.into()));
         }
-        for id in main.members.iter().filter(|id| self.tasks.contains_key(id)) {
-            let site = self.promises[id].site;
-            self.warnings
-                .push(format!("the workflow ends before its task of {site}, whose further work is lost"));
+        let has_succeeded = matches!(end.tag, "return" | "continue");
+        for id in main.members.iter().filter(|id| has_succeeded && self.tasks.contains_key(id)) {
+            let text = format!(
+                "the workflow ends before its task of {}, whose further work is lost",
+                self.promises[id].site
+            );
+            self.warnings.push(("unfinished-tasks", text));
         }
         self.leave_signals();
         self.commands.push(end);
@@ -327,8 +359,7 @@ pub(crate) fn code_of<S, I: Payload, O: Payload>(
 ) -> Code {
     Box::pin(async move {
         let execution = current().expect("only an execution polls its tasks");
-        let Some(input) = execution.require(values::decode(&input), "the type of a recorded input", site)
-        else {
+        let Some(input) = execution.read(&input, "the type of a recorded input", site) else {
             return pending().await;
         };
         let output = function(Ctx::of(&execution), input).await?;

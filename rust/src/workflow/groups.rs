@@ -5,7 +5,6 @@ use super::operation::Task;
 use super::scheduler::Role;
 use crate::diagnostics::lock;
 use crate::{Error, Result};
-use log::Level;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, poll_fn};
 use std::panic::Location;
@@ -174,20 +173,22 @@ impl<T: 'static> Group<T> {
 
     /// Cancels the tasks and waits for them. A failed cleanup outranks an outcome that is a cancellation.
     async fn stop<R>(self, mut outcome: Result<R>) -> Result<R> {
-        self.running.values().for_each(Task::cancel);
-        for mut task in self.running.into_values() {
-            let lost = match (&mut task).await {
-                Err(error) if error.is_cancelled() => continue,
+        let cancelled = Vec::from_iter(self.running.values().map(|task| task.handle.cancel()));
+        for (mut task, cleans_up) in self.running.into_values().zip(cancelled) {
+            match (&mut task).await {
+                Err(error) if error.is_cancelled() => {}
                 Err(error) if outcome.as_ref().is_err_and(|first| first.is_cancelled()) => {
-                    outcome = Err(error);
-                    continue;
+                    outcome = Err(error)
                 }
-                Err(error) => format!("error ({error})"),
-                Ok(_) if outcome.is_ok() => "result".into(),
-                Ok(_) => continue,
-            };
-            let text = format!("the task of {} loses its {lost} to an earlier outcome", task.handle.site);
-            task.handle.execution.log(Level::Warn, &text);
+                Err(error) if cleans_up => {
+                    let text = format!(
+                        "the task of {} loses its error ({error}) to an earlier outcome",
+                        task.handle.site
+                    );
+                    task.handle.execution.state().warnings.push(("unawaited-failure", text));
+                }
+                _ => {}
+            }
         }
         outcome
     }

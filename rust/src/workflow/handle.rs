@@ -120,10 +120,17 @@ impl Handle {
         is_finished
     }
 
-    pub fn cancel(&self) {
-        self.act(
-            |state, id, _| if state.can_cancel(id) { state.cancel_tree(id, "") } else { state.give_back(id) },
-        );
+    /// Reports whether it had no outcome yet.
+    pub fn cancel(&self) -> bool {
+        self.act(|state, id, _| {
+            let is_pending = state.promises[&id].outcome.is_none();
+            if state.can_cancel(id) {
+                state.cancel_tree(id, "")
+            } else {
+                state.give_back(id)
+            }
+            is_pending
+        }) == Some(true)
     }
 
     pub fn poll(&self, cx: &Context) -> Poll<Outcome> {
@@ -145,6 +152,7 @@ impl Handle {
             };
             state.due.remove(&order);
             state.note_ready();
+            state.polls.taken = Some(order);
             let promise = state.remove(id)?;
             _ = self.ended.set(promise.operation());
             let (_, outcome) = promise.outcome?;

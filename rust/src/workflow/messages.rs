@@ -152,7 +152,9 @@ impl Execution {
         let outcome = catch(|| {
             if event.r#type == "check" {
                 let (_, check) = self.state().messages.checks[event.schema as usize - 1];
-                return check(&event.value).map(|()| Json::default());
+                // A signal that release 0.4.0 has left unread must stay so. A host of that release does not mark it.
+                return check(&event.value, event.passed_over || !self.session.has_diagnostics())
+                    .map(|()| Json::default());
             }
             let reader = self.state().messages.readers[&(event.r#type.clone(), event.name.clone())].clone();
             reader(&event.value)
@@ -201,11 +203,11 @@ impl Execution {
     fn spawn_handler(&self, role: Role, key: (String, String), value: Json) {
         // The host warns once it knows of the workflow's end. Until then, only the SDK can.
         if key.0 == "signal" && self.state().ending.contains(&MAIN) {
-            self.state().warnings.push(format!(
+            self.state().warnings.push(("late-signal-handler", format!(
                 "the handler of {:?} gets a signal after the workflow has returned, so the result lacks its \
                  effect; to take buffered signals at once, use `wait_for` with a timeout of zero",
                 key.1
-            ));
+            )));
         }
         let (handler, site) = self.state().messages.handlers[&key].clone();
         let id = self.spawn(role, (role == Role::LocalHandler).then_some(MAIN), handler(value), site);
@@ -353,11 +355,6 @@ impl State {
         let unread: BTreeSet<_> = taken.chain(self.messages.given_back.keys().copied()).collect();
         if self.next.is_some() {
             self.commands.extend(unread.into_iter().map(outgoing::unread_command));
-        } else if !unread.is_empty() {
-            self.warnings.push(format!(
-                "the workflow ends without reading {} of the signals that its waits have taken",
-                unread.len()
-            ));
         }
     }
 

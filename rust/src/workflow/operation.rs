@@ -22,7 +22,7 @@ use std::time::Duration;
 impl Handle {
     fn poll_as<T: Payload>(&self, cx: &Context) -> Poll<Result<T>> {
         let json = ready!(self.poll(cx)).map_err(Error)?;
-        let value = self.execution.require(values::decode(&json), "the type of a recorded result", self.site);
+        let value = self.execution.read(&json, "the type of a recorded result", self.site);
         value.map_or(Poll::Pending, |value| Poll::Ready(Ok(value)))
     }
 }
@@ -341,11 +341,11 @@ impl<T> Future for ContinueAsNew<T> {
             state.refuse("a continuation in a task, a shield or a handler, or a second one,", self.site);
         }
         if !state.messages.running.is_empty() {
-            state.warnings.push(format!(
+            state.warnings.push(("handlers-at-continue", format!(
                 "handlers still run at the continuation of {}, and the next input lacks what they change; \
                  first call `ctx.defer_updates()` and await `ctx.condition(|| ctx.handlers_done())`",
                 self.site
-            ));
+            )));
         }
         state.give(outgoing::defer_updates_command(), self.site);
         Poll::Pending

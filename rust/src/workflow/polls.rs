@@ -37,6 +37,8 @@ pub(super) struct Polls {
     pub wanted: BTreeSet<Id>,
     /// It has taken an outcome while a plan with at most this ID existed.
     doubts_until: Option<Id>,
+    /// The order of the outcome that it has taken last.
+    pub taken: Option<u64>,
     /// The waits and finished promises that have returned `Pending` since it last took an outcome.
     unready: Vec<Id>,
 }
@@ -48,6 +50,11 @@ impl Polls {
 
     pub fn will_begin(&self, id: Id) -> bool {
         self.recent.contains(&id) || self.wanted.contains(&id)
+    }
+
+    /// Reports whether the task has made a call in this poll, and has taken no outcome since.
+    pub fn is_fresh(&self, id: Id) -> bool {
+        id > self.since && self.doubts_until.is_none_or(|last| last < id)
     }
 
     /// Notes that the task's poll has returned.

@@ -223,7 +223,7 @@ impl Execution {
         let has_begun = replace(&mut task.has_begun, true);
         let mut outcome = task.cancellation.clone().filter(|_| !has_begun).map(Err);
         let outer = (state.current.replace(id), take(&mut state.due), state.granted);
-        let polls = Polls::new(state.counter);
+        let (polls, warnings) = (Polls::new(state.counter), state.warnings.len());
         let outer_polls = replace(&mut state.polls, polls);
         drop(state);
 
@@ -246,6 +246,9 @@ impl Execution {
         let mut state = self.state();
         (state.current, state.due, state.granted) = outer;
         state.polls = outer_polls;
+        if matches!(outcome, Some(Err(_))) && state.task(id).role != Role::Group {
+            state.warnings.truncate(warnings); // An error is a reason to drop futures without an await.
+        }
         if !self.woken.borrow().contains(&id) {
             state.task(id).branches.wakes = 0;
         }
@@ -355,8 +358,8 @@ impl State {
             self.remove(id)
             && !error.is_cancelled()
         {
-            self.warnings
-                .push(format!("the {kind} of {site} has failed, and no code has got its error: {error}"));
+            let text = format!("the {kind} of {site} has failed, and no code has got its error: {error}");
+            self.warnings.push(("unawaited-failure", text));
         }
     }
 

@@ -18,7 +18,7 @@ cases!(
     a_dropped_shield_ends_and_a_cancellation_meanwhile_ends_the_chain,
     a_run_waits_for_the_cleanup_of_a_handlers_task,
     a_cancellation_stays_one_within_other_error_types,
-    an_ignored_cancellation_is_logged,
+    a_continuation_that_ignores_a_cancellation_is_logged,
     a_cancellation_ends_code_that_waits_for_no_operation,
     a_task_that_waits_for_the_lock_of_another_can_still_clean_up,
     only_the_close_policy_applies_to_an_abandoned_child,
@@ -187,8 +187,12 @@ async fn a_cancellation_stays_one_within_other_error_types(engine: &TestEngine) 
     Ok(())
 }
 
-async fn an_ignored_cancellation_is_logged(engine: &TestEngine) -> Result<()> {
-    let run = start(engine, script!(|ctx| _ = hours(ctx, 1).await)).await?;
+async fn a_continuation_that_ignores_a_cancellation_is_logged(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx, round| if round == 0 {
+        _ = hours(ctx, 1).await;
+        ctx.continue_as_new(SCRIPT, &1).await?;
+    });
+    let run = start(engine, script).await?;
     run.cancel("").await?;
     run.result().await?;
     assert_eq!(logged(&run, "has got a cancellation"), 1);

@@ -5,6 +5,7 @@ mod support;
 
 mod cancellation;
 mod client;
+mod diagnostics;
 mod engine;
 mod errors;
 #[cfg(feature = "http")]
@@ -15,6 +16,7 @@ mod manual;
 mod messages;
 mod mistakes;
 mod modes;
+mod programs;
 mod tasks;
 mod test_engine;
 mod traces;

@@ -25,7 +25,8 @@ async fn charge(step: Step, cents: i64) -> Result<String> {
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let engine = Engine::open(Config::new().dir("data").workflow(CHECKOUT.define(checkout))).await?;
+    let config = Config::new().dir("data").strict(true).workflow(CHECKOUT.define(checkout));
+    let engine = Engine::open(config).await?;
     let order = Order { item: "tea".into(), cents: 990 };
     let run = engine.start(CHECKOUT, "order-7", &order).request_id("first").await?;
     println!("{}", run.result().await?);
@@ -126,6 +127,15 @@ async fn shop(client: &Client) -> Result<i64, Failure> {
     run.result().await
 }
 
+use fusee::options::Action;
+
+fn careful(config: Config) -> Config {
+    config
+        .strict(true) // Each diagnostic that can mean a wrong result is an error.
+        .diagnostic("unfinished-tasks", Action::Warn)
+        .diagnostic("unread-signals", Action::Ignore)
+}
+
 use fusee::{RemoteStep, StepWorker};
 
 const CHARGE: RemoteStep<i64, String> = RemoteStep::new("payments", "charge"); // ctx.remote(CHARGE, &990)
@@ -151,7 +161,7 @@ async fn serve(config: Config) -> Result<()> {
 use fusee::testing::{self, Faults};
 
 fn config() -> Config {
-    Config::new().workflow(CHECKOUT.define(checkout))
+    Config::new().strict(true).workflow(CHECKOUT.define(checkout))
 }
 
 #[tokio::test]

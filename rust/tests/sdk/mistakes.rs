@@ -72,19 +72,20 @@ async fn a_mistake_holds_its_run_with_its_line() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_blocked_turn_names_its_run_and_is_held() -> Result<()> {
+async fn a_blocked_turn_names_its_run_and_holds_it_only_if_it_keeps_blocking() -> Result<()> {
     static MAY_END: std::sync::Once = std::sync::Once::new();
     let engine = Engine::open(config().turn_timeout(Duration::from_millis(500))).await?;
     let run = start(&engine, script!(|ctx| ctx.wait_for(POKE).await.map(|_| MAY_END.wait())?)).await?;
     tokio::spawn(run.signal(POKE, &1).into_future());
     eventually(async || logged(&run, "has blocked all runs") == 1).await;
     MAY_END.call_once(|| {});
-    assert_has(held_text(&run).await, &["blocked every run", "mistakes.rs:"]);
+    run.result().await?;
+    assert_eq!(logged(&run, "tries a turn again"), 1);
 
     let spinning = script!(|ctx| while !ctx.is_cancelled() {
         tokio::task::yield_now().await
     });
-    assert_has(held_text(&start(&engine, spinning).await?).await, &["blocked every run"]);
+    assert_has(held_text(&start(&engine, spinning).await?).await, &["blocked every run", "mistakes.rs:"]);
     assert_eq!(result_of(&engine, script!(|_| "fine")).await?, "fine");
     Ok(())
 }

@@ -30,6 +30,7 @@ pub type Script = Arc<dyn Fn(Ctx, i64) -> LocalBoxFuture<'static, Result<Value>>
 pub type Case = for<'a> fn(&'a TestEngine) -> LocalBoxFuture<'a, Result<()>>;
 
 static SCRIPTS: Mutex<BTreeMap<String, Script>> = Mutex::new(BTreeMap::new());
+static WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 static LOG: Log = Log(Mutex::new(Vec::new()));
 
 /// Returns a script. Its value is that of the block, as JSON.
@@ -75,7 +76,11 @@ impl log::Log for Log {
 
     fn log(&self, record: &log::Record) {
         eprintln!("{}", record.args());
-        self.0.lock().unwrap().push(record.args().to_string());
+        let code = record.key_values().get("code".into()).map(|code| format!(" code={code}"));
+        self.0.lock().unwrap().push(format!("{}{}", record.args(), code.unwrap_or_default()));
+        if record.level() <= Level::Warn {
+            WARNINGS.lock().unwrap().push(record.args().to_string());
+        }
     }
 
     fn flush(&self) {}
@@ -83,8 +88,17 @@ impl log::Log for Log {
 
 /// Returns how many lines about a run have a text.
 pub fn logged(run: &Run<Value>, text: &str) -> usize {
-    let prefix = format!("run {}/", run.id());
-    LOG.0.lock().unwrap().iter().filter(|line| line.starts_with(&prefix) && line.contains(text)).count()
+    let key = format!("{}/", run.id());
+    log_lines(|line| line.contains(&key) && line.contains(text)).len()
+}
+
+pub fn log_lines(is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+    LOG.0.lock().unwrap().iter().filter(|line| is_wanted(line)).cloned().collect()
+}
+
+/// Returns the warnings and errors of all tests so far.
+pub fn warnings() -> Vec<String> {
+    WARNINGS.lock().unwrap().clone()
 }
 
 pub fn config() -> Config {

@@ -19,7 +19,6 @@ cases!(
     a_watch_wakes_tasks_in_their_order,
     the_oldest_outcome_is_ready_before_a_later_branch,
     a_shared_future_outlives_one_of_its_readers,
-    a_lost_result_is_logged,
     a_loop_may_repeat_a_call_with_another_closure
 );
 
@@ -208,19 +207,6 @@ async fn a_loop_may_repeat_a_call_with_another_closure(engine: &TestEngine) -> R
         (pay(1).await?, pay(2).await?, pay(3).fixed_order().await?, ctx.map([4, 5], 1, pay).await?)
     });
     assert_eq!(result_of(engine, script).await?, json!([1, 2, 3, [4, 5]]));
-    Ok(())
-}
-
-async fn a_lost_result_is_logged(engine: &TestEngine) -> Result<()> {
-    let script = script!(|ctx| {
-        let tasks =
-            [1, 2, 3].map(|to| ctx.spawn(ctx.step("pay", move |step, ()| echo(step, to), &()).fixed_order()));
-        hours(ctx, 1).await?;
-        ctx.race(tasks).await?
-    });
-    let run = start(engine, script).await?;
-    run.result().await?;
-    assert_eq!(logged(&run, "loses its result"), 2);
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::HashSet;
 use std::panic::AssertUnwindSafe;
 
-async fn panic_of(test: impl Future<Output = ()>) -> String {
+pub async fn panic_of(test: impl Future<Output = ()>) -> String {
     *AssertUnwindSafe(test).catch_unwind().await.unwrap_err().downcast().unwrap()
 }
 

@@ -72,11 +72,10 @@ fn a_nested_variant_that_would_change_is_refused() {
 }
 
 #[test]
-fn a_renamed_field_and_a_changing_default_are_refused() {
+fn a_missing_field_and_a_changing_default_are_refused_but_no_unknown_key() {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Price {
-        #[serde(alias = "pennies")]
-        cents: Option<f64>,
+        cents: u64,
         note: Option<String>,
     }
     #[derive(Debug, Serialize, Deserialize)]
@@ -85,21 +84,11 @@ fn a_renamed_field_and_a_changing_default_are_refused() {
         key: String,
     }
 
-    let cents = |json| read::<[Price; 1]>(json!([json])).map(|[price]| price.cents);
-    assert_has(cents(json!({"amount": 5, "note": "a"})).unwrap_err(), &["\"cents\"", "alias = \"amount\""]);
-    assert_has(cents(json!({"amount": 5, "note": "a", "removed": null})).unwrap_err(), &["amount"]);
-    #[derive(Debug, Serialize, Deserialize)]
-    enum Outer {
-        #[serde(alias = "Pay")]
-        Payment(Price),
-    }
-    assert_has(read::<Outer>(json!({"Pay": {"amount": 5}})).unwrap_err(), &["amount"]);
-    assert!(read::<Outer>(json!({"Pay": {"pennies": 5}})).is_ok());
-    for fine in
-        [json!({"cents": 5}), json!({"pennies": 5}), json!({"pennies": 5.0, "note": "a", "removed": 1})]
-    {
-        assert_eq!(cents(fine).unwrap(), Some(5.0));
-    }
+    assert_eq!(
+        read::<[Price; 1]>(json!([{"cents": 5, "via": "web"}])).unwrap(),
+        [Price { cents: 5, note: None }]
+    );
+    assert_has(read::<Price>(json!({"amount": 5})).unwrap_err(), &["missing field `cents`"]);
     assert_has(read::<Keyed>(json!({})).unwrap_err(), &["must be constant"]);
 }
 
