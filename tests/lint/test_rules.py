@@ -64,6 +64,60 @@ async def pause(ctx):
 async def flow(ctx: Context, order: Order, names: list[str], labels: "frozenset[str]"):
 """
 BODIES = {
+    "clocks that are only logged": """
+        began = time.monotonic()
+        ctx.log.info("at %s", datetime.now().isoformat())
+        logging.getLogger(__name__).info(f"took {round(time.monotonic() - began, 2)} s")
+        print(time.time())
+        if not ctx.is_replaying:
+            DURATION.observe(time.monotonic() - began)
+            names.append(time.time())  # ! clock
+        started = time.time()  # ! clock
+        took = time.time() - started  # ! clock
+        ctx.log.info("took %s", took)
+        if took > 5:
+            await ctx.step(charge, 1)
+        ctx.log.info("%s", await ctx.step(charge, time.time()))  # ! clock
+        ctx.log.info("%s", time.sleep(1))  # ! clock
+        order.info(time.time())  # ! clock
+        due = names.append(time.time())  # ! clock
+        ctx.log.info("%s", due)
+        DURATION.observe(time.time())  # ! clock
+        return datetime.now()  # ! clock
+    """,
+    "uses of a set whose order cannot matter": """
+        total, text, seen, by_tag, ordered = 0, "", set(), {}, {}
+        count = 0
+        for tag in labels:
+            if tag.startswith("_"):
+                continue
+            total += len(tag)
+            seen.add(tag.lower())
+            by_tag[tag] = len(tag)
+            ctx.log.info("tag %s", tag)
+        ctx.log.info("tags: %s", ", ".join(labels))
+        sizes = {tag: len(tag) for tag in labels}
+        lower = [tag.lower() for tag in labels]
+        firsts = {tag[0]: tag for tag in labels}  # ! set-order
+        listed = [tag for tag in labels]  # ! set-order
+        passed = {tag: 1 for tag in labels}  # ! set-order
+        for tag in labels:  # ! set-order
+            text += tag
+        for tag in labels:  # ! set-order
+            if count < 2:
+                count += len(tag)
+        for tag in labels:  # ! set-order
+            ordered[tag] = 1
+        for tag in labels:  # ! set-order
+            total += await ctx.step(charge, tag)
+        for tag in labels:  # ! set-order
+            names.append(tag)
+        for last in labels:  # ! set-order
+            total += 1
+        ctx.log.info("%s", order.tags.pop())  # ! set-order
+        await ctx.step(charge, [passed, list(ordered), listed[0], firsts["a"], last])
+        return total + sizes.get("a", 0) + sum(sizes.values()) + by_tag["a"], "a" in lower
+    """,
     "steps that change the workflow's state": """
         class Booking:
             def __init__(self):

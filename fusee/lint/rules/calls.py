@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
+from fusee.lint.uses import is_only_logged
 from fusee.lint.workflow_code import has_decorator
 
 if TYPE_CHECKING:
@@ -98,7 +99,8 @@ def check(function: WorkflowFunction) -> Iterator[Violation]:
             or _check_method(function, call)
             or _check_defaults(function, call)
         ):
-            yield Violation(call, found[0], f"{ast.unparse(call.func)}() {found[1]}")
+            if found[1] != _CLOCK_ADVICE or not is_only_logged(function, call):
+                yield Violation(call, found[0], f"{ast.unparse(call.func)}() {found[1]}")
         elif any(
             has_decorator(function.project, home, callee, "step")
             for home, callee in function.callees(call)

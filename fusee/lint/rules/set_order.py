@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 from fusee.lint.finding import Rule, Violation
 from fusee.lint.origins import last_name, origins
+from fusee.lint.unordered_uses import ignores_order, is_commutative, may_tie
+from fusee.lint.uses import is_only_logged
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,10 +34,6 @@ _STABLE_ELEMENTS = frozenset({"int", "bool", "float", "Task", "Future", "Op", "C
 _KEEP_ORDER = frozenset(
     f"builtins.{name}" for name in ("list", "tuple", "enumerate", "zip", "iter", "map", "filter")
 )
-_IGNORE_ORDER = frozenset(
-    f"builtins.{name}"
-    for name in ("sorted", "set", "frozenset", "sum", "min", "max", "any", "all", "len")
-)
 _DEPTH_MAX = 6
 """How many set operations are followed to find the type of their result."""
 
@@ -48,6 +46,7 @@ def check(function: WorkflowFunction) -> Iterator[Violation]:
             and _exposes_order(function, node)
             and _is_set(function, function.module, node, _DEPTH_MAX)
             and not _holds_tasks(function, node)
+            and not _is_only_shown(function, node)
         ):
             text = "this depends on the order of a set, which differs between processes"
             yield Violation(node, Rule.SET_ORDER, f"{text}; wrap the set in sorted(...)")
@@ -56,54 +55,31 @@ def check(function: WorkflowFunction) -> Iterator[Violation]:
 def _exposes_order(function: WorkflowFunction, node: ast.expr) -> bool:
     """Return whether the code around an expression iterates over it and keeps the order."""
     match function.parent(node):
-        case ast.For(iter=items):
-            return items is node
+        case ast.For(iter=items) as loop:
+            return items is node and not is_commutative(function, loop)
         case ast.comprehension(iter=items) as clause if items is node:
             whole = function.parent(clause)
             has_operations = any(
                 isinstance(one, ast.Await) or function.context_method(one)
                 for one in ast.walk(whole)
             )
-            return has_operations or not _ignores_order(function, whole)
+            return has_operations or not ignores_order(function, whole)
         case ast.Starred() as starred:
-            return not _ignores_order(function, function.parent(starred))
+            return not ignores_order(function, function.parent(starred))
         case ast.Attribute(attr="pop"):
             return True
         case ast.Call(func=callee) as call if callee is not node:
             is_join = isinstance(callee, ast.Attribute) and callee.attr == "join"
-            if is_join or function.context_method(call) == "map" or _may_tie(function, call):
+            if is_join or function.context_method(call) == "map" or may_tie(function, call):
                 return True
-            return function.dotted_name(callee) in _KEEP_ORDER and not _ignores_order(
-                function, call
-            )
+            return function.dotted_name(callee) in _KEEP_ORDER and not ignores_order(function, call)
         case _:
             return False
 
 
-def _ignores_order(function: WorkflowFunction, result: ast.AST) -> bool:
-    if isinstance(result, ast.SetComp | ast.Set):
-        return True
-    parent = function.parent(result)
-    return (
-        isinstance(parent, ast.Call)
-        and function.dotted_name(parent.func) in _IGNORE_ORDER
-        and not _may_tie(function, parent)
-    )
-
-
-def _may_tie(function: WorkflowFunction, call: ast.Call) -> bool:
-    """Return whether a call ranks by a length or a count. Ties keep the order of the set.
-
-    Any other key may be unique, such as an ID.
-    """
-    ranks = function.dotted_name(call.func) in ("builtins.sorted", "builtins.min", "builtins.max")
-    for key in (
-        one.value for one in call.keywords if ranks and len(call.args) == 1 and one.arg == "key"
-    ):
-        match key:
-            case ast.Lambda(body=ast.Call(func=measure)) | measure:
-                return last_name(measure) in ("len", "count")
-    return False
+def _is_only_shown(function: WorkflowFunction, node: ast.expr) -> bool:
+    """Return whether the order reaches only the log. A `pop` also changes the set."""
+    return not isinstance(function.parent(node), ast.Attribute) and is_only_logged(function, node)
 
 
 def _is_set(function: WorkflowFunction, module: Module, node: ast.expr, depth: int) -> bool:
