@@ -60,6 +60,8 @@ class StepCall(Protocol):
     may_have_committed: bool
     """Whether an earlier call of a transactional step may have committed. A replay sets it, and the
     step keeps it current."""
+    has_hung: bool
+    """Whether the executor has given up a call of it whose decorator hung after the commit."""
     finish: Callable[..., None] | None
     """Set if the function is only a part of its operation. It then records each attempt's end."""
 

@@ -169,6 +169,8 @@ class Attempt(ObservedStep):
     """Holds the result of a transactional step once it is known to have committed."""
     may_change_result = False
     """Whether a decorator may return another value than `committed`."""
+    has_grace = False
+    """Whether such a decorator has outlasted a timeout, and has got more time."""
     overdue: Exception | None = None
     """The error of a timeout that has passed. A transactional step raises it after the doubt."""
     on_stop: Callable[[], None] | None = None

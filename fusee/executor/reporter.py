@@ -12,7 +12,7 @@ from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.heartbeats import record_details
-from fusee.engine.ops.step import fail_attempt, finish_attempt
+from fusee.engine.ops.step import fail_attempt, finish_attempt, repeat_attempt
 from fusee.engine.program import OpResult
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Outcome
@@ -80,6 +80,9 @@ class Reporter:
         if attempt.committed is None:
             self.fail(attempt, error)
             return
+        if attempt.may_change_result:
+            self._give_up_decorator(attempt, error)
+            return
         LOGGER.diagnose(
             "timeout-after-commit",
             "%s, but has committed, so run %s gets its result. Code after the commit, such as an"
@@ -90,12 +93,25 @@ class Reporter:
         )
         self.returned(attempt, *attempt.committed)
 
+    def _give_up_decorator(self, attempt: Attempt, error: Exception) -> None:
+        """Call the step once more, so that its stored result passes through the decorator."""
+        call = attempt.task.call
+        if call.has_hung or (attempt.task.cancel_requested and call.on_cancel != "wait"):
+            text = f"{error}. It has committed, but a decorator above @db.step does not return"
+            self.fail(attempt, type(error)(text))
+            return
+        call.has_hung = True
+        self.abandon(attempt)
+        with self.stopping_on_error():
+            repeat_attempt(self._core, attempt.task)
+
     def warn_of_decorator(self, attempt: Attempt, error: Exception) -> None:
         """Say that a step which has committed outlasts its timeout, because of a decorator."""
         LOGGER.diagnose(
             "timeout-after-commit",
-            "%s, but has committed. Run %s keeps waiting, because a decorator above @db.step may"
-            " still change the result; give the code after the commit a time limit of its own",
+            "%s, but has committed. Run %s keeps waiting for a while, because a decorator above"
+            " @db.step may still change the result; give the code after the commit a time limit of"
+            " its own",
             error,
             attempt.task.run_key,
             run_key=attempt.task.run_key,

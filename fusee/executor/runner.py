@@ -791,8 +791,8 @@ class StepRunner:
         if attempt.is_in_doubt and attempt.committed is None and not attempt.is_lost:
             self._timeouts.end(attempt)
             return
-        if attempt.may_change_result and not attempt.is_lost:
-            self._timeouts.end(attempt)
+        if attempt.may_change_result and not (attempt.is_lost or attempt.has_grace):
+            self._timeouts.begin_grace(attempt, error)
             self._reporter.warn_of_decorator(attempt, error)
             return
         is_cancelled = attempt.is_stop_requested and attempt.asyncio_task is not None

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from fusee.executor.reporter import Reporter
 
 CHECKS_PER_TIMEOUT = 6
+DECORATOR_GRACE_S = 10.0
 INTERVAL_GROWTH = 0.01
 """Two records of an attempt are at least this fraction of its running time apart. The number of
 records then grows only with the logarithm of that time."""
@@ -74,6 +75,12 @@ class TimeoutMonitor:
         if attempt.timer is not None:
             attempt.timer.cancel()
         self._forget(attempt)
+
+    def begin_grace(self, attempt: Attempt, error: StepTimeout | HeartbeatTimeout) -> None:
+        """Report a timeout again later, because the step has committed and a decorator goes on."""
+        self.end(attempt)
+        attempt.has_grace = True
+        attempt.timer = self._loop.call_later(DECORATOR_GRACE_S, self._on_timeout, attempt, error)
 
     def restart_soon(self, attempt: Attempt) -> None:
         """Start both timeouts of a running attempt again. Any thread may call this."""

@@ -300,6 +300,8 @@ class StepOp(Op[T]):
     """The recorded input. Only a transactional step keeps it, for its digest (DB-3)."""
     may_have_committed = False
     """See `StepCall.may_have_committed`."""
+    has_hung = False
+    """See `StepCall.has_hung`."""
     finish: Callable[..., None] | None = None
     """See `StepCall.finish`."""
 

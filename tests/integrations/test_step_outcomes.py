@@ -552,3 +552,30 @@ async def test_a_timeout_after_the_commit_waits_for_the_result_of_a_decorator(ap
 
         assert await run.result() == "A 1"
     assert caplog.text.count("keeps waiting") == 1
+
+
+@pytest.mark.parametrize("hangs", [1, 2])
+@in_loop
+async def test_a_decorator_that_hangs_after_the_commit_is_called_once_more(app, hangs):
+    step, results = entering(app, []), []
+
+    @functools.wraps(step)
+    async def shouting(name: str) -> str:
+        results.append(await (step(name) if app.is_async else asyncio.to_thread(step, name)))
+        if len(results) <= hangs:
+            await asyncio.Event().wait()
+        return results[-1].upper()
+
+    workflow = calling(shouting, name="enter", timeout="1h")
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        run = await engine.start(workflow, "a", "a")
+        for calls in range(1, hangs + 1):
+            await until(lambda calls=calls: len(results) == calls, every_s=0.01)
+            expire(engine)
+            expire(engine)  # The grace period.
+
+        if hangs == 1:
+            assert await run.result() == "A 1"
+        else:
+            assert "It has committed" in str(await failure_of(run.result()))
+    assert (results, app.entries()) == (["a 1", "a 1"], ["a"])

@@ -257,6 +257,17 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
             core.queue(run)
 
 
+def repeat_attempt(core: Core, task: StepTask) -> None:
+    """Begin an attempt again that has ended without an outcome, if its step is still wanted."""
+    assert type(task) is AttemptState
+    run = task.run
+    if run.program is not None and (op := run.program.pending.get(task.position)) is not None:
+        if not run.program.machine.replaying:  # Otherwise the end of the replay starts it.
+            core.gate.when(run.last_ticket, start_attempt, (core, run, op))
+    elif run.program is None and run.held is None and run.is_open:
+        core.queue(run)
+
+
 def _keep_items(core: Core, task: AttemptState, ended: OpResult | AttemptFailed) -> None:
     from fusee.engine.streams.writes import note_stored_result  # A late import (LI-1).
 
