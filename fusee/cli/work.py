@@ -95,11 +95,10 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 )
 @click.option(
     "--kill-after",
-    default=f"{KILL_AFTER_S:g}s",
-    show_default=True,
     metavar="DURATION",
     help="How long a function may go on after its timeout, or after its run is terminated or times"
-    " out. The process then restarts itself, once its other steps have ended.",
+    " out. The process then restarts itself, once its other steps have ended. By default it"
+    f" does so after {KILL_AFTER_S:g}s, but only if other work waits for that function.",
 )
 @click.option(
     "--ready-file",
@@ -119,7 +118,7 @@ def work(
     cert_file: Path | None,
     interceptors: str | None,
     drain: str,
-    kill_after: str,
+    kill_after: str | None,
     ready_file: Path | None,
     log_level: str,
 ) -> None:
@@ -129,7 +128,8 @@ def work(
     server. On the first SIGTERM or Ctrl-C it takes no more, and gives back those that have not
     ended after --drain. A second signal ends it at once.
     """
-    drain_s, kill_after_s = _seconds_of(drain, "--drain"), _seconds_of(kill_after, "--kill-after")
+    drain_s = _seconds_of(drain, "--drain")
+    kill_after_s = None if kill_after is None else _seconds_of(kill_after, "--kill-after")
     directory, variables = Path.cwd(), dict(os.environ)  # The application may change both.
     if ready_file is not None:
         ready_file = ready_file.absolute()  # The application may change the working directory.

@@ -78,7 +78,9 @@ class BrokerService:
                 await self._wait_for(future)
         finally:
             self._broker.end_poll(poll)
-        return StepPollReply(self._lease_s, poll.calls, poll.stop, poll.status, poll.ended)
+        return StepPollReply(
+            self._lease_s, poll.calls, poll.stop, poll.status, poll.ended, poll.harmless
+        )
 
     def _arm(self) -> None:
         self._timer = self._loop.call_later(self._lease_s / TICKS_PER_LEASE, self._tick)

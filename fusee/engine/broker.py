@@ -68,6 +68,7 @@ class Poll:
     calls: list[tuple[str, bytes]] = field(default_factory=list[tuple[str, bytes]])
     stop: list[str] = field(default_factory=list[str])
     ended: list[str] = field(default_factory=list[str])
+    harmless: list[str] = field(default_factory=list[str])
     status: FinishStatus = "pending"
     claims: int = 0
     ticks: int = 0
@@ -388,7 +389,18 @@ class Broker:
             lease.is_told = True
             if self._is_over(attempt):
                 poll.ended.append(token)
+                if not (self._heads(poll.asked) or self._permits.is_awaited(attempt.limits)):
+                    poll.harmless.append(token)
         return attempt
+
+    def _heads(self, asked: StepPoll) -> list[_Offered]:
+        """Return the oldest ready offer of each step that a poll names."""
+        return [
+            next(iter(queue))
+            for pool in asked.pools
+            for step, queue in self._ready.get(pool, {}).items()
+            if not asked.steps or step in asked.steps
+        ]
 
     def _begin_lease(self, attempt: _Attempt, token: str, worker: str) -> _Lease:
         self._end_lease(attempt, token)
@@ -583,13 +595,7 @@ class Broker:
             if heads is not None:
                 return
         while poll.claims < asked.slots:
-            heads = [
-                next(iter(queue))
-                for pool in asked.pools
-                for step, queue in self._ready.get(pool, {}).items()
-                if not asked.steps or step in asked.steps
-            ]
-            if not heads:
+            if not (heads := self._heads(asked)):
                 return
             offered = min(heads, key=lambda one: one.rank)
             size_bytes += offered.offer.size_bytes

@@ -395,6 +395,14 @@ class PermitTable(Generic[W]):
             for holder, buckets in self._held.items()
         }
 
+    def is_awaited(self, uses: Iterable[LimitUse]) -> bool:
+        """Return whether a waiter needs one of these permits. A rate's token never returns."""
+        for rule, key in uses:
+            limit = None if rule.per_us else self._limits.get(rule.name)
+            if limit is not None and key in limit.buckets and limit.buckets[key].sets:
+                return True
+        return False
+
     def reserved_by(self, waiter: W) -> list[tuple[str, str | None]]:
         """Return the name and the key of each bucket in which a waiter has reserved a permit."""
         number, lane = self._waiting[waiter]

@@ -20,7 +20,6 @@ from fusee.host.messages import incoming, outgoing
 from fusee.host.messages.terms import NO_VALUE
 from fusee.io.encryption.keys import cipher_of, read_key_file
 from fusee.step_worker.connection import StepApi, tls_context
-from fusee.step_worker.hung import KILL_AFTER_S
 from fusee.step_worker.job import outcome_of, raised, returned, unrecorded
 from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
 
@@ -62,7 +61,7 @@ class HostedStepWorker:
             on_failure=self._fail,
             on_ready=self._on_ready,
             on_hung=partial(self._fail, EngineStopped(_HUNG)),
-            kill_after_s=KILL_AFTER_S if work.kill_after is None else seconds(work.kill_after),
+            kill_after_s=None if work.kill_after is None else seconds(work.kill_after),
         )
 
     async def run(self) -> None:

@@ -58,6 +58,7 @@ class Answer(msgspec.Struct):
     lease: float
     status: str = ""
     ended: list[str] = []
+    harmless: list[str] = []
 
 
 class _Address(NamedTuple):

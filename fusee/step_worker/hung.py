@@ -2,6 +2,7 @@
 
 A function is *hung* if it still runs `kill_after_s` after the engine has said that its outcome
 cannot count. A function of a step that is only cancelled is never hung: its run waits for it.
+Unless the user has set that time, it must also keep other work waiting then.
 
 Only a restart of the process ends a thread, and that must not interrupt other functions. The step
 worker therefore pauses, which means that it takes no attempts, and restarts when they have ended.
@@ -20,7 +21,7 @@ from fusee.base.logging import logger
 from fusee.sdk.source import application_site
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Iterable
+    from collections.abc import Awaitable, Container, Iterable
     from types import FrameType
 
 LOGGER = logger("fusee.work")
@@ -50,15 +51,18 @@ class Watched(Protocol):
 class _Stop:
     asked_s: float
     refused_s: float | None = None
+    needed_s: float = 0.0
+    """When other work was last known to wait for its end."""
     is_reported: bool = False
 
 
 class HungFunctions:
     """The functions that were asked to stop. The caller's lock guards it."""
 
-    def __init__(self, slots: int, kill_after_s: float) -> None:
+    def __init__(self, slots: int, kill_after_s: float | None) -> None:
         self._slots = slots
-        self.kill_after_s = kill_after_s
+        self._spares_harmless = kill_after_s is None
+        self.kill_after_s = kill_after_s = KILL_AFTER_S if kill_after_s is None else kill_after_s
         self._stops: dict[Watched, _Stop] = {}
         self._pause_s = kill_after_s
         self._pause_until_s = 0.0
@@ -75,13 +79,27 @@ class HungFunctions:
         """Whether a function may still run that was asked to stop."""
         return bool(self._stops)
 
-    def watch(self, job: Watched, now_s: float, *, is_refused: bool) -> bool:
+    def watch(
+        self, job: Watched, now_s: float, *, is_refused: bool, is_harmless: bool = False
+    ) -> bool:
         """Note a request to stop, which may be repeated. Return whether it is the only one."""
         is_first = not self._stops
         stop = self._stops.setdefault(job, _Stop(now_s))
         if is_refused and stop.refused_s is None:
             stop.refused_s = now_s
+        if not is_harmless:
+            stop.needed_s = now_s
         return is_first
+
+    def note_need(self, jobs: Container[object], now_s: float) -> None:
+        """Note that other work waits for the end of these functions."""
+        for job, stop in self._stops.items():
+            if job in jobs:
+                stop.needed_s = now_s
+
+    def _is_hung(self, stop: _Stop, now_s: float) -> bool:
+        judged_s = stop.needed_s if self._spares_harmless else now_s
+        return stop.refused_s is not None and judged_s >= stop.refused_s + self.kill_after_s
 
     def check(self, now_s: float, running: Iterable[Watched]) -> None:
         """Log what is new, and update `jobs` and `is_pausing`. A restart waits for `running`."""
@@ -92,7 +110,7 @@ class HungFunctions:
                 self.jobs.discard(job)
             elif job in self.jobs:
                 continue
-            elif stop.refused_s is not None and now_s >= stop.refused_s + self.kill_after_s:
+            elif self._is_hung(stop, now_s):
                 self._pause(now_s, self._pause_s if self.jobs else self.kill_after_s)
                 self.jobs.add(job)
                 does = worded("restarts", "stops")

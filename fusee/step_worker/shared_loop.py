@@ -40,6 +40,7 @@ class ThreadCall:
     name: str
     runs_in: int | Awaitable[Any] | None = None
     has_ended: bool = False
+    is_abandoned: bool = False
 
 
 class _Threads(ThreadPoolExecutor):
@@ -112,9 +113,16 @@ class SharedLoop:
     def _answer_probe(self) -> None:
         self._probed_s = None
 
+    def excess_calls(self) -> list[ThreadCall]:
+        """Return the abandoned calls that still run, if they outnumber the present threads."""
+        calls = [call for call in self.thread_calls.copy() if call.is_abandoned]
+        return calls if len(calls) > self._thread_count else []
+
     def abandon_threads(self, step: object) -> list[ThreadCall]:
         """Return the calls that a function has left in threads. Call it on the loop."""
         calls = [call for call in self.thread_calls.copy() if call.step is step]
+        for call in calls:
+            call.is_abandoned = True
         if calls:
             self._threads.shutdown(wait=False)  # It still makes the calls that it has accepted.
             self._threads = self._use_new_threads()

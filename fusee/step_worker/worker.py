@@ -48,7 +48,7 @@ from fusee.record.codec.undefined import without_undefined
 from fusee.record.encryption.cipher import key_id_of
 from fusee.sdk.current import CURRENT
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
-from fusee.step_worker.hung import KILL_AFTER_S, HungFunctions
+from fusee.step_worker.hung import HungFunctions
 from fusee.step_worker.items import ItemSender
 from fusee.step_worker.job import Job, outcome_of, raised, returned, unrecorded, with_items
 from fusee.step_worker.shared_loop import SharedLoop
@@ -100,7 +100,7 @@ class StepWorker:
         on_failure: Callable[[Exception], None],
         on_ready: Callable[[], None] = lambda: None,
         on_hung: Callable[[], None] = lambda: None,
-        kill_after_s: float = KILL_AFTER_S,
+        kill_after_s: float | None = None,
     ) -> None:
         self._steps = {(spec.pool, spec.name): spec for spec in steps}
         self._declined: dict[str, float] = {}
@@ -254,7 +254,10 @@ class StepWorker:
                 if self._is_closed:
                     return
                 running = list(self._jobs)
-            self._take(connection.post("poll", {"worker": self._name, "running": running}))
+                # With its pools, the answer says whether attempts wait for a slot.
+                is_full = self._hung.is_watching and len(running) >= self._slots
+            wants = self._asking(0) if is_full else {"worker": self._name}
+            self._take(connection.post("poll", {**wants, "running": running}))
 
     def _send_beats(self, connection: Connection) -> None:
         """Send each heartbeat at once, unless the attempt has just sent one."""
@@ -286,8 +289,11 @@ class StepWorker:
         with self._lock:
             while not self._is_closed:
                 now_s = time.monotonic()
-                hung.check(now_s, self._live_jobs())
                 blocker = self._shared.blocking_step(now_s, hung.kill_after_s)
+                if any(job.is_on_loop and job is not blocker for job in self._jobs.values()):
+                    hung.note_need([blocker], now_s)
+                hung.note_need(self._shared.excess_calls(), now_s)
+                hung.check(now_s, self._live_jobs())
                 self._is_loop_hung = blocker in hung.jobs
                 self._has_room.notify_all()
                 if hung.jobs and not (self._live_jobs() or self._is_closing):
@@ -316,18 +322,21 @@ class StepWorker:
                 self._has_jobs.notify()
             for token in answer.stop:
                 if token in self._jobs:
-                    self._stop(self._jobs[token], is_refused=token in answer.ended)
+                    is_refused, is_harmless = token in answer.ended, token in answer.harmless
+                    self._stop(self._jobs[token], is_refused=is_refused, is_harmless=is_harmless)
         return jobs
 
-    def _stop(self, job: Job, *, is_refused: bool = False) -> None:
+    def _stop(self, job: Job, *, is_refused: bool = False, is_harmless: bool = False) -> None:
         """Ask a function to stop, and watch it. With `is_refused`, its outcome cannot count."""
         with self._lock:
             job.request_stop()
-            self._expect_end(job, is_refused=is_refused)
+            self._expect_end(job, is_refused=is_refused, is_harmless=is_harmless)
 
-    def _expect_end(self, job: Watched, *, is_refused: bool) -> None:
+    def _expect_end(self, job: Watched, *, is_refused: bool, is_harmless: bool = False) -> None:
         with self._lock:
-            if self._hung.watch(job, time.monotonic(), is_refused=is_refused):
+            if self._hung.watch(
+                job, time.monotonic(), is_refused=is_refused, is_harmless=is_harmless
+            ):
                 self._has_stops.notify()
 
     def _job_of(self, given: GivenAttempt) -> Job:

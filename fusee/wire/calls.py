@@ -187,6 +187,8 @@ class StepPollReply(CallStruct, frozen=True):
     status: FinishStatus
     ended: list[str] = []
     """The tokens in `stop` whose outcome would be refused. Older releases skip this field."""
+    harmless: list[str] = []
+    """Those in `ended` whose functions keep no other attempt waiting. The same holds for it."""
 
 
 class StartReply(CallStruct, frozen=True, tag="began"):

@@ -27,6 +27,29 @@ def with_hung(count, slots):
     return hung, jobs
 
 
+def test_by_default_a_function_is_hung_only_once_other_work_waits_after_its_time():
+    hung, job = HungFunctions(2, None), Job()
+    hung.watch(job, 0, is_refused=True, is_harmless=True)
+    hung.watch(job, KILL_AFTER_S - 1, is_refused=True)
+    hung.watch(job, 1000, is_refused=True, is_harmless=True)
+    hung.check(1000, [])
+    assert (hung.jobs, hung.is_pausing) == (set(), False)
+
+    hung.watch(job, 1001, is_refused=True)
+    hung.check(1001, [])
+
+    assert (hung.jobs, hung.is_pausing) == ({job}, True)
+
+
+def test_a_time_that_the_user_has_set_also_ends_a_harmless_function():
+    hung, job = HungFunctions(2, KILL_AFTER_S), Job()
+    hung.watch(job, 0, is_refused=True, is_harmless=True)
+
+    hung.check(KILL_AFTER_S, [])
+
+    assert hung.jobs == {job}
+
+
 def test_a_function_that_goes_on_is_reported_once_with_its_line(caplog):
     hung = HungFunctions(2, KILL_AFTER_S)
     hung.watch(Job(runs_in=threading.get_ident()), 0, is_refused=True)
@@ -37,7 +60,9 @@ def test_a_function_that_goes_on_is_reported_once_with_its_line(caplog):
     (line,) = caplog.messages
     assert line.startswith("step 'fetch' (a/1/1) still runs at ")
     assert "test_hung.py:" in line
-    assert line.endswith("10 s after it was asked to stop; it keeps its slot until it returns")
+    assert line.endswith(
+        "10 s after it was asked to stop; it keeps its slot until it returns [hung-step]"
+    )
 
 
 def test_the_report_of_an_async_function_has_the_line_of_its_innermost_wait(caplog):

@@ -87,6 +87,7 @@ class StepsResponse(msgspec.Struct, omit_defaults=True):
     lease: float
     status: FinishStatus | None = None
     ended: list[str] = []
+    harmless: list[str] = []
 
 
 async def poll_steps(call: ApiCall[NoParameters, PollBody]) -> StepsResponse:
@@ -153,7 +154,7 @@ async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | Non
         for token, data in reply.calls
     ]
     status = reply.status if report is not None and report.has_status else None
-    return StepsResponse(attempts, reply.stop, reply.lease_s, status, reply.ended)
+    return StepsResponse(attempts, reply.stop, reply.lease_s, status, reply.ended, reply.harmless)
 
 
 ROUTES = tuple(
