@@ -54,7 +54,7 @@ FAST_PYTHON := $(or $(OPTIMIZED),$(BIN)/python)
 FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
 
 # These tests compute and never wait for a real clock, so they may share the cores with other work.
-PURE_TESTS := $(addprefix tests/,base journal lint log record search testing vr wire test_docs.py \
+PURE_TESTS := $(addprefix tests/,base journal lint log programs record search testing vr wire test_docs.py \
 	test_scenario_table.py test_tidy.py)
 # The simulator's tests and the compatibility tests have targets of their own.
 COMPAT_TESTS := tests/compat tests/agents/journals
@@ -358,6 +358,10 @@ test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modul
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
 	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
+
+.PHONY: test-released-sdks
+test-released-sdks: $(DEV) $(NODE_MODULES) ## run the conformance suite with the four SDKs of the last release on this host; needs Node, Go, Maven and Rust
+	@$(BIN)/python -m pytest -q -n 2 tests/compat/sdk_checks.py
 
 test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.package-lock.json ## run the manual's programs for Fastify, NestJS and Next.js on the packed SDK
 	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks

@@ -87,11 +87,21 @@ def test_all_runs_every_stage_once_and_alone(checkout):
         assert done.stdout.count(f"\n{target}: line 100\n") == 1
 
 
+def test_a_missing_tool_fails_its_stage_only_under_all(checkout):
+    (checkout.place / ".ci/alerts").write_text("#!/bin/sh\n.ci/missing Prometheus")
+
+    named, every = checkout.run("alerts"), checkout.run("all")
+
+    assert (named.returncode, every.returncode) == (0, 1)
+    assert "not checked: Prometheus" in named.stdout
+    assert re.findall(r"^== (\S+) +FAILED", every.stdout, re.M) == ["alerts", "alerts"]
+
+
 def test_a_plain_run_has_the_checks_of_every_change_and_the_share_that_it_lists(checkout):
     done = checkout.run()
 
     assert started(done) == ALWAYS + checkout.share()
-    for target in ("test", "test-compat", "sim-quick", "test-typescript", "demo"):
+    for target in ("test", "test-compat", "sim-quick", "test-typescript", "test-real", "demo"):
         assert f"make {target}" in [STAGES[name].command for name in ALWAYS]
 
 
@@ -161,8 +171,8 @@ def test_a_run_names_the_covering_stages_that_it_omits(checkout):
     assert set(omitted) == covering - set(checkout.share()) != set()
 
 
-def test_the_stages_of_a_run_usually_take_at_most_forty_minutes():
-    assert sum(STAGES[name].minutes for name in ALWAYS) + TABLE["SHARE_MINUTES"] <= 40
+def test_the_stages_of_a_run_usually_take_at_most_forty_five_minutes():
+    assert sum(STAGES[name].minutes for name in ALWAYS) + TABLE["SHARE_MINUTES"] <= 45
 
 
 def test_every_path_that_a_stage_covers_exists():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 
 from ci.changes import LATEST_HOURS, GitError, changed_paths, count_commits
@@ -22,6 +23,7 @@ def main() -> int:
     omitted: list[str] = []
     if "all" in options.stages:
         stages = list(STAGES.values())
+        os.environ["CI_NEEDS_ALL_TOOLS"] = "1"  # See .ci/missing.
     elif options.stages:
         stages = [STAGES[name] for name in dict.fromkeys([SETUP.name, *options.stages])]
     else:

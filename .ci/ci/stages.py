@@ -37,6 +37,7 @@ ALWAYS = (
     Stage("go", 3.0, "make test-go"),
     Stage("java", 2.7, "make test-java"),
     Stage("rust", 2.0, "make test-rust"),
+    Stage("processes", 4.3, "make test-real"),
     Stage("demo", 0.3, "make demo"),
 )
 
@@ -49,14 +50,6 @@ _SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worke
 _HOSTED = "bench/engines conformance fusee/host protocol"
 
 ROTATING = (
-    Stage(
-        "processes",
-        4.3,
-        "make test-real",
-        "fusee/cli fusee/embed fusee/executor fusee/host fusee/runtime fusee/step_worker fusee/web"
-        " conformance docs examples protocol tests/cli tests/examples tests/host tests/protocol"
-        " tests/support .ci/ci",
-    ),
     Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
     Stage("manual", 0.8, "make docs", "docs mkdocs.yml"),
     Stage("actionlint", 0.3, ".ci/actionlint", ".github .ci/actionlint"),
@@ -104,6 +97,7 @@ ROTATING = (
     Stage("rust-slow", 5.0, "make test-rust-slow", f"rust tests/rust {_HOSTED}"),
     Stage("sdk-examples", 4.0, "make test-sdk-examples", "examples java rust"),
     Stage("sdk-demos", 5.0, "make test-sdk-demos", "cluster/local examples fusee/host java rust"),
+    Stage("released-sdks", 5.0, "make test-released-sdks", "conformance fusee/host protocol"),
     Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
     Stage("python-3.13", 4.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
     Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
@@ -112,7 +106,7 @@ ROTATING = (
         "bundle",
         6.5,
         "if command -v micromamba && command -v cargo; then make test-bundle;"
-        " else echo 'not checked: it needs micromamba and Cargo'; fi",
+        " else .ci/missing 'it needs micromamba and Cargo'; fi",
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
         " go/internal/host docs/go.md docs/java.md docs/rust.md java/pom.xml rust/Cargo.toml",
     ),
@@ -126,7 +120,7 @@ ROTATING = (
     Stage(
         "tla",
         4.0,
-        "if command -v java; then make tla; else echo 'not checked: there is no Java'; fi",
+        "if command -v java; then make tla; else .ci/missing 'there is no Java'; fi",
         "tla fusee/log fusee/vr",
     ),
 )

@@ -1,0 +1,62 @@
+"""Each SDK of release 0.4.0 passes the conformance suite on this host.
+
+The scenarios cover every operation, with kills. Only `make test-released-sdks` runs this file,
+because it needs Node, Go, Maven and Cargo.
+"""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support import children
+from tests.support.release import FIVE_LANGUAGES_RELEASE, ROOT, unpack_release
+
+pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
+
+
+def output_of(folder, *command):
+    host = Path(sys.executable).with_name("fusee")
+    variables = {**children.environment(), "FUSEE_COMMAND": str(host), "MAKEFLAGS": ""}
+    done = subprocess.run(
+        command, cwd=folder, env=variables, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout[-5000:] + done.stderr[-5000:]
+    return done.stdout
+
+
+def typescript(sdk):
+    (sdk / "node_modules").symlink_to(ROOT / "typescript/node_modules")
+    for project in ("tsconfig.build.json", "tsconfig.json"):
+        output_of(sdk, sdk / "node_modules/.bin/tsc", "-p", project)
+    return "node", sdk / "build/test/conformance/main.js"
+
+
+def go(sdk):
+    output_of(sdk, "go", "build", "-o", "interpreter", "./internal/conformance")
+    return (sdk / "interpreter",)
+
+
+def java(sdk):
+    goals = "test-compile", "dependency:build-classpath", "-Dmdep.outputFile=target/libraries"
+    output_of(sdk, "mvn", "--batch-mode", "--quiet", *goals)
+    classes = [sdk / "target/classes", sdk / "target/test-classes"]
+    path = os.pathsep.join([*map(str, classes), (sdk / "target/libraries").read_text()])
+    return "java", "-cp", path, "fusee.conformance.Main"
+
+
+def rust(sdk):
+    target = ROOT / "rust/target/released"
+    options = "--quiet", "--locked", "--example=conformance", f"--target-dir={target}"
+    output_of(sdk, "cargo", "build", *options)
+    return (target / "debug/examples/conformance",)
+
+
+@pytest.mark.parametrize("build", [typescript, go, java, rust])
+def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build):
+    sdk = unpack_release(tmp_path, FIVE_LANGUAGES_RELEASE, build.__name__) / build.__name__
+    check = sys.executable, "-m", "conformance", "check", "--mode", "standalone"
+
+    assert output_of(ROOT, *check, "--", *build(sdk))
