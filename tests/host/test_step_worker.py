@@ -125,25 +125,25 @@ def test_a_cancellation_reaches_the_function(engine, worker):
     assert engine.end("cancelled")["status"] == "cancelled"
 
 
-def test_closing_lets_a_function_end_and_gives_back_one_that_stops(engine, open_host):
+def test_closing_lets_a_function_end_and_gives_back_one_that_stops_or_fails(engine, open_host):
     is_first = True
 
     def drains(gives_up, attempt):
         if is_first:
             assert attempt.closing.wait(HANG_S)
             if gives_up:
-                raise Stopped
+                raise Stopped if gives_up == "stops" else OSError("broken pipe")
         return [is_first, attempt.message["attempt"]]
 
-    fields = fields_of(engine, "closing", [drains], slots=2)
+    fields = fields_of(engine, "closing", [drains], slots=3)
     first = open_host(None, **fields)
-    ids = [start(engine, f"drains-{flag}", drains, flag, "closing") for flag in (False, True)]
-    wait_until(lambda: len(first.attempts) == 2)
+    ids = [start(engine, f"drains-{how}", drains, how, "closing") for how in ("", "stops", "fails")]
+    wait_until(lambda: len(first.attempts) == 3)
     assert first.close(drain="1m") == 0
     is_first = False
     open_host(None, **fields)
 
-    assert [engine.result(run_id) for run_id in ids] == [[True, 1], [False, 1]]
+    assert [engine.result(run_id) for run_id in ids] == [[True, 1], [False, 1], [False, 1]]
 
 
 @pytest.mark.parametrize("fails", [False, True])

@@ -16,8 +16,7 @@ from sqlalchemy.orm import (
     sessionmaker,
 )
 
-from fusee import ConfigError
-from fusee.integrations import stray_writes
+from fusee import ConfigError, Engine
 from fusee.integrations.sqlalchemy import metadata
 from tests.integrations.apps import (
     calling,
@@ -28,7 +27,7 @@ from tests.integrations.apps import (
 )
 from tests.integrations.test_libraries import run_once, with_sqlalchemy
 from tests.integrations.test_steps import failure_of
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 
 class Base(DeclarativeBase):
@@ -44,7 +43,6 @@ class Account(Base):
 @pytest.fixture(autouse=True)
 def _accounts(app):
     Base.metadata.create_all(plain_engine(app.url))
-    stray_writes._WARNED.clear()
 
 
 def maker(app, *args, **options):
@@ -291,6 +289,25 @@ async def test_a_write_through_another_session_gets_one_warning(app, use, warnin
         await run_once(deposit)
 
     assert caplog.text.count("writes through another session") == warnings
+
+
+@with_sqlalchemy
+@in_loop
+async def test_under_strict_such_a_step_commits_nothing_and_holds_its_run(app, tmp_path):
+    @app.step
+    async def deposit(sql, name: str) -> None:
+        await sql.enter(name)
+        maker(app, app.engine)().add(Account(cents=1))
+
+    workflow = calling(deposit)
+    async with Engine.open(tmp_path / "d", workflows=[workflow], strict=True) as engine:
+        run = await engine.start(workflow, "a", "a")
+        info = await until(run.describe, lambda info: info.held, every_s=0.01)
+    assert (info.held, app.entries()) == ("diagnostic:write-outside-transaction", [])
+
+    async with Engine.open(tmp_path / "d", workflows=[workflow]) as engine:
+        await engine.get(workflow, "a").result()
+    assert app.entries() == ["a"]
 
 
 @with_one_driver

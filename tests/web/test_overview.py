@@ -7,7 +7,8 @@ import html
 import re
 import tarfile
 import tempfile
-from contextlib import contextmanager, suppress
+from contextlib import AsyncExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -129,6 +130,32 @@ async def test_each_group_links_to_its_runs_until_they_have_later_ones():
     assert "attempt 2" in listed
     assert "ConnectionError: 503" in listed
     assert "<b>1</b> retrying" in listed
+
+
+@workflow
+async def forgetful(ctx: Context) -> None:
+    ctx.sleep("1d")
+
+
+@pytest.mark.parametrize("has_server", [False, True])
+@in_loop
+async def test_the_recent_diagnostics_link_to_some_of_their_runs(tmp_path, has_server):
+    async with AsyncExitStack() as stack:
+        place = ":memory:"
+        if has_server:
+            server = Server.open(":memory:", socket=tmp_path / "s", lease=2)
+            place = (await stack.enter_async_context(server)).url
+        engine = await stack.enter_async_context(Engine.open(place, workflows=[forgetful]))
+        for name in ("a", "b", "c", "<d/1>"):
+            await engine.run(forgetful, name)
+
+        read = partial(asyncio.to_thread, browser_of(engine).text, "overview")
+        page = await until(read, lambda page: "&lt;d/1&gt;" in page, every_s=0.05)
+
+    row = page.partition(">unawaited-operation<")[2].partition("</tr>")[0]
+    assert re.findall(r'<a class="id"[^>]*>(.*?)</a>', row) == ["&lt;d/1&gt;", "c", "b"]
+    assert '<td class="num fit">4</td>' in row
+    assert "never awaits it" in row
 
 
 @in_loop

@@ -23,7 +23,7 @@ from fusee import (
     workflow,
 )
 from fusee.base.limits import PAYLOAD_BYTES_WARN
-from fusee.testing import Replayer, Simulator
+from fusee.testing import Faults, Replayer, Simulator
 from tests.embed.replay.test_holds import CONFIG, Parcel, in_each_mode, waiting_run
 from tests.support.aio import in_loop, until
 
@@ -332,3 +332,34 @@ def test_a_strict_simulation_fails_at_a_diagnostic():
     assert Simulator([forgetful]).run(scenario) == 1
     with pytest.raises(AssertionError, match="diagnostic unawaited-operation is an error"):
         Simulator([forgetful], strict=True).run(scenario)
+
+
+@workflow
+async def careless(ctx: Context) -> int:
+    async def download() -> str:
+        return LARGE
+
+    first = await ctx.step(len, "ab")
+    ctx.sleep("1d")
+    return first + len(await ctx.step(download)) + await ctx.step(len, "c")
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_run_has_one_result_whenever_crashes_change_the_settings(seed):
+    errors = {"unawaited-operation": "error", "large-result": "error"}
+    faults = Faults(crash=0.3, evict=0.3, deaths_max=6)
+    sim = Simulator([careless], seed=seed, faults=faults, diagnostics=errors)
+    seen = []
+
+    async def scenario(sim):
+        run = await sim.engine.start(careless, "a")
+        while errors:
+            await sim.advance("1m")
+            seen.append((await run.describe()).held)
+            del errors[next(iter(errors))]
+            await sim.crash()
+        seen.append(await run.result())
+
+    with pytest.raises(AssertionError, match="is an error here"):  # It remembers each hold.
+        sim.run(scenario)
+    assert seen == ["diagnostic:unawaited-operation", "diagnostic:large-result", 3 + len(LARGE)]
