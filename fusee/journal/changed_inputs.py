@@ -5,14 +5,21 @@ names match the journal, so only the inputs show that the code gets the results 
 
 Only the positions whose inputs differ take part. A loop that passed "v1" before a deploy and "v2"
 after it has recorded both, and passes "v2" at every position of its next replay. That is no move.
+
+A move between finished calls with equal outcomes is only a *reordering*: the code gets the same
+results, and every call has been made once.
 """
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from itertools import chain
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from fusee.base.checksum import hash128
 from fusee.record.kinds import OpKind
+
+if TYPE_CHECKING:
+    from fusee.journal.history import History
 
 _KINDS: Final[dict[int, OpKind]] = {
     OpKind.STEP: OpKind.STEP,
@@ -67,12 +74,25 @@ class _Positions:
 class ChangedInputs:
     """The calls of one replay that passed another input than the recorded one.
 
-    It has at most two entries for each position, so the limit of a journal bounds it.
+    It has at most three entries for each position, so the limit of a journal bounds it.
     """
 
-    __slots__ = ("_only_passed", "_only_recorded", "count", "first", "move")
+    __slots__ = (
+        "_only_passed",
+        "_only_recorded",
+        "_outcomes",
+        "count",
+        "first",
+        "move",
+        "reordering",
+    )
 
-    def __init__(self) -> None:
+    def __init__(self, history: History) -> None:
+        """`history` must still have the outcomes of all calls that will be added."""
+        finished = chain(
+            history.deliveries, history.immediate.values(), history.undelivered.values()
+        )
+        self._outcomes = {one.position: (one.outcome, one.payload) for one in finished}
         self._only_recorded = _Positions()
         self._only_passed = _Positions()
         self.count = 0
@@ -80,7 +100,8 @@ class ChangedInputs:
         self.first: tuple[Callee, int] | None = None
         """The callee and the position of the first of those."""
         self.move: Move | None = None
-        """The first move between two recorded positions."""
+        """The first move between two recorded positions that is more than a reordering."""
+        self.reordering: Move | None = None
 
     def add(
         self, callee: Callee, position: int, recorded: bytes, passed: bytes, *, is_expected: bool
@@ -90,13 +111,24 @@ class ChangedInputs:
             self.count += 1
             self.first = self.first or (callee, position)
         if (recorded_at := self._only_recorded.take(callee, passed)) is not None:
-            self.move = self.move or Move(callee, recorded_at, position)
+            self._add_move(Move(callee, recorded_at, position))
         else:
             self._only_passed.add(callee, passed, position)
         if (passed_at := self._only_passed.take(callee, recorded)) is not None:
-            self.move = self.move or Move(callee, position, passed_at)
+            self._add_move(Move(callee, position, passed_at))
         else:
             self._only_recorded.add(callee, recorded, position)
+
+    def _add_move(self, move: Move) -> None:
+        outcome = self._outcomes.get(move.recorded_at)
+        if outcome is not None and outcome == self._outcomes.get(move.passed_at):
+            self.reordering = self.reordering or move
+        else:
+            self.move = self.move or move
+
+    def end_replay(self) -> None:
+        """Release the recorded outcomes. Only `repetition` is called from now on."""
+        self._outcomes.clear()
 
     def repetition(self, callee: Callee, position: int, passed: bytes) -> Move | None:
         """Return the move if a new call has a recorded input that the replay has left out."""

@@ -225,7 +225,7 @@ class Machine:
             return False
         if op == _STEP and self._needs_full_replay(name, data):
             return True
-        changed = self.changed_inputs = self.changed_inputs or ChangedInputs()
+        changed = self.changed_inputs = self.changed_inputs or ChangedInputs(history)
         # Code often derives an input from its own ID, which a fork has changed (RE-9).
         is_forked = history.reset is not None and position < history.reset.forked_at
         changed.add(callee, position, recorded, data, is_expected=is_forked)
@@ -446,6 +446,8 @@ class Machine:
         assert self.history is not None
         assert not self.history.deliveries, "outcomes are still to be handed over"
         self.history = None
+        if self.changed_inputs is not None:
+            self.changed_inputs.end_replay()
 
 
 def _next_threshold(used: int, limit: int) -> int:

@@ -189,6 +189,11 @@ def changed_inputs_text(changed: ChangedInputs | None) -> str:
             f"{_move_text(changed.move)}, so the code gets the result of another call. The usual"
             f" causes are {_MOVE_CAUSES}"
         )
+    if changed is not None and changed.reordering is not None:
+        return (
+            f"{_move_text(changed.reordering)}. Both calls have finished with equal outcomes, so"
+            f" the run goes on. The usual causes are {_MOVE_CAUSES}"
+        )
     if changed is None or changed.first is None:
         return ""
     callee, position = changed.first
@@ -204,6 +209,8 @@ def changed_inputs_text(changed: ChangedInputs | None) -> str:
 def changed_inputs_finding(changed: ChangedInputs) -> Finding | None:
     """Return the diagnostic for the changed inputs of a replay that has not held its run."""
     text = changed_inputs_text(changed)
+    if changed.move is None and changed.reordering is not None:
+        return Finding("reordered-calls", text)
     return Finding("moved-input" if changed.move else "changed-input", text) if text else None
 
 

@@ -10,7 +10,7 @@ from fusee.journal import changed_inputs
 from fusee.journal.history import build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import MovedInput, RunFacts
-from fusee.record.kinds import OpKind
+from fusee.record.kinds import Completed, OpKind, Outcome
 from tests.journal.test_machine import BEGIN
 
 SEEDS = range(300)
@@ -77,8 +77,29 @@ def check_shuffles(seed, level):
             assert calls == made, seed
 
 
+def check_finished_shuffles(seed, level):
+    """Like `check_shuffles`, but most calls finish, with one of two results."""
+    random, journal, made = Random(seed), [], []
+    program = program_of(random)
+    results = {call: b"1" if random.random() < 0.1 else b"" for call in program}
+    for stop in stops_of(random, program):
+        left = random.sample(program, len(program))
+        calls = [left.pop([one[:2] for one in left].index(call[:2])) for call in program]
+
+        machine = execute(journal, calls[:stop], level)
+
+        for record in machine.out:
+            made.append(call := calls[record.position - 1])
+            if random.random() < 0.9:
+                end = record.position, Outcome.VALUE, 1_000, results[call]
+                journal.append(Completed(*end, delivered=False))
+        assert Counter(made) <= Counter(program), seed
+        if machine.mismatch is None and stop == len(program) and level >= FormatLevel.MOVED_INPUTS:
+            assert [results[call] for call in calls] == [results[call] for call in made], seed
+
+
 @pytest.mark.parametrize("level", LEVELS)
-@pytest.mark.parametrize("check", [check_deploys, check_shuffles])
+@pytest.mark.parametrize("check", [check_deploys, check_shuffles, check_finished_shuffles])
 def test_generated_programs(check, level):
     for seed in SEEDS:
         check(seed, level)
@@ -88,6 +109,7 @@ def test_generated_programs(check, level):
     ("check", "owner", "name", "bug"),
     [
         (check_shuffles, changed_inputs.ChangedInputs, "repetition", lambda *_: None),
+        (check_finished_shuffles, changed_inputs.ChangedInputs, "_add_move", lambda *_: None),
         (check_shuffles, Machine, "_has_moved", lambda *_: False),
         (check_deploys, changed_inputs, "hash128", lambda _: b""),
     ],

@@ -322,8 +322,9 @@ def _with_step_failed(cls: type[Exception]) -> type[Exception]:
         "__qualname__": cls.__qualname__,
         "__getattr__": missing_attribute,
     }
+    bases: tuple[Any, ...] = (cls, StepFailed)
     try:
-        made: Any = type(cls.__name__, (cls, StepFailed), members)
+        made: Any = type(cls.__name__, cast("Any", bases), members)
     except Exception:  # The class allows no subclass.
         return cls
     return cast("type[Exception]", made)

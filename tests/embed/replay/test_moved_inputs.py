@@ -105,8 +105,14 @@ def warnings(caplog):
     return [record.getMessage() for record in caplog.records if record.levelname == "WARNING"]
 
 
-@pytest.mark.parametrize("call", CALLS)
-@pytest.mark.parametrize("after", [pytest.param("ba.cd", marks=holds_on_replay), "cd.ab"])
+@pytest.mark.parametrize(
+    ("call", "after"),
+    [
+        *((call, "cd.ab") for call in CALLS),
+        # All signals have the same outcome, so a replay may pass them in any order.
+        *(pytest.param(call, "ba.cd", marks=holds_on_replay) for call in list(CALLS)[:2]),
+    ],
+)
 @in_loop
 async def test_a_reordered_loop_is_held_and_continues_in_the_recorded_order(call, after):
     async with reordered("ab.cd", after, call) as (_, run):

@@ -154,8 +154,8 @@ async def test_the_replayer_compares_every_input(tmp_path):
     assert "at position 21" in Replayer([chat]).replay_id(tmp_path, "w").changed_inputs["w/1"]
 
 
-async def research(topic: str, history: list[Message], text: str) -> None:
-    pass
+async def research(topic: str, history: list[Message], text: str) -> str:
+    return f"{topic} {history[-1:]} {history[:1]} {text}"
 
 
 @asynccontextmanager
