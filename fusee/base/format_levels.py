@@ -175,6 +175,10 @@ class FormatLevel(IntEnum):
     """An error with bases such as `RuntimeError` and `OSError` is also a `StepFailed`."""
     DELETED_RUN_ENDS = 7
     """The primary answers the request for the time by which the deleted runs of an ID had ended."""
+    ABANDONED_CHILDREN = 7
+    """A child that has not begun records that its parent has abandoned it."""
+    LENT_SLOTS = 7
+    """In a deadlock, a run can lend the slot of its queue to a descendant."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

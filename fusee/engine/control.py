@@ -26,7 +26,6 @@ from fusee.record.kinds import (
     Closed,
     Controlled,
     Outcome,
-    QueueStage,
     Status,
 )
 
@@ -231,7 +230,7 @@ def inherited_records(run: RunState, now_us: int) -> list[AnyRecord]:
     if state.options.deadline_us or state.options.memo or state.options.ancestor_slots:
         records.append(replace(state.options, at_us=now_us, start_us=0))
     if state.queued is not None:
-        records.append(replace(state.queued, at_us=now_us, stage=QueueStage.KEPT))
+        records += state.kept_slot(now_us)
     if state.next_start is not None:
         records.append(replace(state.next_start, at_us=now_us))
     if state.cancel is not None and state.is_cancel_pending:

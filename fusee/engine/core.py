@@ -154,6 +154,14 @@ class RunQueues(Protocol):
         """Follow the `Queued` records among those that a run appends."""
         ...
 
+    def note_turn(self, run: RunState, records: Sequence[AnyRecord]) -> None:
+        """Follow a turn of a run that has called a child, and may have a slot (QU-17)."""
+        ...
+
+    def take_waiting_parents(self) -> Sequence[RunState]:
+        """Return the runs to park now, because their children may need their slots (QU-17)."""
+        ...
+
     def note_end(self, run: RunState) -> None:
         """Free the slot of a run that has ended, if it has one."""
         ...
@@ -175,7 +183,11 @@ class RunQueues(Protocol):
         ...
 
     def search_deadlocks(self) -> Scan[bool]:
-        """Update `deadlocks`, and return whether another search must follow."""
+        """Lend slots and update `deadlocks`. Return whether another search must follow."""
+        ...
+
+    def expects_loans(self) -> bool:
+        """Return whether a slot was lent so recently that further deadlocks are likely."""
         ...
 
     def on_timer(self) -> None:

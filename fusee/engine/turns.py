@@ -38,7 +38,7 @@ from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
-from fusee.engine.outbox.awaited import mark_awaited
+from fusee.engine.outbox.awaited import abandons_child, mark_awaited
 from fusee.engine.outbox.links import has_unsent, leaves_messages, links_of
 from fusee.engine.passed_over import find_passed_over
 from fusee.engine.program import RELOAD, UNDECODED, OpResult
@@ -342,6 +342,9 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         marks = machine.marks
         if machine.uses_outbox:
             if run.control is not None and core.queues is not None:
+                mark_awaited(core, program, records)
+                core.queues.note_turn(run, records)
+            elif abandons_child(records):
                 mark_awaited(core, program, records)
             links = links_of(run)
             links.add(records)

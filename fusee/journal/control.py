@@ -22,6 +22,7 @@ from fusee.record.kinds import (
     NextStart,
     Queued,
     QueueStage,
+    SlotLent,
 )
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AnyRecord, Started
 
 NO_OPTIONS = Configured(0)
-ControlRecord = Configured | Controlled | Queued | Debounced
+ControlRecord = Configured | Controlled | Queued | SlotLent | Debounced
 
 
 class ControlState(msgspec.Struct, eq=False):
@@ -46,6 +47,8 @@ class ControlState(msgspec.Struct, eq=False):
     queued: Queued | None = None
     needs_slot: bool = False
     """Whether the run has a queue, and no slot of it."""
+    lender: str = ""
+    """The ID of the run that has lent it its slot."""
     debounced: Debounced | None = None
     """The last debounced start that has replaced the input and the headers of `Started`."""
     next_start: NextStart | None = None
@@ -61,6 +64,8 @@ class ControlState(msgspec.Struct, eq=False):
             self._apply_queued(record)
         elif isinstance(record, Debounced):
             self._apply_debounced(record)
+        elif isinstance(record, SlotLent):
+            self.lender = record.lender
         elif record.action in (Action.PAUSE, Action.RESUME):
             self.is_paused = record.action == Action.PAUSE
         elif record.action in (Action.CANCEL, Action.TIME_OUT):
@@ -143,6 +148,12 @@ class ControlState(msgspec.Struct, eq=False):
             start_us = max(self.grace_start_us, self.options.at_us)
             return min(start_us + self.options.grace_us, LATEST_US)
         return self.options.deadline_us
+
+    def kept_slot(self, now_us: int) -> list[Queued | SlotLent]:
+        """Return the records that pass the slot on to a run that continues or resets this one."""
+        assert self.queued is not None
+        kept = replace(self.queued, at_us=now_us, stage=QueueStage.KEPT)
+        return [kept, SlotLent(now_us, self.lender)] if self.lender else [kept]
 
     def leaving_records(self, now_us: int) -> list[Queued]:
         """Return the record by which the run stops waiting in its queue, if it waits."""

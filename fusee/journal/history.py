@@ -59,6 +59,7 @@ from fusee.record.kinds import (
     Resumed,
     Scheduled,
     SignalReceived,
+    SlotLent,
     Stage,
     Stalled,
     Started,
@@ -246,7 +247,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.completions[record.position] = record
         case SignalReceived():
             history.signals[record.number] = record
-        case Configured() | Controlled() | Queued() | Debounced():
+        case Configured() | Controlled() | Queued() | SlotLent() | Debounced():
             _add_control(history, record)
         case StatusText():
             history.status_text = record.text

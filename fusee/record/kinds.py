@@ -534,6 +534,9 @@ class Configured(Record, frozen=True, tag=12):
     """When the first debounced start of this run came, if that was before the run existed."""
     may_outlive: bool = False
     """The run may outlive the ancestors with those slots (QU-7). From format level 6 on (K-4)."""
+    is_abandoned: bool = False
+    """The run is a child that its parent neither awaits at the call nor stops at its end, so a
+    debounced start may replace its input (QU-9). From format level 7 on (K-4)."""
 
 
 class QueueStage(IntEnum):
@@ -565,6 +568,16 @@ class Queued(Record, frozen=True, tag=56):
     def has_slot(self) -> bool:
         """Whether the run's code may run."""
         return self.stage >= QueueStage.ADMITTED
+
+
+class SlotLent(Record, frozen=True, tag=89):
+    """The run has its slot from the ancestor of this ID (QU-17). From format level 7 on (K-4).
+
+    It follows the `Queued` record that gives the run the slot, in the same group.
+    """
+
+    at_us: int
+    lender: str
 
 
 class _LastHeaders(Record, frozen=True, kw_only=True):
@@ -1046,6 +1059,7 @@ AnyRecord = (
     | ItemsWritten
     | Configured
     | Queued
+    | SlotLent
     | Debounced
     | NextStart
     | QueuesChanged

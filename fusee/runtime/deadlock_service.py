@@ -1,4 +1,4 @@
-"""The service that has the primary search its queues for deadlocks (QU-16)."""
+"""The service that has the primary search its queues for deadlocks (QU-16, QU-17)."""
 
 from __future__ import annotations
 
@@ -12,10 +12,13 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.core import Core, RunQueues
+    from fusee.engine.scheduler import RunScheduler
     from fusee.journal.pieces import Scan
 
 PAUSE_S = 2.0
 """The pause before a search. An engine that commits nothing does not search."""
+LENDING_PAUSE_S = 0.05
+"""The pause while slots are being lent, because the runs of a backlog then deadlock in turn."""
 PIECES_MAX, PAUSE_FACTOR = 100, 20
 """After so many pieces, a search pauses for this many times as long as they have taken."""
 
@@ -26,23 +29,33 @@ class DeadlockService(Service):
     def __init__(
         self,
         core: Core,
+        scheduler: RunScheduler,
         loop: asyncio.AbstractEventLoop,
         clock: Clock,
         guarded: Callable[[Callable[[], None]], None],
     ) -> None:
         self._core, self._loop, self._clock, self._guarded = core, loop, clock, guarded
+        self._scheduler = scheduler
         self._timer: asyncio.TimerHandle | None = None
         self._search: tuple[RunQueues, Scan[bool]] | None = None
         self._searched_at: tuple[int, int] | None = None
         """The reign and the commit at the beginning of the last search, unless one must follow."""
 
     def tick(self) -> None:
-        """Plan a search if anything has changed since the last one."""
+        """Record the waits of parents, and plan a search if anything has changed since the last."""
         core = self._core
-        if core.queues is None or self._timer is not None or not self._may_search():
+        if core.queues is None:
             return
-        if self._searched_at != (core.log.reign, core.log.committed_op):
-            self._go_on_in(PAUSE_S)
+        if not (core.gate.shut or core.closing or core.draining):
+            for run in core.queues.take_waiting_parents():
+                self._scheduler.parking.park(run)
+        self._plan_search(core.queues)
+
+    def _plan_search(self, queues: RunQueues) -> None:
+        log = self._core.log
+        is_due = self._searched_at != (log.reign, log.committed_op)
+        if is_due and self._timer is None and self._may_search():
+            self._go_on_in(LENDING_PAUSE_S if queues.expects_loans() else PAUSE_S)
 
     def close(self) -> None:
         if self._timer is not None:
@@ -69,7 +82,7 @@ class DeadlockService(Service):
         except StopIteration as end:
             self._searched_at = None if end.value else self._searched_at
             self._log(queues)
-            self.tick()
+            self._plan_search(queues)
         else:
             self._search = begun
             self._go_on_in(PAUSE_FACTOR * (self._clock.monotonic_ns() - began_ns) / 1e9)

@@ -31,7 +31,8 @@ LATE_MODULES = _modules("""
     engine.commands.dismiss engine.commands.fork engine.commands.namespace engine.commands.reset
     engine.commands.reset_plan engine.commands.with_start engine.journal_decoder engine.last_calls
     engine.outbox.requests engine.outcome_transfer engine.queues.admitter engine.queues.deadlocks
-    engine.queues.policy engine.queues.runs engine.queues.settings engine.queues.wait_graph
+    engine.queues.loans engine.queues.policy engine.queues.runs engine.queues.settings
+    engine.queues.wait_graph
     engine.reports.journal_entries engine.reports.journal_index engine.reports.journal_reader
     engine.reports.tree engine.reports.unread_signal engine.residency.stall_reports engine.retry
     engine.stored_keys engine.streams.append engine.streams.ends engine.streams.latest

@@ -62,7 +62,8 @@ class ServiceList:
         self.store = next((one for one in own if isinstance(one, RunStoreService)), None)
         services = [WorkerProcessService(parts.runner), *own]
         clock = parts.environment.clock
-        services.append(DeadlockService(parts.core, parts.loop, clock, parts.pump.guarded))
+        guarded = parts.pump.guarded
+        services.append(DeadlockService(parts.core, parts.scheduler, parts.loop, clock, guarded))
         if config.backup is not None:
             services.append(self._create_archive(config.backup))
         if config.blocked_after is not None:

@@ -111,7 +111,7 @@ class QueueService:
                 state = state_for_call(table, workflow_id)
             except RunStoreDamaged:
                 state = None  # The worker asks until the run can be read.
-            owner.send(Admit(*waiter.run, waiter.order, state), size_of(state))
+            owner.send(Admit(*waiter.run, waiter.order, state, waiter.lender), size_of(state))
 
     def ask_again(self, shard: int | None = None) -> None:
         """Repeat the unanswered requests for a shard that has a new owner, or for all."""
@@ -119,7 +119,7 @@ class QueueService:
         for name, queue in self.admitter.queues.items():
             for run, order in () if self.admitter.is_paused(name) else queue.granted.items():
                 if shard is None or shard_of(run[0], count) == shard:
-                    self.admit(Waiter(run, order))
+                    self.admit(Waiter(run, order, queue.lenders.get(run) or ""))
 
     def follow(self, groups: Iterable[Group]) -> None:
         """Follow groups that have been committed and folded."""

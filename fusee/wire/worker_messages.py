@@ -560,6 +560,8 @@ class Admit(Message, frozen=True, tag="admit"):
     ordinal: Ordinal
     order: Count
     state: IdState | None
+    lender: str = ""
+    """See `SlotLent`. From format level 7 on."""
 
 
 class AskPlace(Message, frozen=True, tag="ask_place"):

@@ -102,7 +102,8 @@ class RemoteQueues(QueuedRuns):
         """Record an admission. The next owner of a shard that is given up gets the request too."""
         if message.state is not None and self._core.table.remembered(message.workflow_id) is None:
             self._index.add(message.workflow_id, message.state)
-        self._admit_owned(Waiter((message.workflow_id, message.ordinal), message.order))
+        run = message.workflow_id, message.ordinal
+        self._admit_owned(Waiter(run, message.order, message.lender))
 
     def _admit_owned(self, waiter: Waiter) -> None:
         if self._core.draining or not self._core.owns(waiter.run[0]):

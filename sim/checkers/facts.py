@@ -49,6 +49,7 @@ from fusee.record.kinds import (
     Resumed,
     Scheduled,
     SignalReceived,
+    SlotLent,
     Stalled,
     Started,
 )
@@ -190,7 +191,7 @@ class Facts:
         """Add one record."""
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
-        if isinstance(record, Debounced | Queued):
+        if isinstance(record, Debounced | Queued | SlotLent):
             self._precedes_code(run, record)
         elif not self._is_from_outbox(run, record) and not isinstance(
             record, SignalReceived | Controlled | Resumed | Stalled
@@ -285,7 +286,7 @@ class Facts:
             self.contradictions.append(f"{run}: time goes back by {back_us} us")
         self._at_us[run] = at_us
 
-    def _precedes_code(self, run: str, record: Debounced | Queued) -> None:
+    def _precedes_code(self, run: str, record: Debounced | Queued | SlotLent) -> None:
         """Like `_passes`, but in two cases a turn with an earlier time may follow.
 
         A `NextStart` can arrive during a replay, and a reset run goes on in a copied turn (QU-12).

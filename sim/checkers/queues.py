@@ -2,6 +2,8 @@
 
 A run has a slot from its admission to its end, and passes it on to a run that continues or resets
 it. The checker derives that from the ends and starts of runs, and not from `QueueStage.KEPT`.
+
+A slot that is lent counts once, for its lender (QU-17).
 """
 
 from __future__ import annotations
@@ -19,11 +21,13 @@ from fusee.record.kinds import (
     Debounced,
     NextStart,
     Outcome,
+    Parked,
     Queued,
     QueuesChanged,
     QueueStage,
     Reset,
     Scheduled,
+    SlotLent,
     Started,
 )
 
@@ -79,6 +83,10 @@ def _outdated_results(facts: Facts) -> Iterator[str]:
                 yield f"{key} has debounced the input {own}, and got the result of {found}"
 
 
+def _id_of(run: str) -> str:
+    return run.rpartition("/")[0]
+
+
 def _number_in(arguments: bytes) -> int:
     return int(json.loads(arguments or b"{}").get("number", 0))
 
@@ -104,6 +112,14 @@ class _Checker:
         self._reset_us: dict[str, int] = {}
         self._admitted_us: dict[str, int] = {}
         self._begun: set[str] = set()
+        self._parents: dict[str, str] = {}
+        """By ID, the ID of the parent."""
+        self._lenders: dict[str, str] = {}
+        """By run, the ID that has lent it its slot."""
+        self._awaiting: set[str] = set()
+        """The runs whose last record says that only a child can wake them."""
+        self._stuck: set[str] = set()
+        """The waiting runs for which such runs have once had all slots of a bound."""
         self.inputs: dict[str, bytes] = {}
 
     def add(self, batch: Batch, batch_us: int, view: int) -> Iterator[str]:
@@ -124,25 +140,39 @@ class _Checker:
             has_changes |= type(record) is QueuesChanged
             yield from self._add_record(run, record, admissions, ended)
         self._slots -= ended
+        self._note_stuck()
         for run, record in sorted(admissions, key=lambda one: one[1].at_us):
             name = record.options.name
             if name in was_paused and not has_changes and not self._has_workers:
                 yield f"{run} was admitted while queue {name} was paused"
             yield from self._check_bounds(run, record, rules.get(name, self._rules[name]))
             blocked |= {(one.options.name, one.options.key) for _, one in admissions}
-            yield from self._check_order(run, record, blocked)
+            if run in self._lenders:
+                yield from self._check_loan(run, record, ended)
+            else:
+                yield from self._check_order(run, record, blocked)
+        for run in self._slots & self._lenders.keys():
+            if (lender := self._lenders[run]) in self._lenders_beside(run):
+                yield f"{lender} has lent its slot to {run} and to another run"
 
     def _add_record(
         self, run: str, record: AnyRecord, admissions: list[tuple[str, Queued]], ended: set[str]
     ) -> Iterator[str]:
         workflow_id, _, ordinal = run.rpartition("/")
+        self._awaiting.discard(run)
         match record:
+            case Parked() if record.awaited is not None:
+                self._awaiting.add(run)
+            case SlotLent():
+                self._lenders[run] = record.lender
             case QueuesChanged():
                 self._rules = {one.declared.name: rule_in_force(one) for one in record.queues}
                 self._paused = {one.declared.name for one in record.queues if one.is_paused}
                 self._concurrency_max |= Counter({n: r.concurrency for n, r in self._rules.items()})
             case Started():
                 self.inputs[run] = record.input
+                if record.parent is not None:
+                    self._parents[workflow_id] = record.parent.workflow_id
             case Debounced() if type(record) is not NextStart:
                 self.inputs[run] = record.input
                 if run in self._begun:
@@ -199,6 +229,38 @@ class _Checker:
         options = (self._queue_of[run] for run in self._slots)
         return Counter(one.key for one in options if one.name == name)
 
+    def _working(self, name: str) -> Counter[int]:
+        """Like `_holders`, but without the runs whose slots are lent."""
+        lenders = {self._lenders.get(run) for run in self._slots}
+        options = (self._queue_of[run] for run in self._slots if _id_of(run) not in lenders)
+        return Counter(one.key for one in options if one.name == name)
+
+    def _lenders_beside(self, run: str) -> set[str | None]:
+        return {self._lenders.get(other) for other in self._slots if other != run}
+
+    def _note_stuck(self) -> None:
+        idle = [self._queue_of[run] for run in self._slots & self._awaiting]
+        for run, wait in self._waiting.items() if idle else ():
+            if (rule := self._rules.get(wait.options.name)) is not None:
+                keys = [one.key for one in idle if one.name == rule.name]
+                is_key_stuck = 0 < rule.concurrency_per_key <= keys.count(wait.options.key)
+                if is_key_stuck or 0 < rule.concurrency <= len(keys):
+                    self._stuck.add(run)
+
+    def _check_loan(self, run: str, record: Queued, ended: set[str]) -> Iterator[str]:
+        """A lender may end while a worker is still to record the loan."""
+        lender, ancestor = self._lenders[run], self._parents.get(_id_of(run))
+        while ancestor is not None and ancestor != lender:
+            ancestor = self._parents.get(ancestor)
+        if ancestor is None:
+            yield f"{run} has borrowed the slot of {lender}, which is not its ancestor"
+        if run not in self._stuck:
+            yield f"{run} has borrowed a slot without a deadlock"
+        holders = (one for one in self._slots | ended if _id_of(one) == lender)
+        has_slot = any(self._queue_of[one].name == record.options.name for one in holders)
+        if not (has_slot or self._has_workers):
+            yield f"{run} has borrowed a slot that {lender} does not have"
+
     def _full_keys(self) -> set[tuple[str, int]]:
         return {
             (name, key)
@@ -208,8 +270,9 @@ class _Checker:
         }
 
     def _check_bounds(self, run: str, record: Queued, rule: QueueRule) -> Iterator[str]:
-        name, holders = rule.name, self._holders(rule.name)
-        if 0 < self._concurrency_max[name] < holders.total():
+        name, holders = rule.name, self._working(rule.name)
+        # A loan keeps the number of working runs, which may be above a bound that was lowered.
+        if run not in self._lenders and 0 < self._concurrency_max[name] < holders.total():
             yield f"with {run}, {holders.total()} runs have a slot of queue {name}"
         if 0 < rule.concurrency_per_key < holders[record.options.key]:
             yield f"with {run}, {holders[record.options.key]} runs of one key of {name} have a slot"
@@ -254,6 +317,8 @@ class _Checker:
             theirs, was_known = wait.options, wait.batch < chosen_batch
             if theirs.name != mine.name or wait.batch == self._number:
                 continue
+            if self._has_workers and other in self._stuck and _id_of(other) in self._parents:
+                continue  # It may have a lent slot in advance, which needs no room.
             if (theirs.key, theirs.priority) == (mine.key, mine.priority):
                 if was_known and wait.order < record.order:
                     yield mine.key, f"{run} was admitted before {other}, an older run of its key"

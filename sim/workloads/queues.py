@@ -1,7 +1,7 @@
 """A workload of queues: clients start runs in them, and stop, pause, retry and debounce those.
 
-The runs sleep, fail, continue as new and start children, and a schedule adds more. An
-operator pauses and resizes the queues. At the end every run must have ended.
+The runs sleep, fail, continue as new and start children, also in their own queue. A schedule adds
+more. An operator pauses and resizes the queues. At the end every run must have ended.
 
 Some seeds begin at an old format level, and are upgraded while the clients work. Runs of that level
 then start queued and debounced children, and debounced starts follow them.
@@ -76,6 +76,14 @@ async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
         with suppress(FuseeError):  # Parents of the first queues wait only for the last one.
             child_id = f"{ctx.info.id}.{ctx.info.ordinal}"
             await ctx.options(queue=QUEUES[-1]).child(JOB, child_id, seconds, [])
+    if endings[:1] in (["nest-narrow"], ["nest-keyed"]):  # The children may need this run's slot.
+        calls = []
+        for side in "lr":
+            child_id = f"{ctx.info.id}-{ctx.info.ordinal}{side}"
+            queue = NARROW if endings[0] == "nest-narrow" else KEYED.key(child_id)
+            below = [one for one in endings[1:] if one in ("continue", endings[0])]
+            calls.append(ctx.options(queue=queue).child(JOB, child_id, seconds, below))
+        await asyncio.gather(*calls, return_exceptions=True)
     if endings[:1] == ["follow-up"]:
         with suppress(FuseeError):  # The child may need the slot of this run.
             view = ctx.options(queue=KEYED.key("a"), close_policy="abandon")
@@ -116,6 +124,7 @@ class QueueClients:
     ) -> None:
         """The calls are spread over about `life_s` seconds. `planned` comes early among them."""
         self._upgrade = planned
+        self._may_nest = planned is None
         self._random = stream(seed, "queues")
         self._gateway = gateway
         self._ledger = ledger
@@ -177,6 +186,7 @@ class QueueClients:
     async def _finalize(self, planned: upgrade.Upgrade, old_ids: list[str]) -> None:
         await self._gateway.sleep(self._seconds())
         await planned.carry_out(self._gateway.sleep)
+        self._may_nest = True
         for workflow_id in old_ids:
             await self._gateway.sleep(self._seconds())
             await self._until_done(lambda e, one=workflow_id: e.get("any", one).signal(UPGRADED))
@@ -229,7 +239,10 @@ class QueueClients:
             "queue_timeout": random.choice([None] * 5 + [self._seconds() + 0.01]),
             "request_id": workflow_id,
         }
-        endings = random.choices(["end", "continue", "fail", "child", "follow-up", "debounce"], k=2)
+        choices = ["end", "continue", "fail", "child", "follow-up", "debounce"]
+        if self._may_nest and queue is not PACED:
+            choices += [f"nest-{queue.name}"] * 2
+        endings = random.choices(choices, k=2)
         seconds = self._seconds()
         await self._call(lambda e: e.options(**options).start(JOB, workflow_id, seconds, endings))
         self._ids.append(workflow_id)

@@ -163,9 +163,11 @@ def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
 def _is_fit(run: RunState, state: ControlState, started: Started, options: Configured) -> bool:
     """Return whether a run that has not begun may take a start's input.
 
-    A parent may stop its child. Options that cannot be decrypted cannot be rewritten (EN-5).
+    A parent may stop or await a child that it has not abandoned. Options that cannot be decrypted
+    cannot be rewritten (EN-5).
     """
-    if run.facts().version != started.version or run.facts().parent is not None:
+    is_owned = run.facts().parent is not None and not state.options.is_abandoned
+    if run.facts().version != started.version or is_owned:
         return False
     keeps_timeout = not options.timeout_us or state.options.timeout_us in (0, options.timeout_us)
     return keeps_timeout or unreadable_in([state.options]) is None

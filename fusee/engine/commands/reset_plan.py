@@ -282,9 +282,10 @@ def options_of(
             options.append(replace(record, at_us=now_us))
         elif isinstance(record, Controlled) and record.action in (Action.PAUSE, Action.RESUME):
             pause = record if record.action == Action.PAUSE else None
-    if state.queued is not None:
-        stage = QueueStage.OUTSIDE if queues_again else QueueStage.KEPT
-        options.append(replace(state.queued, at_us=now_us, stage=stage))
+    if state.queued is not None and queues_again:
+        options.append(replace(state.queued, at_us=now_us, stage=QueueStage.OUTSIDE))
+    elif state.queued is not None:
+        options += state.kept_slot(now_us)
     if is_open and state.next_start is not None:
         options.append(replace(state.next_start, at_us=now_us))
     if is_open and pause is not None:

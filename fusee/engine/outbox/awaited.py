@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
-from fusee.record.kinds import SCHEDULED_AWAITED, ChildScheduled
+from fusee.record.kinds import SCHEDULED_AWAITED, ChildScheduled, ClosePolicy
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -16,6 +16,14 @@ if TYPE_CHECKING:
 
 POSITIONS_MAX = 100
 """The most positions in a `Parked` record, and the most pending operations that a turn visits."""
+
+
+def abandons_child(records: list[AnyRecord]) -> bool:
+    """Return whether a turn calls a child with the close policy "abandon" (QU-9)."""
+    for record in records:
+        if type(record) is ChildScheduled and record.close_policy == ClosePolicy.ABANDON:
+            return True
+    return False
 
 
 def mark_awaited(core: Core, program: Program, records: list[AnyRecord]) -> None:

@@ -231,11 +231,14 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     late_us = now_us - call.at_us if call.debounce_us else 0
     slots, may_outlive = message.ancestor_slots, False
     has_old_rule = core.log.format_level < FormatLevel.AWAITED_CHILDREN or OLD_ANCESTOR in slots
+    is_abandoned = call.close_policy == ClosePolicy.ABANDON and not call.flags & SCHEDULED_AWAITED
     if slots and not has_old_rule:
         may_outlive = call.close_policy != ClosePolicy.TERMINATE
-        if call.close_policy == ClosePolicy.ABANDON and not call.flags & SCHEDULED_AWAITED:
+        if is_abandoned:
             slots = ()  # It can wait until its ancestors have ended (QU-7).
-    if call.start_us or call.deadline_us or call.memo or slots:
+    may_wait = bool(call.start_us) or core.queues is not None
+    is_abandoned &= may_wait and core.log.format_level >= FormatLevel.ABANDONED_CHILDREN
+    if call.start_us or call.deadline_us or call.memo or slots or is_abandoned:
         timeout_us = call.deadline_us and call.deadline_us - max(call.start_us, call.at_us)
         options.append(
             Configured(
@@ -247,6 +250,7 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
                 timeout_us,
                 slots,
                 may_outlive=may_outlive,
+                is_abandoned=is_abandoned,
             )
         )
     if call.queue is not None:

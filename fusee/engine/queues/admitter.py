@@ -32,6 +32,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from fusee.engine.core import Core
+    from fusee.engine.queues.loans import Loan
+    from fusee.journal.pieces import Scan
     from fusee.record.kinds import Queued
 
 ADMISSIONS_MAX = 200
@@ -77,6 +79,8 @@ class Admitter:
         """The definitions that code has given in this reign."""
         self.is_used = False
         """Whether a queue has ever been recorded."""
+        self.lent_us: int | None = None
+        """When a slot was last lent."""
         self._is_saved = True
         self._slot_holders: dict[RunKey, QueuePolicy] = {}
         self._changed: dict[str, None] = {}
@@ -291,7 +295,7 @@ class Admitter:
         self._note_change(queue)
 
     def _occupy(self, queue: QueuePolicy, run: RunKey, key: int) -> None:
-        queue.occupy(run, key)
+        queue.occupy(run, key, lender=None)
         self._slot_holders[run] = queue
 
     def note_end(self, run: RunKey) -> None:
@@ -363,12 +367,53 @@ class Admitter:
                 return
             if waiter is None:
                 break
-            if queue.rule.rate:
-                reserved_us = len(queue.granted) * queue.rule.interval_us
-                self._record_rate(queue, max(queue.full_us, now_us) + reserved_us)
-            self._host.admit(waiter)
+            self._admit(queue, waiter, now_us)
         if len(queue.granted) < ADMISSIONS_MAX:  # Otherwise the next admission calls again.
             self._note_change(queue)
+
+    def _admit(self, queue: QueuePolicy, waiter: Waiter, now_us: int) -> None:
+        """Have a run that has its slot in advance record its admission."""
+        if queue.rule.rate:
+            reserved_us = len(queue.granted) * queue.rule.interval_us
+            self._record_rate(queue, max(queue.full_us, now_us) + reserved_us)
+        self._host.admit(waiter)
+
+    def search_deadlocks(self) -> Scan[bool]:
+        """Lend the slots that end deadlocks, and report the others (QU-16, QU-17).
+
+        Return whether another search must follow although nothing else is recorded.
+        """
+        may_lend = self._core.log.format_level >= FormatLevel.LENT_SLOTS
+        must_repeat, loans = yield from self.finder.search(may_lend=may_lend)
+        for loan in loans:
+            must_repeat |= not self._lend(loan)
+            yield
+        return must_repeat
+
+    def _lend(self, loan: Loan) -> bool:
+        """Admit a run on a lent slot, unless it has gone on. Return False to try again later."""
+        core, waiter, options = self._core, loan.waiter, loan.waiting.options
+        queue = self.queues.get(options.name)
+        if queue is None or self.is_paused(options.name) or waiter.run in queue.slots:
+            return True
+        if core.draining or core.log.is_full or core.log.pressure is Pressure.STOP_STEPS:
+            return False
+        if self._host.may_admit() is None:
+            return True
+        now_us, token_us = core.log.now_us(), queue.token_us()
+        if token_us is None or token_us > now_us or len(queue.granted) >= ADMISSIONS_MAX:
+            return False
+        try:
+            is_due = self._is_waiting(waiter) and self.finder.is_unchanged(loan.lender)
+        except RunStoreDamaged:
+            return False
+        if is_due and (
+            queue.slots.get(loan.lender) == options.key or queue.has_room_for(options.key)
+        ):
+            queue.lend(waiter, loan.waiting)
+            self.lent_us = now_us
+            self._admit(queue, waiter, now_us)
+        return True
 
     def _record_rate(self, queue: QueuePolicy, full_us: int) -> None:
         """Make sure that the next reign does not find the bucket full before this time."""

@@ -1,7 +1,8 @@
 """Find the runs that wait for each other's slots (QU-16).
 
 A search begins at the bounds that keep runs waiting, and follows the runs that have their slots.
-It never visits a backlog, and needs neither code nor key, so a server can do it too.
+It never visits a backlog, and needs neither code nor key, so a server can do it too. It reports
+only the deadlocks that no loan of a slot can end (QU-17).
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import msgspec
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.outbox.links import read_links
+from fusee.engine.queues.loans import Loan, LoanPlanner
 from fusee.engine.queues.policy import RunKey
 from fusee.engine.queues.wait_graph import Wait, cycles_in, find_blocked
 from fusee.engine.run_state import RunState
@@ -80,8 +82,8 @@ class DeadlockFinder:
                 roots += (Bound(name, key) for key in queue.full_keys)
         return roots
 
-    def search(self) -> Scan[bool]:
-        """Update `deadlocks`. Return whether a wait is left that the next search must confirm."""
+    def search(self, *, may_lend: bool) -> Scan[tuple[bool, list[Loan]]]:
+        """Update `deadlocks`. Return whether the next search must confirm a wait, and the loans."""
         self._earlier_facts, self._facts = self._facts, {}
         roots, before = self._roots(), self._blocked
         yield from self._index_holders()
@@ -89,8 +91,38 @@ class DeadlockFinder:
         same = {node: wait for node, wait in found.items() if before.get(node) == wait}
         confirmed = yield from find_blocked(list(same), lambda node: same.get(node, _FREE))
         self._blocked, self._earlier_facts, self._holders = found, {}, {}
-        self.deadlocks = [_text_of(cycle) for cycle in islice(cycles_in(confirmed), CYCLES_MAX)]
-        return len(confirmed) < len(found)
+        loans = (yield from self._plan_loans(confirmed)) if may_lend and confirmed else []
+        left = confirmed
+        if loans:
+            for loan in loans:
+                del same[loan.waiter.run]
+            left = yield from find_blocked(list(same), lambda node: same.get(node, _FREE))
+        self.deadlocks = [_text_of(cycle) for cycle in islice(cycles_in(left), CYCLES_MAX)]
+        return len(confirmed) < len(found), loans
+
+    def _plan_loans(self, blocked: Mapping[Node, Wait[Node]]) -> Scan[list[Loan]]:
+        awaited: dict[RunKey, list[RunKey]] = {}
+        waiting: dict[RunKey, Queued] = {}
+        holders: dict[str, dict[RunKey, None]] = {}
+        for node, wait in blocked.items():
+            runs = [one for one in wait.on if not isinstance(one, Bound) and one in blocked]
+            if isinstance(node, Bound):
+                holders.setdefault(node.queue, {}).update(dict.fromkeys(runs))
+            elif (record := self._facts[node].waiting) is not None:
+                waiting[node] = record
+            else:
+                awaited[node] = runs
+            yield
+        planner = LoanPlanner(self._table, awaited, waiting)
+        for name, runs_of_queue in holders.items():
+            if (queue := self._queues.get(name)) is not None:
+                yield from planner.plan(queue, runs_of_queue)
+        return planner.loans
+
+    def is_unchanged(self, run: RunKey) -> bool:
+        """Return whether a run is still as the last search has found it."""
+        before = self._facts.get(run)
+        return before is not None and self._facts_of(run) == before
 
     def _index_holders(self) -> Scan[None]:
         self._holders = {}

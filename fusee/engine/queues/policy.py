@@ -40,6 +40,8 @@ class Waiter(NamedTuple):
 
     run: RunKey
     order: int
+    lender: str = ""
+    """The ID of the run whose slot it gets, if its bounds have no room (QU-17)."""
 
 
 class _Lane:
@@ -119,6 +121,8 @@ class QueuePolicy:
         """The key of each run that has a slot, including those in `granted`."""
         self.granted: dict[RunKey, int] = {}
         """The order of each run that has a slot in advance."""
+        self.lenders: dict[RunKey, str | None] = {}
+        """The ID of the lender of each slot that is lent. None if only the journal can tell."""
         self.full_us = 0
         """When the bucket of the rate is full again."""
         self.admitted = self.waited_us = 0
@@ -194,8 +198,10 @@ class QueuePolicy:
         if self.granted.pop(run, None) is None and (lane := self._lane_of(record)) is not None:
             lane.in_memory.pop(run, None)
 
-    def occupy(self, run: RunKey, key: int) -> None:
+    def occupy(self, run: RunKey, key: int, lender: str | None = "") -> None:
         """Count a run's slot, whatever the bounds say."""
+        if lender != "":
+            self.lenders[run] = lender
         if run not in self.slots:
             self.slots[run] = key
             self._slots_by_key[key] += 1
@@ -205,6 +211,7 @@ class QueuePolicy:
         key = self.slots.pop(run, None)
         if key is None:
             return False
+        self.lenders.pop(run, None)
         self._slots_by_key[key] -= 1
         if not self._slots_by_key[key]:
             del self._slots_by_key[key]
@@ -234,10 +241,29 @@ class QueuePolicy:
         rule = self.rule
         if not self._ready or 0 < rule.concurrency <= len(self.slots):
             return None
+        return self.token_us()
+
+    def token_us(self) -> int | None:
+        """Return from when the rate allows an admission, or None if another must come first."""
+        rule = self.rule
         if not rule.rate:
             return 0
         spare = rule.burst - 1 - len(self.granted)  # A slot in advance reserves its token.
         return None if spare < 0 else self.full_us - spare * rule.interval_us
+
+    def has_room_for(self, key: int) -> bool:
+        """Return whether a key is below its `concurrency_per_key`."""
+        return not 0 < self.rule.concurrency_per_key <= self._slots_by_key[key]
+
+    def lend(self, waiter: Waiter, record: Queued) -> None:
+        """Give a waiting run the slot of `waiter.lender` in advance, out of its turn.
+
+        Both runs count against the bounds, so the end of either one lets no other run in too early.
+        """
+        if (lane := self._lane_of(record)) is not None:
+            lane.in_memory.pop(waiter.run, None)
+        self.granted[waiter.run] = waiter.order
+        self.occupy(waiter.run, record.options.key, waiter.lender)
 
     def take(self) -> Waiter | None:
         """Give the next run a slot in advance. None means that the visited lanes had no run."""

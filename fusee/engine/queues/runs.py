@@ -25,16 +25,19 @@ from fusee.engine.lookup import CommandRefusal
 from fusee.engine.next_start import is_unreadable
 from fusee.engine.outbox.messages import OLD_ANCESTOR
 from fusee.engine.queues.admitter import Admitter, queue_full
+from fusee.engine.residency.park import SHORT_TURNS_MAX, can_park
 from fusee.engine.run_state import RunControl, RunState
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS, ControlState
 from fusee.record.kinds import (
     Action,
+    ChildScheduled,
     Configured,
     Controlled,
     Queued,
     QueueOptions,
     QueueStage,
+    SlotLent,
     Status,
 )
 
@@ -43,8 +46,9 @@ if TYPE_CHECKING:
 
     from fusee.base.measurements import QueueUsage
     from fusee.engine.core import Core
-    from fusee.engine.queues.policy import Waiter
+    from fusee.engine.queues.policy import RunKey, Waiter
     from fusee.engine.reports.list_types import QueueInfo
+    from fusee.journal.control import ControlRecord
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import AnyRecord, QueueRule, Started
 
@@ -55,6 +59,10 @@ STAYING_RUNS_MAX, STAYING_BYTES_MAX = 2_000, 4_096
 """While so few runs wait, one with so small a start is left to the parking scan. It may well be
 admitted before that, which spares it a record and two readings of its journal.
 """
+PARENTS_MAX = 1_000
+"""How many parents are parked early at a time. The others are left to the parking scan."""
+LOANS_US = 60_000_000
+"""For how long after a loan the next one is likely."""
 
 
 class QueuedRuns:
@@ -68,6 +76,10 @@ class QueuedRuns:
         """None on a worker, whose server admits."""
         self._last_order = 0
         self._last_admitted: RunState | None = None
+        self._nesting: set[str] = set()
+        """The workflows that have called a child in their own queue."""
+        self._parents: dict[RunKey, tuple[RunState, str]] = {}
+        """Their runs that have had a turn lately, each with the name of its queue."""
 
     # ------------------------------------------------------------ starts
 
@@ -210,6 +222,36 @@ class QueuedRuns:
             if type(record) is Queued and self.admitter is not None:
                 self.admitter.note((run.workflow_id, run.ordinal), record)
 
+    def note_turn(self, run: RunState, records: Sequence[AnyRecord]) -> None:
+        """See `RunQueues.note_turn`."""
+        queued = None if run.control is None else run.control.state.queued
+        if queued is None or self._core.log.format_level < FormatLevel.LENT_SLOTS:
+            return
+        name, workflow = queued.options.name, run.facts().workflow
+        for call in records:
+            if type(call) is ChildScheduled:
+                given = call.queue if call.queue and call.queue.name else None
+                options = given or self._defaults.get((call.workflow, call.version))
+                if options is not None and options.name == name:
+                    self._nesting.add(workflow)
+        is_short = len(run.groups) <= SHORT_TURNS_MAX  # A long journal is costly to replay.
+        if workflow in self._nesting and is_short and len(self._parents) < PARENTS_MAX:
+            self._parents[run.workflow_id, run.ordinal] = run, name
+
+    def take_waiting_parents(self) -> Sequence[RunState]:
+        """See `RunQueues.take_waiting_parents`. A worker does not know whether any run waits."""
+        parents, self._parents, found = self._parents, {}, list[RunState]()
+        for key, (run, name) in parents.items():
+            program = run.program if self._core.table.remembered(key[0]) is run else None
+            if program is None or not run.is_open or not program.awaited_children():
+                continue
+            queue = None if self.admitter is None else self.admitter.queues.get(name)
+            if not can_park(run, self._core.log.now_us()):
+                self._parents[key] = run, name  # Its call is still on its way.
+            elif queue is None or queue.waiting:
+                found.append(run)
+        return found
+
     def note_end(self, run: RunState) -> None:
         """See `RunQueues.note_end`."""
         if self.admitter is not None:
@@ -243,7 +285,12 @@ class QueuedRuns:
 
     def search_deadlocks(self) -> Scan[bool]:
         """See `RunQueues.search_deadlocks`."""
-        return self.admitter is not None and (yield from self.admitter.finder.search())
+        return self.admitter is not None and (yield from self.admitter.search_deadlocks())
+
+    def expects_loans(self) -> bool:
+        """See `RunQueues.expects_loans`."""
+        lent_us = None if self.admitter is None else self.admitter.lent_us
+        return lent_us is not None and self._core.log.recent_us < lent_us + LOANS_US
 
     def on_timer(self) -> None:
         """See `RunQueues.on_timer`."""
@@ -271,11 +318,12 @@ class QueuedRuns:
         else:
             terminate(core, run, reason, status)
 
-    def _append(self, run: RunState, state: ControlState, record: Queued | Controlled) -> None:
-        self._core.append(run, [record])
+    def _append(self, run: RunState, state: ControlState, *records: ControlRecord) -> None:
+        self._core.append(run, [*records])
         self._core.wake()
-        state.apply(record)
-        self.note(run, (record,))
+        for record in records:
+            state.apply(record)
+        self.note(run, records)
 
     # ------------------------------------------------------------ AdmissionHost
 
@@ -306,7 +354,9 @@ class QueuedRuns:
             now_us = core.log.recent_us
         if run.control is not None and run.control.plain_groups == len(run.groups):
             run.control.plain_groups += 1
-        self._append(run, state, replace(queued, at_us=now_us, stage=QueueStage.ADMITTED))
+        admitted = replace(queued, at_us=now_us, stage=QueueStage.ADMITTED)
+        loan = (SlotLent(now_us, waiter.lender),) if waiter.lender else ()
+        self._append(run, state, admitted, *loan)
         if run.timers:
             core.disarm_timer(run, PARKED_POSITION)
             core.disarm_timer(run, CONTROL_POSITION)

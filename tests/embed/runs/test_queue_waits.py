@@ -276,6 +276,13 @@ async def deadlocks(world):
     return list(queues.deadlocks())
 
 
+async def check_a_loan_ends_it(world, workflow_id):
+    """Raise the level from 6 to 7, at which a run lends its slot to its descendant (QU-17)."""
+    world.node.format_level = 7
+    assert await deadlocks(world) == []
+    assert await world.engine.get(caller, workflow_id).result() == "ran"
+
+
 def cycle_of(first_queue, second_queue):
     return (
         f"'x/1' awaits 'x-child/1', which waits in queue '{second_queue}' for the slot of 'y/1',"
@@ -339,6 +346,7 @@ async def test_a_run_is_a_member_only_if_nothing_else_can_wake_it(how, count):
 @in_loop
 async def test_a_cycle_may_lead_through_runs_that_are_in_no_queue():
     async with opened(*WORKFLOWS) as world:
+        world.node.format_level = 6
         await world.engine.options(queue=ONE).start(relay, "r", "one", "abandon", 1)
         await world.settle()
         await let_call(world, "caller")
@@ -347,22 +355,26 @@ async def test_a_cycle_may_lead_through_runs_that_are_in_no_queue():
             "'caller/1' awaits 'caller-child/1', which waits in queue 'one' for the slot of 'r/1',"
             " which awaits 'r./1', which awaits 'caller/1'"
         ]
+        await check_a_loan_ends_it(world, "caller")
 
 
 @in_loop
 async def test_a_late_wait_for_follow_up_work_is_reported():
     async with opened(*WORKFLOWS) as world:
+        world.node.format_level = 6
         await start(world, "x", "one", "one", ABANDON, "await later")
         await let_call(world, "x")
 
         assert await deadlocks(world) == [
             "'x/1' awaits 'x-child/1', which waits in queue 'one' for the slot of 'x/1'"
         ]
+        await check_a_loan_ends_it(world, "x")
 
 
 @in_loop
 async def test_parents_are_reported_only_once_they_have_all_slots():
     async with opened(*WORKFLOWS) as world:
+        world.node.format_level = 6
         for workflow_id in "xy":
             await world.engine.start(fan_out, workflow_id)
         await let_call(world, "x")
