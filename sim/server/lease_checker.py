@@ -21,7 +21,7 @@ from fusee.base.limits import SHARD_COUNT, WORKER_PACKET_BYTES_MAX
 from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS, LEASES_ID
 from fusee.log.batch import sections
 from fusee.record.group import decode_group, decode_records, decode_section
-from fusee.record.kinds import Closed, Controlled, LeasesChanged, Status
+from fusee.record.kinds import Closed, Controlled, LeasesChanged, Queued, QueueStage, Status
 from fusee.server.handshake import decode_hello
 from fusee.wire import worker_messages as messages
 from fusee.wire.packets import server_decoder, worker_decoder
@@ -252,6 +252,11 @@ _WORKER_ERRORS = frozenset(
 def _is_control(group: Group) -> bool:
     """Return whether a group has only the records that a server may add to a run."""
     records = decode_records(group.records)
+    match records:
+        case [Queued(stage=QueueStage.LEFT), *rest, Closed() as end]:  # It waited in its queue.
+            records = [*rest, end]
+        case _:
+            pass
     return bool(records) and all(
         type(one) is Controlled or (type(one) is Closed and one.status == Status.TERMINATED)
         for one in records
