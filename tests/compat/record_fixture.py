@@ -13,7 +13,7 @@ encrypted one, and in the backup of the latter. From version 5 on, it holds the 
 `level_5_runs`: in a killed directory, in its backup, and in an encrypted one that was closed. It
 also holds a server's directory with stored calls. From version 6 on, it holds the runs of
 `level_6_runs`: in a killed directory, and in an encrypted one that was closed. It also holds the
-run of `hosted_runs`.
+run of `hosted_runs`. From version 7 on, it holds the runs of `level_7_runs` in the same two ways.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ import msgspec
 
 from fusee import Cluster, Engine
 from fusee.server import Server
-from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs
+from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs, level_7_runs
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -57,8 +57,16 @@ STORED_LATE = {"waiting": "wait", "sleeping": "sleep", "retrying": "retry", "in-
 """These begin just before the end, so a kill leaves them in the log and not in the run store."""
 WORKFLOW_OF = {"mixed": app.mixed, "continued": app.counter, "chat": app.chat, "exact": app.exact}
 """The runs that are not of `checkout`. Fixtures have the last two from format level 3 on."""
-CLOSED = ("closed", "encrypted", "encrypted-5", "server-5", "encrypted-6", "hosted-6")
-KILLED = ("killed", "group", "level-4", "level-5", "level-6")
+CLOSED = (
+    "closed",
+    "encrypted",
+    "encrypted-5",
+    "server-5",
+    "encrypted-6",
+    "hosted-6",
+    "encrypted-7",
+)
+KILLED = ("killed", "group", "level-4", "level-5", "level-6", "level-7")
 PARKED_AFTER_S = 12
 UPLOADED_AFTER_S = 5
 """By then a backup has the newest segments, and its head does not name them yet."""
@@ -124,10 +132,10 @@ async def write_level_5(kind, place):
             os.kill(os.getpid(), signal.SIGKILL)
 
 
-async def write_level_6(kind, place):
-    key = level_4_runs.KEY if kind == "encrypted-6" else None
-    async with Engine.open(place / kind, workflows=level_6_runs.WORKFLOWS, key=key) as engine:
-        await level_6_runs.record_runs(engine)
+async def write_runs_of(runs, kind, place):
+    key = level_4_runs.KEY if kind.startswith("encrypted") else None
+    async with Engine.open(place / kind, workflows=runs.WORKFLOWS, key=key) as engine:
+        await runs.record_runs(engine)
         if key is None:
             os.kill(os.getpid(), signal.SIGKILL)
 
@@ -138,7 +146,10 @@ async def write(kind, place):
         await asyncio.to_thread(hosted_runs.record_run, place / kind)
         return
     if kind in ("level-6", "encrypted-6"):
-        await write_level_6(kind, place)
+        await write_runs_of(level_6_runs, kind, place)
+        return
+    if kind in ("level-7", "encrypted-7"):
+        await write_runs_of(level_7_runs, kind, place)
         return
     if kind in ("level-5", "encrypted-5"):
         await write_level_5(kind, place)

@@ -10,6 +10,7 @@ import pytest
 from fusee import Overloaded, UnknownQueue
 from fusee.engine.timers import QUEUES_POSITION
 from tests.admin.status.test_queue_deadlocks import MEMBERS, credit, pay_each_other, transfer
+from tests.compat.level_7_runs import assembly, infos_of, piece
 from tests.embed.runs.test_debounce import SINGLE, index, slow
 from tests.embed.runs.test_queues import SHORT, SLOW, TWO, go, job, stamp, use_of
 from tests.server.scripted import with_manual_time
@@ -186,3 +187,21 @@ async def test_a_server_without_the_key_finds_a_deadlock_across_its_workers(tmp_
 
         await runs[0].cancel()
         await in_time(until(lambda: not queues.deadlocks(), every_s=0.002))
+
+
+@with_manual_time
+async def test_a_server_without_the_key_lends_slots_once_also_after_its_restart(tmp_path):
+    async with deployed(tmp_path) as site:
+        workers = await site.workers(2, assembly, piece, keys=[os.urandom(32)])
+        runs = [await one.start(assembly, id_of(one, "a")) for one in workers]
+        for run in runs:
+            await run.signal("go", "go")
+        await in_time(until(workers[0].queues.list, lambda infos: infos_of(infos) == (4, 2)))
+
+        await site.stop_server()
+        await site.start_server()
+
+        assert infos_of(await in_time(workers[0].queues.list())) == (4, 2)
+        for workflow_id in (f"{run.id}-{number}" for run in runs for number in (1, 2)):
+            await in_time(workers[0].get(piece, workflow_id).signal("go", "done"))
+        assert [await in_time(run.result()) for run in runs] == [["done", "done"]] * 2
