@@ -1140,8 +1140,18 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
     reason: Reason = ""
     accepts_inputs: bool = False
     """A run that is held as `moved-input` stops comparing its earlier inputs. Needs level 6."""
+    start: Literal["", "repeat", "new"] = ""
+    """What the start of a run means that is held for `start-taken-as-new`. Needs level 7."""
 
     traits = replace(ResetRequest.traits, feature="retry()")
+
+    def check_level(self, format_level: int) -> None:
+        # A primary of an earlier release would ignore the decision.
+        if self.start and format_level < FormatLevel.DECIDED_STARTS:
+            raise UpgradeRequired(
+                level_needed("deciding about a start", FormatLevel.DECIDED_STARTS)
+            )
+        super().check_level(format_level)
 
 
 class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):

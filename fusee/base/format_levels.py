@@ -179,6 +179,8 @@ class FormatLevel(IntEnum):
     """A child that has not begun records that its parent has abandoned it."""
     LENT_SLOTS = 7
     """In a deadlock, a run can lend the slot of its queue to a descendant."""
+    DECIDED_STARTS = 7
+    """An operator's retry can say whether the start of a run repeats one from before a restore."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -351,7 +351,13 @@ class Run(Generic[R]):
         """
         await self._control("resume", reason)
 
-    async def retry(self, reason: str = "", *, accept_inputs: bool = False) -> Run[R]:
+    async def retry(
+        self,
+        reason: str = "",
+        *,
+        accept_inputs: bool = False,
+        start: Literal["repeat", "new"] | None = None,
+    ) -> Run[R]:
         """Continue a failed, timed-out or held run after a fix, and return once that is durable.
 
         Finished steps are not repeated. If the failure of a step was the last thing that the code
@@ -364,6 +370,9 @@ class Run(Generic[R]):
             accept_inputs: If the run is held as `moved-input`, stop comparing the inputs of the
                 calls that it has made so far. Its code then gets their results by position, and
                 may repeat one of those calls.
+            start: If the run is held for `start-taken-as-new`, whether its start repeats one that a
+                restore has lost. With "repeat", its transactional steps return the stored results
+                of equal calls. With "new", they write again.
 
         Returns:
             A handle for the run that continues.
@@ -372,13 +381,17 @@ class Run(Generic[R]):
             ResetRefused: The run has ended in another way, or a later start has used its ID.
             RunNotFound: There is no such run.
             UpgradeRequired: The group has not committed format level 4, level 5 for a run past its
-                time limit, or level 6 for `accept_inputs`.
+                time limit, level 6 for `accept_inputs`, or level 7 for `start`.
         """
         if type(accept_inputs) is not bool:
             raise TypeError(f"accept_inputs={accept_inputs!r}: pass True or False")
+        if start not in (None, "repeat", "new"):
+            raise ValueError(f'start={start!r}: pass "repeat" or "new"')
         newest = await self._client.call(NewestRequest(self.id))
         member = self.ordinal or newest
-        request = RetryRequest(self.id, newest, None, member, accepts_inputs=accept_inputs)
+        request = RetryRequest(
+            self.id, newest, None, member, accepts_inputs=accept_inputs, start=start or ""
+        )
         ordinal = (await self._client.call(attributed(request, reason))).ordinal
         return self._successor(self.id, ordinal)
 

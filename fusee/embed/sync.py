@@ -465,9 +465,17 @@ class SyncRun(Generic[R]):
             error.run = self
             raise
 
-    def retry(self, reason: str = "", *, accept_inputs: bool = False) -> SyncRun[R]:
+    def retry(
+        self,
+        reason: str = "",
+        *,
+        accept_inputs: bool = False,
+        start: Literal["repeat", "new"] | None = None,
+    ) -> SyncRun[R]:
         """Continue a failed or held run; see `Run.retry`."""
-        run = self._bridge.call(lambda: self._run.retry(reason, accept_inputs=accept_inputs))
+        run = self._bridge.call(
+            lambda: self._run.retry(reason, accept_inputs=accept_inputs, start=start)
+        )
         return SyncRun(run, self._bridge)
 
     def reset(

@@ -43,7 +43,13 @@ if TYPE_CHECKING:
     from fusee.journal.control import ControlState
     from fusee.journal.links import Links
     from fusee.record.items import StreamTotals
-    from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat, StepWriter
+    from fusee.record.kinds import (
+        AttemptFailed,
+        CompletionStarted,
+        Heartbeat,
+        StartMeaning,
+        StepWriter,
+    )
 
 _NO_TICKET = Ticket(0)
 
@@ -331,6 +337,7 @@ class RunState:
         "shard",
         "signals",
         "skips_inputs",
+        "start_meaning",
         "started",
         "streams",
         "timers",
@@ -354,6 +361,8 @@ class RunState:
         self.ordinal = ordinal
         self.shard = shard
         self.started = started
+        self.start_meaning: StartMeaning = ""
+        """What an operator has said about its start. Loading the run sets it (DB-29)."""
         self._continues: Continues | None = None
         self._reset: Reset | None = None
         self.head = group_head(workflow_id, ordinal)

@@ -190,6 +190,7 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
     run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
     run.completions = history.completions
     run.writers = history.writers
+    run.start_meaning = history.start_meaning
     if history.written is not None:
         run.writers = run.writers or {}
     if history.started.workflow == SCHEDULE_WORKFLOW:

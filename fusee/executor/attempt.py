@@ -279,6 +279,10 @@ class Attempt(ObservedStep):
         else:
             emit(self._host.diagnostics.note(finding))
 
+    def is_error(self, code: str) -> bool:
+        """Return whether the settings let a diagnostic hold the run."""
+        return self._host.diagnostics.policy.stops(code)
+
     def has_code_around(self, function: Callable[..., Any]) -> bool:
         """Return whether a decorator or interceptor surrounds the `@db.step` of this function."""
         called: Any = self.spec.fn

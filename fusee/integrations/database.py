@@ -20,7 +20,7 @@ from fusee.embed.engine import Engine
 from fusee.embed.options import StartOptions
 from fusee.engine.commands.start import unknown_queue
 from fusee.integrations.connection import run_inline
-from fusee.integrations.origins import tied_to_id
+from fusee.integrations.origins import as_ambiguous, tied_to_id
 from fusee.integrations.outbox import Outbox
 from fusee.integrations.relay import Relay
 from fusee.integrations.steps import TransactionalCall
@@ -170,7 +170,9 @@ class BaseDatabase(StartView):
         workflow_id = _checked_id(workflow_id)
         request_id = hash128((options.request_id or _new_id()).encode())
         may_run_again = options.policy.reuse == "allow" or options.run_options.debounce_us
-        if not (options.request_id or may_run_again):
+        if not options.request_id and may_run_again:
+            request_id = as_ambiguous(request_id)
+        elif not options.request_id:
             request_id = tied_to_id(request_id, workflow_id)
         request = StartRequest(
             workflow_id,

@@ -14,6 +14,9 @@ If an outbox row has no request ID, and its workflow ID may complete only once, 
 a hash of that ID. Two such rows probably ask for the same work, so an equal call under the same key
 returns the stored result, with a warning.
 
+If such a row may run its ID again, its origin ends with a hash of its own first half. The step then
+cannot tell whether an equal call under its key was the same work, so an operator decides (DB-29).
+
 A result at a neighbouring position, or of a child with another ordinal, may be that of the same
 call or of an equal one. The step cannot tell, so it does its work and warns.
 """
@@ -29,6 +32,7 @@ from fusee.engine.run_state import AttemptState
 if TYPE_CHECKING:
     from fusee.executor.attempt import Attempt
     from fusee.integrations.connection import Connection
+    from fusee.record.kinds import StartMeaning
 
 SEARCHED_DISTANCE = 100
 """By how many ordinals or positions, in each direction, a repeated step may have moved."""
@@ -94,6 +98,16 @@ class Origin:
         shared = slice(len(_TAGGED) + _RANDOM_BYTES, _PLACE_END)
         return bytes(stored[shared]) == self.tag[shared]
 
+    @property
+    def is_ambiguous(self) -> bool:
+        """Whether the start may as well repeat an equal one as ask for new work."""
+        return bool(self._request_id) and self._request_id == as_ambiguous(self._request_id)
+
+    @property
+    def meaning(self) -> StartMeaning:
+        """What an operator has said about the start."""
+        return self._run.start_meaning
+
     def may_be_of_another_message(self, stored: bytes) -> bool:
         """Return whether a result may follow a forgotten signal or update. Those have no origin."""
         if not self._is_restored or (self.tag and bytes(stored[:_TAG_BYTES]) == self.tag):
@@ -129,6 +143,12 @@ class Origin:
 def tied_to_id(request_id: bytes, workflow_id: str) -> bytes:
     """Return a generated request ID with the end that `Origin.may_repeat` compares."""
     return request_id[:_RANDOM_BYTES] + hash128(b"\0", workflow_id.encode())[_RANDOM_BYTES:]
+
+
+def as_ambiguous(request_id: bytes) -> bytes:
+    """Return a generated request ID with the end by which `Origin.is_ambiguous` knows it."""
+    random = request_id[:_RANDOM_BYTES]
+    return random + hash128(b"\1", random)[_RANDOM_BYTES:]
 
 
 def without_tag(stored: bytes) -> bytes:

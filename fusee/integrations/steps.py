@@ -21,6 +21,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import (
     CodeError,
     ConfigError,
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
 
     from fusee.integrations.connection import Connection, Driver
     from fusee.integrations.settings import Settings
+    from fusee.record.kinds import StartMeaning
 
 LOGGER = logger("fusee.database")
 CALLS_MAX = 30
@@ -106,6 +108,8 @@ class TransactionalCall:
         self._row = {"namespace": attempt.namespace, "key": attempt.key}
         self._passes_equal_call = False
         """Whether another start has the usual key, with the same step and input."""
+        self._is_repeat = False
+        """Whether an operator or a setting has said that this start repeats that one."""
         self._origin = Origin(attempt)
         started = attempt.task.started
         self._check_us = started.at_us + (started.retention_s or CHECK_S) * 1_000_000
@@ -339,8 +343,40 @@ class TransactionalCall:
             self._passes_equal_call = data.startswith(self._digest)
         if self._passes_equal_call and self._origin.may_repeat(rows[0][0]):
             return False
-        self._row["key"] = self._origin.own_key
+        own = {**self._row, "key": self._origin.own_key}
+        if self._passes_equal_call and self._start_meaning() == "repeat":
+            # The step may have committed as new work before the settings changed.
+            self._is_repeat = not (await connection.execute(_SELECT, **own)).rows
+            if self._is_repeat:
+                return False
+        self._row = own
         return await self._insert(connection, self._row)
+
+    def _start_meaning(self) -> StartMeaning:
+        """Return what an ambiguous start counts as, or "" if nobody has decided (DB-29)."""
+        origin, attempt = self._origin, self._attempt
+        if origin.meaning or not origin.is_ambiguous:
+            return origin.meaning or "new"
+        if not attempt.is_error("start-taken-as-new"):
+            return "new"
+        return "" if attempt.is_error("start-taken-as-repeat") else "repeat"
+
+    def _check_ambiguous_start(self) -> None:
+        """Report that an undecided start is about to write again. Raise if that holds the run."""
+        attempt, run_key = self._attempt, self._attempt.task.run_key
+        text = (
+            f"step '{attempt.name}' of run {run_key} had this input before a restore, for another"
+            " outbox row without a request_id. If this start repeats that one, calling the step"
+            " applies its writes twice"
+        )
+        if self._start_meaning():
+            attempt.take_finding(Finding("start-taken-as-new", f"{text}; check them"))
+            return
+        advice = "Say which it is, with `fusee runs retry ID --start repeat` or `--start new`"
+        attempt.take_finding(Finding("start-taken-as-new", f"{text}. {advice}"))
+        self._set_doubt(False)
+        attempt.saw_stop = True  # This error is no outcome, not even for the next primary.
+        raise StepCancelled(f"step {attempt.key} waits for an operator")
 
     async def _copy_moved_result(self, connection: Connection) -> bytes | None:
         """Store and return the payload that this start has had under another ordinal (DB-25)."""
@@ -354,6 +390,9 @@ class TransactionalCall:
                 await self._store(connection, self._to_stored(data[len(self._digest) :]))
                 return data[len(self._digest) :]
             equal_key = key
+        is_undecided = self._origin.is_ambiguous and not self._origin.meaning
+        if self._passes_equal_call and is_undecided and not self._calls:
+            self._check_ambiguous_start()
         if equal_key is not None and not self._calls:
             LOGGER.diagnose(
                 "write-repeated-after-restore",
@@ -364,7 +403,7 @@ class TransactionalCall:
                 equal_key,
                 run_key=self._attempt.task.run_key,
             )
-        elif self._passes_equal_call and not self._calls:
+        elif self._passes_equal_call and not self._calls and not self._origin.is_ambiguous:
             LOGGER.diagnose(
                 "write-repeated-after-restore",
                 "step '%s' of run %s is called, although a start with another request ID or outbox"
@@ -434,7 +473,14 @@ class TransactionalCall:
                 " happens after a restore, if a run takes another path or its ID is started again."
                 " The step was not called. Reconcile the earlier call, and then reset the run"
             )
-        if self._may_be_of_another_run(*rows[0]):
+        if self._is_repeat:
+            if not self._origin.meaning:
+                text = (
+                    f"step {key} was not called, and returns the result of an equal call from"
+                    " before a restore. If its start asks for new work, that work is missing"
+                )
+                attempt.take_finding(Finding("start-taken-as-repeat", text))
+        elif self._may_be_of_another_run(*rows[0]):
             LOGGER.diagnose(
                 "stored-result-of-other-run",
                 "step %s was not called, and returns a stored result, which may be the result of"

@@ -63,6 +63,7 @@ from fusee.record.kinds import (
     Stage,
     Stalled,
     Started,
+    StartMeaning,
     StatusText,
     StepDropped,
     StepWriter,
@@ -115,6 +116,7 @@ class History(msgspec.Struct):
     """When the run was last resumed or admitted before its first recorded turn."""
     status_text: bytes | None = None
     stage: int = Stage.RUNNING
+    start_meaning: StartMeaning = ""
     hangs: tuple[Hung, ...] = ()
     """The workers that the run has hung since its start or its last retry."""
     stalls: tuple[Stalled, ...] = ()
@@ -327,6 +329,7 @@ def _add_resumption(history: History, record: AnyRecord) -> None:
         history.hangs += (record,)
     elif isinstance(record, Resumed) and record.request_id:
         history.hangs = ()
+        history.start_meaning = record.start or history.start_meaning
         if record.accepts_inputs:
             history.accepted_to = history.position_last
 

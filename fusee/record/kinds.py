@@ -434,6 +434,10 @@ class LateCrashes(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """How many waits for a trial alone have begun since a process last survived one."""
 
 
+StartMeaning = Literal["", "repeat", "new"]
+"""Whether a start repeats one that a restore has lost, or asks for new work. "" means unknown."""
+
+
 class Resumed(Record, frozen=True, tag=34):
     """The engine resumes the run, after `crashes` processes in a row ended during its work (CL-1).
 
@@ -450,6 +454,8 @@ class Resumed(Record, frozen=True, tag=34):
     """The inputs of the earlier calls are no longer compared. From format level 6 on (K-4)."""
     late: LateCrashes | None = None
     """Set once a step has survived its first 10 s, and during a wait. From format level 6 on."""
+    start: StartMeaning = ""
+    """What the operator has said about the run's start (DB-29). From format level 7 on (K-4)."""
 
 
 class Hung(Record, frozen=True, tag=49):

@@ -421,7 +421,7 @@ type ControlEvent struct {
 	Name string `json:"name"`
 
 	// The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
-	// with AcceptInputs; or "".
+	// with AcceptInputs; "start=new" or "start=repeat" for one with Start; or "".
 	Detail string `json:"detail"`
 }
 

@@ -16,6 +16,7 @@ from tests.support.aio import in_loop
 from tests.worker.deployment import deployed
 
 WARNING = "may be the result of another start"
+AS_NEW = {"diagnostics": {"start-taken-as-new": "warn"}}
 
 
 @asynccontextmanager
@@ -83,7 +84,7 @@ async def test_the_origin_of_a_row_applies_to_children_and_continued_runs(
     for directory in await copied_before_any_run(app, tmp_path):
         with app.engine.begin() as connection:
             app.db.options(reuse=reuse).start(connection, parent, "a", "first")
-        async with Engine.open(directory, workflows=[parent, child]) as engine:
+        async with Engine.open(directory, workflows=[parent, child], **AS_NEW) as engine:
             await app.db.relay(engine).drain()
             await engine.get(parent, "a").result()
 
@@ -159,6 +160,7 @@ async def test_a_row_that_follows_a_failed_run_does_its_work_in_a_restored_engin
     [
         ("x", {"reuse": "allow"}, ["x", "x"], 1),
         ("x", {"debounce": 0.001}, ["x", "x"], 1),
+        ("y", {"reuse": "allow"}, ["x", "y"], 0),
         ("y", {}, ["x", "y"], 0),
         ("x", {"request_id": "given"}, ["x"], 0),
     ],
@@ -170,10 +172,10 @@ async def test_a_row_that_may_repeat_a_forgotten_one_is_logged_with_its_run(
     workflow, directories = calling(entering(app, [])), await copied_before_any_run(app, tmp_path)
 
     for directory, name in zip(directories, ("x", second), strict=True):
-        async with Engine.open(directory, workflows=[workflow]) as engine:
+        async with Engine.open(directory, workflows=[workflow], **AS_NEW) as engine:
             await run_row(app, engine, workflow, "a", name, **options)
 
-    assert (app.entries(), caplog.text.count("of run a/1 is called")) == (entries, warnings)
+    assert (app.entries(), caplog.text.count("of run a/1 had this input")) == (entries, warnings)
 
 
 @on_sqlite

@@ -16,4 +16,25 @@ ENTRIES: tuple[Diagnostic, ...] = (
         per="run",
         last_line="The log leaves out further such runs this hour; `fusee replay` lists all",
     ),
+    Diagnostic(
+        "start-taken-as-new",
+        "After a restore, an outbox row without a `request_id` has started a run whose"
+        " transactional step equals a forgotten one. The row may repeat that start, or ask for new"
+        " work. As an error, this holds the run before the write.",
+        "Decide for the run with `fusee runs retry ID --start repeat` or `--start new`. With the"
+        ' action "warn", every such start counts as new, and the step writes again.',
+        stops="run",
+        default="error",
+        per="run",
+    ),
+    Diagnostic(
+        "start-taken-as-repeat",
+        "The same as `start-taken-as-new`, and that code is an error. The run is held unless this"
+        " code is not an error.",
+        'With the action "warn", every such start counts as a repeat, and the step returns the'
+        " stored result. Check whether new work is missing.",
+        stops="run",
+        default="error",
+        per="run",
+    ),
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import redirect_stdout
-from typing import get_args
+from typing import Literal, get_args
 
 import click
 import msgspec
@@ -141,6 +141,11 @@ def reset(
     is_flag=True,
     help="Let a run that is held as moved-input go on, although it may repeat an earlier call.",
 )
+@click.option(
+    "--start",
+    type=click.Choice(["repeat", "new"]),
+    help="For a run that is held after a restore: its start repeats a lost one, or is new work.",
+)
 @run_option
 @reason_option
 @target_options
@@ -154,6 +159,7 @@ def retry(
     is_agreed: bool,
     request_id: str | None,
     accept_inputs: bool,
+    start: Literal["repeat", "new"] | None,
     ordinal: int | None,
     target: Target,
     output: str,
@@ -168,7 +174,9 @@ def retry(
     done: Done = []
 
     unique = request_id or os.urandom(16).hex()
-    template = RetryRequest("", 1, hash128(unique.encode()), 1, accepts_inputs=accept_inputs)
+    template = RetryRequest(
+        "", 1, hash128(unique.encode()), 1, accepts_inputs=accept_inputs, start=start or ""
+    )
 
     def send(request: RetryRequest) -> ResetResult:
         done.append((request.workflow_id, target.call(request, advice=_ADVICE)))

@@ -208,6 +208,7 @@ async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> R
         unique,
         actor,
         request.accepts_inputs,
+        request.start,
         prepared,
     )
     await local.committed(ticket)

@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.turn_split import Part
     from fusee.journal.history import History
-    from fusee.record.kinds import Actor
+    from fusee.record.kinds import Actor, StartMeaning
 
 _NAMED_MAX = 10
 """How many operations the message of `ResetNotConfirmed` names."""
@@ -108,6 +108,7 @@ def retry(
     request_id: bytes,
     actor: Actor = NO_ACTOR,
     accepts_inputs: bool = False,
+    start: StartMeaning = "",
     prepared: Source | None = None,
 ) -> tuple[ResetResult, Ticket]:
     """Retry a failed, timed-out or held run, which must be in the chain of run `member`.
@@ -117,6 +118,8 @@ def retry(
     check_level(core, "retry()")
     if accepts_inputs:
         check_level(core, "accepting a run's inputs", FormatLevel.MOVED_INPUTS)
+    if start:
+        check_level(core, "deciding about a start", FormatLevel.DECIDED_STARTS)
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     earlier = core.table.find(workflow_id, ordinal)
@@ -131,7 +134,8 @@ def retry(
             return ResetResult(ordinal, has_changed=False), run.last_ticket
         source = read_source(core, run, prepared) if may_cut(run) else None
         if source is None or not _has_new_failure(source.history):
-            return ResetResult(ordinal), _release(core, run, request_id, actor, accepts_inputs)
+            ticket = _release(core, run, request_id, actor, accepts_inputs, start)
+            return ResetResult(ordinal), ticket
     elif may_cut(run):
         source = read_source(core, run, prepared)
     else:
@@ -327,14 +331,22 @@ def _has_new_failure(history: History) -> bool:
 
 
 def _release(
-    core: Core, run: RunState, request_id: bytes, actor: Actor, accepts_inputs: bool
+    core: Core,
+    run: RunState,
+    request_id: bytes,
+    actor: Actor,
+    accepts_inputs: bool,
+    start: StartMeaning,
 ) -> Ticket:
     """Load a held run again. The record also clears its count of crashes."""
     assert run.held is not None
     accepts_inputs &= run.held.reason == "moved-input"  # The operator must have seen the move.
+    start = start if run.held.reason == "diagnostic:start-taken-as-new" else ""
     core.table.end_hold(run)
     run.blocked_turns = 0
-    record = Resumed(core.log.now_us(), 0, request_id, actor.by, actor.reason, accepts_inputs)
+    record = Resumed(
+        core.log.now_us(), 0, request_id, actor.by, actor.reason, accepts_inputs, start=start
+    )
     ticket = core.append(run, [record])
     core.wake()
     core.queue(run)

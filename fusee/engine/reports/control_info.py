@@ -35,7 +35,8 @@ class ControlEvent(msgspec.Struct, frozen=True):
             group could not record names yet.
         name: The name of a signal, or "".
         detail: The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted"
-            for a retry with `accept_inputs`; or "".
+            for a retry with `accept_inputs`; "start=new" or "start=repeat" for one with `start`;
+            or "".
     """
 
     action: str
@@ -55,6 +56,7 @@ def event_of(record: AnyRecord) -> ControlEvent | None:
         action = "retry" if record.is_retry else "reset"
     elif isinstance(record, Resumed) and record.request_id:
         action, detail = "retry", "inputs accepted" if record.accepts_inputs else ""
+        detail = f"start={record.start}" if record.start else detail
     elif isinstance(record, SignalReceived) and record.by:
         action, name = "signal", record.name
     else:

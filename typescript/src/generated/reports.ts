@@ -341,7 +341,7 @@ export interface ControlEvent {
   name: string;
   /**
    * The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry with
-   * `accept_inputs`; or "".
+   * `accept_inputs`; "start=new" or "start=repeat" for one with `start`; or "".
    */
   detail: string;
 }

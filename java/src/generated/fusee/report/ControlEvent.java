@@ -17,7 +17,7 @@ import java.time.Instant;
  * could not record names yet.
  * @param name The name of a signal, or "".
  * @param detail The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted" for a retry
- * with {@code acceptInputs}; or "".
+ * with {@code acceptInputs}; "start=new" or "start=repeat" for one with {@code start}; or "".
  */
 public record ControlEvent(
         @JsonProperty("action") String action,
