@@ -119,12 +119,10 @@ func (e *Engine) Done() <-chan struct{} { return e.session.done }
 // Err returns an [ErrEngineStopped] if the host has died, and else nil. The SDK does not restart it:
 // exit the program, or call Open again.
 func (e *Engine) Err() error {
-	select {
-	case <-e.session.done:
-		return e.session.err
-	default:
+	if !isClosed(e.session.done) {
 		return nil
 	}
+	return e.session.err
 }
 
 // HostPID returns the ID of the host's process.

@@ -63,7 +63,9 @@ func (e *Error) Is(target error) bool {
 		}
 		return kind != ""
 	}
-	e.compareIs(target)
+	if _, isCopy := target.(*Error); !isCopy {
+		e.compare("errors.Is", "register the sentinel with fusee.RegisterError", func(err error) bool { return errors.Is(err, target) })
+	}
 	var own interface{ Is(error) bool } // A registered type may have this method too.
 	if e.as(&own) && own.Is(target) || e.Kind == ErrCancelled && target == context.Canceled {
 		return true
@@ -81,7 +83,9 @@ func (e *Error) Is(target error) bool {
 // As restores an error of a registered type. If workflow code asks for the type of this error and
 // that is not registered, As holds the run, which would else take the wrong branch.
 func (e *Error) As(target any) bool {
-	e.compareAs(reflect.TypeOf(target).Elem())
+	e.compare("errors.As", "register the error's type with fusee.RegisterErrorType", func(err error) bool {
+		return errors.As(err, reflect.New(reflect.TypeOf(target).Elem()).Interface())
+	})
 	return e.as(target)
 }
 

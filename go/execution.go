@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -53,7 +54,7 @@ type execution struct {
 
 	handlers map[int]*root
 	readers  map[readerKey]reader
-	checks   []signalCheck
+	checks   []reflect.Type          // The host asks whether a signal has such a type, and else keeps it unread.
 	unread   map[int]*promise        // By number, the wait of each signal that no Get has returned.
 	putBack  map[string][]wire.Event // By name, the signals of waits that were cancelled.
 	next     *wire.ContinueCommand
@@ -166,12 +167,13 @@ func (x *execution) leave(hasSucceeded bool) {
 			x.warn("unawaited-failure", "an operation or a task has failed, and the workflow has not called its Get: %v", p.err)
 		}
 	}
-	if hasSucceeded && slices.ContainsFunc(slices.Collect(maps.Keys(x.main.tasks)), func(t *task) bool { return !t.outcome.isCompared }) {
+	isLost := func(t *task) bool { return !t.outcome.isCompared }
+	if hasSucceeded && slices.ContainsFunc(slices.Collect(maps.Keys(x.main.tasks)), isLost) {
 		x.warn("unfinished-tasks", "the workflow ends before some of its tasks, whose further work and cleanup is lost;"+
 			" call Get or Cancel on each")
 	}
-	for _, number := range slices.Sorted(maps.Keys(x.unread)) {
-		if x.next != nil {
+	if x.next != nil {
+		for _, number := range slices.Sorted(maps.Keys(x.unread)) {
 			x.commands = append(x.commands, &wire.UnreadCommand{Number: number})
 		}
 	}
@@ -231,7 +233,7 @@ func (x *execution) begin(command operation, code stepCode) *promise {
 	if p.isDone() {
 		return p
 	}
-	_, isSleep := command.(*wire.SleepCommand) // Cleanup that must sleep belongs into a shield.
+	_, isSleep := command.(*wire.SleepCommand) // Cleanup that must sleep belongs in a shield.
 	if t := x.current; isSleep && t.cancelled != nil && t.root.end != nil && !t.isShielded() {
 		x.warn("ignored-cancellation", "a cancelled task goes on, and keeps its run open; a loop must return at"+
 			" ErrCancelled, at %s", callSite())

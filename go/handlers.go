@@ -16,12 +16,6 @@ type reader func(value json.RawMessage) (json.RawMessage, error)
 // A readerKey has the type of an event, and the name of its message.
 type readerKey struct{ event, name string }
 
-// A signalCheck lets the host keep a signal of the wrong type unread, so that it holds no run.
-type signalCheck struct {
-	of    reflect.Type
-	check func(json.RawMessage, values.Need) error
-}
-
 // schemaOf returns the number under which the host may ask whether a signal is a T, or 0.
 func schemaOf[T any](x *execution, name string) int {
 	if values.TakesAnything[T]() {
@@ -29,16 +23,11 @@ func schemaOf[T any](x *execution, name string) int {
 	}
 	t := reflect.TypeFor[T]()
 	x.require(values.Check(t), "the type of the signal", name)
-	if i := slices.IndexFunc(x.checks, func(c signalCheck) bool { return c.of == t }); i >= 0 {
+	if i := slices.Index(x.checks, t); i >= 0 {
 		return i + 1
 	}
-	x.checks = append(x.checks, signalCheck{t, checkAs[T]})
+	x.checks = append(x.checks, t)
 	return len(x.checks)
-}
-
-func checkAs[T any](value json.RawMessage, need values.Need) error {
-	_, err := decodeBy[T](value, need)
-	return err
 }
 
 // checkInput returns the input that a start stores. If an Unmarshal method draws a default, such as
@@ -61,8 +50,11 @@ func (x *execution) isAnswering() bool {
 func (x *execution) read(event *wire.Event) (json.RawMessage, error) {
 	if event.Type == "check" {
 		// A signal that release 0.4.0 has left unread must stay so. A host of that release does not mark it.
-		need := values.Need(event.PassedOver || !x.session.hasDiagnostics)
-		return nil, x.checks[event.Schema-1].check(event.Value, need)
+		t := x.checks[event.Schema-1]
+		if err := values.Fit(t, event.Value, event.PassedOver || !x.session.hasDiagnostics); err != nil {
+			return nil, errorf(ErrDecode, "cannot read the value as the type %v: %v", t, err)
+		}
+		return nil, nil
 	}
 	return x.readers[readerKey{event.Type, event.Name}](event.Value)
 }
@@ -129,8 +121,8 @@ func (x *execution) cancelHandlers(event *wire.Event) {
 func readRecorded[T any](x *execution, recorded json.RawMessage, what, name string) T {
 	value, err := values.Decode[T](recorded)
 	x.require(err, what, name)
-	if x.session.open.Replay != "" {
-		if _, err := values.DecodeBy[T](recorded, values.All); err != nil {
+	if x.session.open.Replay != "" && !values.TakesAnything[T]() {
+		if err := values.Fit(reflect.TypeFor[T](), recorded, true); err != nil {
 			x.warn("likely-rename", "%s %q may have a renamed field: %v", what, name, err)
 		}
 	}

@@ -4,11 +4,6 @@ package fusee
 // must still give its own answer, which a replay repeats. While the original is in memory, the SDK
 // compares the two answers, and warns if they differ.
 
-import (
-	"errors"
-	"reflect"
-)
-
 // keepOriginal notes the error of a step's newest attempt.
 func (x *execution) keepOriginal(operation int, err error) {
 	x.mu.Lock()
@@ -26,20 +21,6 @@ func withOriginal(chain, original error) error {
 		}
 	}
 	return chain
-}
-
-func (e *Error) compareIs(target error) {
-	if _, isCopy := target.(*Error); !isCopy {
-		e.compare("errors.Is", "register the sentinel with fusee.RegisterError", func(err error) bool {
-			return errors.Is(err, target)
-		})
-	}
-}
-
-func (e *Error) compareAs(target reflect.Type) {
-	e.compare("errors.As", "register the error's type with fusee.RegisterErrorType", func(err error) bool {
-		return errors.As(err, reflect.New(target).Interface())
-	})
 }
 
 func (e *Error) compare(call, remedy string, matches func(error) bool) {

@@ -43,11 +43,10 @@ type session struct {
 	runs     map[int]*execution
 	tick     chan struct{} // It is closed at the watchdog's next tick, and nil if none is due.
 
+	opened, done   chan struct{}
 	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
-
-	opened, done chan struct{}
-	hasClosed    bool
-	err          error // Why the host has died. Others may read it after done.
+	hasClosed      bool
+	err            error // Why the host has died. Others may read it after done.
 }
 
 func openSession(

@@ -59,10 +59,8 @@ func encoded(data json.RawMessage, err error) (json.RawMessage, error) {
 	return data, nil
 }
 
-func decode[T any](data json.RawMessage) (T, error) { return decodeBy[T](data, values.Required) }
-
-func decodeBy[T any](data json.RawMessage, need values.Need) (T, error) {
-	value, err := values.DecodeBy[T](data, need)
+func decode[T any](data json.RawMessage) (T, error) {
+	value, err := values.Decode[T](data)
 	if err != nil {
 		var zero T
 		return zero, errorf(ErrDecode, "cannot read the value as the type %v: %v", reflect.TypeFor[T](), err)

@@ -14,9 +14,6 @@ type StepCode func(ctx context.Context, input json.RawMessage) (json.RawMessage,
 // A Question is a message that the host answers under its ID.
 type Question interface{ SetID(int) }
 
-// Ask sends a question, and returns the body of its reply.
-type Ask func(context.Context, Question) (json.RawMessage, error)
-
 // TestKey is the key of a *[Test] in the context of fusee.Open, and of that engine's steps.
 type TestKey struct{}
 
@@ -29,6 +26,6 @@ type Test struct {
 	Stub    func(attempt *wire.HostMessage) StepCode // It returns nil for the step's own function.
 
 	// The engine sets these.
-	Ask      Ask
+	Ask      func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
 	Replayed *wire.HostMessage
 }

@@ -11,16 +11,19 @@ import (
 var timeType = reflect.TypeFor[time.Time]()
 
 // Decode reads JSON as a T. Absent JSON counts as null.
-func Decode[T any](data []byte) (T, error) { return DecodeBy[T](data, Required) }
-
-// DecodeBy is like [Decode], with a choice of the fields that an object with an unknown key must have.
-func DecodeBy[T any](data []byte, need Need) (T, error) {
+func Decode[T any](data []byte) (T, error) {
 	var value T
 	if err := Check(reflect.TypeFor[T]()); err != nil || reflect.TypeFor[T]() == none {
 		return value, err
 	}
-	err := decodeInto(data, &value, need)
+	err := decodeInto(data, &value, false)
 	return value, err
+}
+
+// Fit returns why JSON cannot be read as a type that [Check] accepts. With needsAll, an object with an
+// unknown key must also have its optional fields. That finds a rename, but refuses some correct values.
+func Fit(t reflect.Type, data []byte, needsAll bool) error {
+	return decodeInto(data, reflect.New(t).Interface(), needsAll)
 }
 
 // TakesAnything reports whether every JSON value can be read as a T.
@@ -30,7 +33,7 @@ func TakesAnything[T any]() bool {
 }
 
 // decodeInto takes a pointer to a zero value.
-func decodeInto(data []byte, target any, need Need) error {
+func decodeInto(data []byte, target any, needsAll bool) error {
 	v := reflect.ValueOf(target).Elem()
 	t := v.Type()
 	defer fixZones(v)
@@ -50,14 +53,14 @@ func decodeInto(data []byte, target any, need Need) error {
 		if err := Unmarshal(data, target); err != nil {
 			return err
 		}
-	} else if t.Kind() == reflect.Interface || shapeOf(t).readsItself || !hasArray(t) && !bytes.Contains(data, []byte("null")) {
+	} else if t.Kind() == reflect.Interface || shapeOf(t).readsItself || !verdictOf(t).hasArray && !bytes.Contains(data, []byte("null")) {
 		return nil // checkFit could find nothing, so the second parse is needless.
 	}
 	var plain any
 	if err := Unmarshal(data, &plain); err != nil {
 		return err
 	}
-	return need.checkFit(t, plain)
+	return checkFit(t, plain, needsAll)
 }
 
 // fixZones replaces the zone time.Local, which a decoded time gets if its offset happens to match.

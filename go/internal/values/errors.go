@@ -73,7 +73,7 @@ func DecodeError(t reflect.Type, data []byte, cause error) (reflect.Value, error
 		if data == nil {
 			return restored, errors.New("the record does not have its fields")
 		}
-		if err := decodeInto(data, restored.Interface(), Required); err != nil {
+		if err := decodeInto(data, restored.Interface(), false); err != nil {
 			return restored, err
 		}
 	}

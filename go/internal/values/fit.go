@@ -9,19 +9,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
-)
-
-// A Need says which fields an object must have if it has an unknown key.
-type Need bool
-
-const (
-	Required Need = false // Those that are neither pointers nor left out when they are empty.
-	All      Need = true  // This also finds a renamed optional field, but refuses some correct values.
 )
 
 // checkFit compares a type with JSON that has been decoded both as that type and, in plain, as `any`.
-func (need Need) checkFit(t reflect.Type, plain any) error {
+func checkFit(t reflect.Type, plain any, needsAll bool) error {
 	if plain == nil {
 		if !takesNull(t) {
 			return fmt.Errorf("null would become the zero value of %v; use a pointer if the value is optional", t)
@@ -34,9 +25,9 @@ func (need Need) checkFit(t reflect.Type, plain any) error {
 	switch kind := t.Kind(); {
 	case s.readsItself || s.isLenient:
 	case kind == reflect.Pointer:
-		return need.checkFit(t.Elem(), plain)
+		return checkFit(t.Elem(), plain, needsAll)
 	case kind == reflect.Struct:
-		return need.checkFields(t, object)
+		return checkFields(t, object, needsAll)
 	case kind == reflect.Array && len(items) != t.Len():
 		return fmt.Errorf("a list of length %d does not fit %v; use a slice", len(items), t)
 	case kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map:
@@ -44,7 +35,7 @@ func (need Need) checkFit(t reflect.Type, plain any) error {
 			items = append(items, object[key])
 		}
 		for _, item := range items {
-			if err := need.checkFit(t.Elem(), item); err != nil {
+			if err := checkFit(t.Elem(), item, needsAll); err != nil {
 				return err
 			}
 		}
@@ -52,9 +43,9 @@ func (need Need) checkFit(t reflect.Type, plain any) error {
 	return nil
 }
 
-// checkFields refuses an object that both lacks a needed field and has an unknown key. Either alone is
+// checkFields refuses an object that both lacks a required field and has an unknown key. Either alone is
 // an added or a removed field. Together they suggest a new name, which would turn an amount into 0.
-func (need Need) checkFields(t reflect.Type, object map[string]any) error {
+func checkFields(t reflect.Type, object map[string]any, needsAll bool) error {
 	s := shapeOf(t)
 	isPresent := make([]bool, len(s.fields))
 	var unknown []string
@@ -71,13 +62,13 @@ func (need Need) checkFields(t reflect.Type, object map[string]any) error {
 		if object[key] == nil && s.isOneWay { // The struct's MarshalJSON may write null for a zero value.
 			continue
 		}
-		if err := need.checkFit(s.fields[i].Type, object[key]); err != nil {
+		if err := checkFit(s.fields[i].Type, object[key], needsAll); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 	}
 	for i, f := range s.fields {
 		// A struct's MarshalJSON may add keys, also to a value whose optional fields are empty.
-		mayLack := f.isOptional && s.isOneWay || need == Required && (f.isOptional || f.Type.Kind() == reflect.Pointer)
+		mayLack := f.isOptional && s.isOneWay || !needsAll && (f.isOptional || f.Type.Kind() == reflect.Pointer)
 		if len(unknown) > 0 && !isPresent[i] && !mayLack {
 			return fmt.Errorf("the value lacks the key %q of %v, and has the unknown key %q; give a renamed field"+
 				" its old key as a tag, keep a removed field, or accept the loss with the field"+
@@ -106,20 +97,4 @@ func takesNull(t reflect.Type) bool {
 	}
 	again, _ := json.Marshal(value.Interface())
 	return string(again) == "null"
-}
-
-var withArrays sync.Map // By reflect.Type: the result of hasArray.
-
-// hasArray reports whether encoding/json reads a part of a type as a list of a fixed length.
-func hasArray(t reflect.Type) bool {
-	if known, ok := withArrays.Load(t); ok {
-		return known.(bool)
-	}
-	found, parts := false, map[reflect.Type]bool{}
-	_ = check(t, parts) // It collects the parts. The caller has already checked them.
-	for part := range parts {
-		found = found || part.Kind() == reflect.Array
-	}
-	withArrays.Store(t, found)
-	return found
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/big"
 	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -58,10 +59,10 @@ func TestAnUnknownKeyIsRefusedOnlyIfARequiredFieldIsMissing(t *testing.T) {
 }
 
 func TestTheNeedForAllFieldsFindsARenamedOptionalOne(t *testing.T) {
-	if _, err := values.DecodeBy[[]invoice]([]byte(`[{"amount":5}]`), values.All); err == nil {
+	if values.Fit(reflect.TypeFor[[]invoice](), []byte(`[{"amount":5}]`), true) == nil {
 		t.Error("the renamed field was not found")
 	}
-	if _, err := values.DecodeBy[tagged]([]byte(`{"kind":"invoice"}`), values.All); err != nil {
+	if err := values.Fit(reflect.TypeFor[tagged](), []byte(`{"kind":"invoice"}`), true); err != nil {
 		t.Error(err)
 	}
 }

@@ -27,7 +27,7 @@ type field struct {
 	isOptional bool
 }
 
-var shapes, verdicts sync.Map // By reflect.Type: a *shape, and the result of Check.
+var shapes, verdicts sync.Map // By reflect.Type: a *shape, and a *verdict.
 
 func implements[I any](t reflect.Type) bool { return t.Implements(reflect.TypeFor[I]()) }
 
@@ -111,30 +111,41 @@ func (s *shape) addFields(t reflect.Type, path []int) error {
 // Check returns why the values of some types would not come back equal, or nil.
 func Check(types ...reflect.Type) error {
 	for _, t := range types {
-		verdict, ok := verdicts.Load(t)
-		if !ok {
-			verdict = check(t, map[reflect.Type]bool{})
-			verdicts.Store(t, verdict)
-		}
-		if verdict != nil {
-			return verdict.(error)
+		if err := verdictOf(t).err; err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func check(t reflect.Type, seen map[reflect.Type]bool) error {
+// A verdict covers a type with all its parts.
+type verdict struct {
+	err      error
+	hasArray bool // encoding/json reads a part as a list of a fixed length.
+}
+
+func verdictOf(t reflect.Type) *verdict {
+	known, ok := verdicts.Load(t)
+	if !ok {
+		v := &verdict{}
+		v.err, known = v.check(t, map[reflect.Type]bool{}), v
+		verdicts.Store(t, v)
+	}
+	return known.(*verdict)
+}
+
+func (v *verdict) check(t reflect.Type, seen map[reflect.Type]bool) error {
 	s := shapeOf(t)
 	if seen[t] || s.isOpaque || s.err != nil {
 		return s.err
 	}
-	seen[t] = true
+	seen[t], v.hasArray = true, v.hasArray || t.Kind() == reflect.Array
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return check(t.Elem(), seen)
+		return v.check(t.Elem(), seen)
 	}
 	for _, f := range s.fields {
-		if err := check(f.Type, seen); err != nil {
+		if err := v.check(f.Type, seen); err != nil {
 			return err
 		}
 	}
