@@ -110,11 +110,8 @@ impl<'a> Driver<'a> {
             }
             "log" => {
                 let level = if message.level == "error" { Level::Error } else { Level::Warn };
-                log(
-                    level,
-                    Some(&*message.code).filter(|code| !code.is_empty()),
-                    format_args!("{}", message.text),
-                );
+                let code = Some(&*message.code).filter(|code| !code.is_empty());
+                log(level, code, format_args!("{}", message.text));
             }
             "idle" => self.idle = Some((Instant::now() + IDLE_GAP, lock(&session.calls).changes)),
             _ => {}
@@ -163,9 +160,7 @@ impl<'a> Driver<'a> {
             let mut workflows = self.session.setup.workflows.iter();
             let workflow = workflows.find(|one| one.name == event.workflow && one.version == event.version);
             let workflow = workflow.expect("the host begins only the workflows of `open`");
-            let run = Execution::new(self.session.clone(), turn.run, &mut event, workflow.site);
-            run.start((workflow.run)(take(&mut event.input)));
-            self.runs.insert(turn.run, run);
+            self.runs.insert(turn.run, Execution::new(self.session.clone(), turn.run, &mut event, workflow));
         }
         let (run, mut further) = (&self.runs[&turn.run], take(&mut turn.next).into_iter());
         loop {

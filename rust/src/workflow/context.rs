@@ -14,7 +14,7 @@ use crate::{
 };
 use crate::{outgoing, values};
 use std::collections::BTreeMap;
-use std::fmt::{self, Debug, Display};
+use std::fmt::Display;
 use std::marker::PhantomData;
 use std::mem::take;
 use std::panic::Location;
@@ -374,8 +374,4 @@ impl<S> Clone for Ctx<S> {
 
 impl<S> Copy for Ctx<S> {}
 
-impl<S> Debug for Ctx<S> {
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.debug_struct("Ctx").finish_non_exhaustive()
-    }
-}
+opaque_debug!(Ctx<S>);

@@ -5,6 +5,7 @@ use super::polls::{Plan, Polls, Rank};
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
 use crate::diagnostics::{catch, log, warn};
+use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage, Recorded};
 use crate::session::Session;
@@ -103,26 +104,18 @@ pub(super) struct State {
 }
 
 impl Execution {
-    pub fn new(session: Arc<Session>, number: u64, begin: &mut Event, site: Site) -> Rc<Self> {
+    /// Loads a run. Its code begins in the first turn.
+    pub fn new(session: Arc<Session>, number: u64, begin: &mut Event, workflow: &WorkflowCode) -> Rc<Self> {
         let info = Arc::new(Info::of(begin));
         // The code takes each recorded value from the end of its list.
         begin.recorded.now.reverse();
         begin.recorded.random.reverse();
         begin.recorded.uuid.reverse();
         let state = RefCell::new(State { recorded: take(&mut begin.recorded), ..State::default() });
-        Rc::new(Self {
-            number,
-            session,
-            info,
-            last_site: Cell::new(site),
-            ready: RefCell::default(),
-            woken: RefCell::default(),
-            state,
-        })
-    }
-
-    pub fn start(&self, code: Code) {
-        self.spawn(Role::Main, None, code, self.last_site.get());
+        let (last_site, ready, woken) = (Cell::new(workflow.site), RefCell::default(), RefCell::default());
+        let execution = Rc::new(Self { number, session, info, last_site, ready, woken, state });
+        execution.spawn(Role::Main, None, (workflow.run)(take(&mut begin.input)), workflow.site);
+        execution
     }
 
     pub(super) fn state(&self) -> RefMut<'_, State> {

@@ -74,6 +74,8 @@ macro_rules! operations {
             controls!($($detach)?);
         }
 
+        opaque_debug!($kind<T>);
+
         impl<T: Payload> Future for $kind<T> {
             type Output = Result<T>;
 
@@ -95,34 +97,33 @@ operations! {
     Completion<T> detach;
     /// The wait for a signal.
     Wait<T>;
+    /// A run that workflow code has started. It fails with a [`kind::WORKFLOW`] or a [`kind::START`].
+    ///
+    /// Dropping it cancels the child, unless its close policy is `Abandon` or the parent continues as new.
+    Child<T> detach;
 }
 
-impl<T> StepCall<T> {
-    /// Has no effect.
-    pub fn fixed_order(self) -> Self {
-        self
-    }
+macro_rules! step_options {
+    ($($kind:ident),+) => {$(
+        impl<T> $kind<T> {
+            /// Has no effect.
+            pub fn fixed_order(self) -> Self {
+                self
+            }
 
+            pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
+                self.handle.amend(name, value.into());
+                self
+            }
+        }
+    )+};
+}
+step_options!(StepCall, Completion);
+
+impl<T> StepCall<T> {
     /// Sets the number of attempts, including the first. `None` means no limit.
     pub fn attempts(self, attempts: impl Into<Option<u32>>) -> Self {
         self.retry(Retry::new(attempts))
-    }
-
-    pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
-        self.handle.amend(name, value.into());
-        self
-    }
-}
-
-impl<T> Completion<T> {
-    /// Has no effect.
-    pub fn fixed_order(self) -> Self {
-        self
-    }
-
-    pub(crate) fn option(self, name: &'static str, value: impl Into<Field>) -> Self {
-        self.handle.amend(name, value.into());
-        self
     }
 }
 
@@ -156,22 +157,7 @@ impl<T: Payload> Future for TimedWait<T> {
     }
 }
 
-/// A run that workflow code has started. It fails with a [`kind::WORKFLOW`] or a [`kind::START`].
-///
-/// Dropping it cancels the child, unless its close policy is `Abandon` or the parent continues as new.
-#[must_use = "await or detach a child, because dropping it cancels it"]
-pub struct Child<T> {
-    handle: Handle,
-    output: PhantomData<fn() -> T>,
-}
-
 impl<T> Child<T> {
-    pub(super) fn new(handle: Handle) -> Self {
-        Self { handle, output: PhantomData }
-    }
-
-    controls!(detach);
-
     /// Starts the child, and returns a future that waits until the start is durable.
     #[track_caller]
     pub fn started(&self) -> Operation {
@@ -199,14 +185,6 @@ impl<T> Child<T> {
         }
         self.handle.amend("options", options.into());
         self
-    }
-}
-
-impl<T: Payload> Future for Child<T> {
-    type Output = Result<T>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context) -> Poll<Result<T>> {
-        self.handle.poll_as(cx)
     }
 }
 
@@ -360,14 +338,4 @@ impl<T> Drop for ContinueAsNew<T> {
     }
 }
 
-opaque_debug!(
-    Operation<T>,
-    StepCall<T>,
-    Completion<T>,
-    Wait<T>,
-    TimedWait<T>,
-    Child<T>,
-    Task<T>,
-    Condition<'a>,
-    ContinueAsNew<T>
-);
+opaque_debug!(TimedWait<T>, Task<T>, Condition<'a>, ContinueAsNew<T>);
