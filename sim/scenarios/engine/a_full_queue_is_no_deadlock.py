@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee import Context, workflow
+from sim.checkers.queues import broken_rules
 from sim.harness.engine import EngineHarness
 from sim.workloads.queues import JOB, NARROW
 
@@ -27,6 +28,8 @@ class SharedQueue:
         await client.start(JOB, "sleeper", 120, [], queue=NARROW)
         await client.start(parent, "parent")
         await client.engine.get(parent, "parent").result()
+        for text in broken_rules(client.ledger.facts, {}, has_workers=False):
+            client.blame(text)
 
 
 def play(play: EngineHarness) -> None:
