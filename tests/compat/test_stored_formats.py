@@ -20,7 +20,7 @@ from fusee.base.addresses import split_address
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.server import Server
 from fusee.testing import Replayer
-from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs
+from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs, level_7_runs
 from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
 from tests.support.aio import in_loop
@@ -205,6 +205,15 @@ async def test_the_runs_of_level_6_finish(stored, kind):
     key = level_4_runs.KEY if kind == "encrypted-6" else None
     async with Engine.open(stored / kind, workflows=level_6_runs.WORKFLOWS, key=key) as engine:
         await level_6_runs.check_runs_finish(engine)
+
+
+@from_version(7)
+@pytest.mark.parametrize("kind", ["level-7", "encrypted-7"])
+@in_loop
+async def test_the_runs_of_level_7_finish(stored, kind):
+    key = level_4_runs.KEY if kind == "encrypted-7" else None
+    async with Engine.open(stored / kind, workflows=level_7_runs.WORKFLOWS, key=key) as engine:
+        await level_7_runs.check_runs_finish(engine)
 
 
 @from_version(6)
