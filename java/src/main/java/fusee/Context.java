@@ -126,14 +126,9 @@ public final class Context {
         execution.act();
         Signature types = execution.require("the step", name, () -> Signature.of(original));
         execution.check(name, types.input(), types.output());
-        Json recorded = Codec.isNothing(types.input())
-                ? Captures.digestOf(original)
-                : execution.codec.encode(input, types.input());
-        var task = new Task<O>(execution, reader(types.output(), name));
+        Message command = stepCommand(name, options).input(execution.codec.encode(input, types.input()));
         return execution.begin(
-                task,
-                stepCommand(name, options).input(recorded),
-                execution.captures.watch(name, original, recorded, Attempt.codeOf(types, function)));
+                new Task<O>(execution, reader(types.output(), name)), command, Attempt.codeOf(types, function));
     }
 
     private static Wire.StepCommand stepCommand(String name, StepOption[] options) {

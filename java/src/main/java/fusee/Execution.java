@@ -38,7 +38,6 @@ final class Execution {
     final Context context = new Context(this);
     final Scheduler scheduler = new Scheduler(this);
     final Inbox inbox = new Inbox(this);
-    final Captures captures = new Captures(this);
     final Map<Long, Attempt.Code> steps = new ConcurrentHashMap<>();
     final Map<Long, Task<?>> operations = new LinkedHashMap<>();
 
@@ -133,9 +132,6 @@ final class Execution {
 
     /** Returns the commands of the turn, or else puts the reason of a hold into the answer. */
     synchronized List<Message> endTurn(Wire.CommandsMessage answer) {
-        if (!isDead) {
-            captures.checkTurn();
-        }
         List<Message> given = commands;
         commands = new ArrayList<>();
         isInTurn = false;

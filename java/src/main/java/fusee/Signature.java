@@ -6,7 +6,6 @@ import com.fasterxml.jackson.datatype.jdk8.Jdk8TypeModifier;
 import java.io.Serializable;
 import java.lang.invoke.MethodType;
 import java.lang.invoke.SerializedLambda;
-import java.lang.reflect.Field;
 import java.lang.reflect.GenericArrayType;
 import java.lang.reflect.Method;
 import java.lang.reflect.ParameterizedType;
@@ -35,8 +34,6 @@ record Signature(Type input, Type output) {
         Method writeReplace;
         volatile Signature signature;
         volatile boolean dependsOnReceiver;
-        volatile List<Field> fieldsRead;
-        volatile boolean capturesNothing;
     }
 
     private static final ClassValue<Known> KNOWN = new ClassValue<>() {
@@ -178,27 +175,6 @@ record Signature(Type input, Type output) {
             return isComplete(wildcard.getUpperBounds()[0]);
         }
         return type instanceof GenericArrayType array && isComplete(array.getGenericComponentType());
-    }
-
-    /** Returns the objects that a lambda has captured. Another kind of function has none. */
-    static List<Object> capturedBy(Serializable function) {
-        Known known = KNOWN.get(function.getClass());
-        if (known.writeReplace == null || known.capturesNothing) {
-            return List.of();
-        }
-        SerializedLambda lambda = describe(function);
-        var captured = new Object[lambda.getCapturedArgCount()];
-        Arrays.setAll(captured, lambda::getCapturedArg);
-        known.capturesNothing = captured.length == 0;
-        return Arrays.asList(captured);
-    }
-
-    static List<Field> fieldsReadBy(Serializable lambda) {
-        Known known = KNOWN.get(lambda.getClass());
-        if (known.fieldsRead == null) {
-            known.fieldsRead = FieldReads.of(describe(lambda), lambda.getClass().getClassLoader());
-        }
-        return known.fieldsRead;
     }
 
     private static SerializedLambda describe(Serializable function) {

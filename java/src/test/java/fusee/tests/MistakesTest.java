@@ -13,7 +13,6 @@ import fusee.Step;
 import fusee.errors.ReadOnlyViolationException;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -23,8 +22,6 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
 
 class MistakesTest extends Scripts {
     @AutoClose
@@ -46,57 +43,6 @@ class MistakesTest extends Scripts {
         throw new AssertionError(text);
     }
 
-    static final class Pager {
-        final List<Integer> batch = new ArrayList<>(List.of(1));
-        long page = 1000;
-        int started;
-        int guarded;
-        volatile int shared;
-
-        void clearsItsBatch(Context ctx) {
-            ctx.startStep("send", () -> batch.size());
-            batch.clear();
-        }
-
-        void turnsItsPage(Context ctx) {
-            ctx.startStep("fetch", () -> fetch("b"));
-            page++;
-        }
-
-        /** Instructions of variable length precede the read of the field. */
-        long fetch(String kind) {
-            int offset =
-                    switch (kind) {
-                        case "a" -> 1;
-                        case "b" -> 2;
-                        case "other" -> 3;
-                        default -> 0;
-                    };
-            offset += 500;
-            return offset + page;
-        }
-
-        synchronized int guarded() {
-            return guarded;
-        }
-
-        long changesOtherFields(Context ctx) {
-            var step = ctx.startStep("fetch", () -> fetch("b") + shared + guarded());
-            started++;
-            shared = 10;
-            synchronized (this) {
-                guarded = 20;
-            }
-            return step.get() + started;
-        }
-    }
-
-    @Test
-    void codeMayChangeFieldsThatItsStepDoesNotReadOrThatThreadsShare() {
-        var run = start(engine, ctx -> new Pager().changesOtherFields(ctx));
-        assertEquals("1533 []", heldText(run) + " " + logOf(run));
-    }
-
     @TestFactory
     List<DynamicTest> aMistakeHoldsOnlyItsRunAndNamesItsLine() {
         return List.of(
@@ -114,23 +60,6 @@ class MistakesTest extends Scripts {
                 holds("erased one of its types to List", ctx -> ctx.step("a", () -> List.of(1L))),
                 holds("is abstract", ctx -> ctx.<Runnable>step("a", () -> null)),
                 holds("NaN", ctx -> ctx.write(RunStream.of("a", Double.class), Double.NaN)),
-                holds("before that step has run", ctx -> {
-                    var batch = new ArrayList<>(List.of(1));
-                    ctx.startStep("send", () -> batch.size());
-                    batch.clear();
-                }),
-                holds("a container", ctx -> {
-                    int[] page = {1};
-                    ctx.startStep("fetch", () -> page[0]);
-                    page[0]++;
-                }),
-                holds("\"send\" at", ctx -> new Pager().clearsItsBatch(ctx)),
-                holds("\"fetch\" at", ctx -> new Pager().turnsItsPage(ctx)),
-                holds("\"peek\" at", ctx -> {
-                    var pager = new Pager();
-                    ctx.startStep("peek", () -> pager.page);
-                    pager.page++;
-                }),
                 holds("without tasks", ctx -> ctx.race()),
                 holds("in a predicate", ctx -> ctx.await(() -> ctx.now().equals(Instant.EPOCH))),
                 holds("outside the function", ctx -> ctx.fork(() -> ctx.continueAsNew(SCRIPT, 1))),
@@ -178,18 +107,11 @@ class MistakesTest extends Scripts {
         assertEquals("5a", run.retry().result());
     }
 
-    @ParameterizedTest
-    @ValueSource(booleans = {false, true})
-    void aLoopThatReplaysInAnotherOrderPaysNobodyTwice(boolean captures) {
+    @Test
+    void aLoopThatReplaysItsInputsInAnotherOrderPaysNobodyTwice() {
         var paid = new CopyOnWriteArrayList<String>();
         Function<List<String>, Script> payAll = accounts -> ctx -> {
-            for (String account : accounts) {
-                if (captures) {
-                    ctx.run("pay", () -> paid.add(account));
-                } else {
-                    ctx.run("pay", paid::add, account);
-                }
-            }
+            accounts.forEach(account -> ctx.run("pay", paid::add, account));
             return bug("the end");
         };
         var run = start(engine, payAll.apply(List.of("ada")));
@@ -218,17 +140,6 @@ class MistakesTest extends Scripts {
     }
 
     @Test
-    void aStepThatChangesACapturedListGetsAWarning() {
-        var run = start(engine, ctx -> {
-            var paid = new ArrayList<String>();
-            List.of("ada", "bob").forEach(account -> ctx.run("pay " + account, cents -> paid.add(account), 5));
-            return "";
-        });
-        run.result();
-        contains(logOf(run), "has changed during the step", "MistakesTest.java:");
-    }
-
-    @Test
     void aRaceThatWouldDropTheSignalOfAFinishedForkHoldsTheRun() {
         Function<Boolean, Script> racesLate = forks -> ctx -> {
             var winner = ctx.fork(() -> 0);
@@ -241,18 +152,5 @@ class MistakesTest extends Scripts {
         contains(heldText(run), "would drop the signal \"poke\"", "MistakesTest.java:");
         SCRIPTS.put(run.id(), racesLate.apply(false));
         assertEquals("0 Optional[7]", run.retry().result());
-    }
-
-    @Test
-    void callsThatDifferOnlyInTheirCapturesHoldTheRunAlsoAfterARetry() {
-        var paid = new CopyOnWriteArrayList<String>();
-        var run = start(engine, ctx -> {
-            List.of("ada", "ada", "carl", "bob")
-                    .forEach(account -> ctx.run("pay", cents -> paid.add(account), account.length()));
-            return "";
-        });
-        contains(heldText(run), "differ only in", "MistakesTest.java:");
-        contains(heldText(run.retry()), "differ only in");
-        assertEquals(List.of("ada", "ada", "carl"), paid);
     }
 }

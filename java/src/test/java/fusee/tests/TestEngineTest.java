@@ -26,15 +26,10 @@ class TestEngineTest extends Scripts {
         var engine = TestEngine.open(builder());
         engine.stub("typo", Void.class, none -> 1);
         start(engine, ctx -> ctx.step("stamp", Instant::getNano, Instant.now())).result();
-        start(engine, ctx -> {
-                    UUID key = UUID.randomUUID();
-                    return ctx.step("captured", () -> key.version());
-                })
-                .result();
         causeOf(
                 start(engine, ctx -> ctx.step(RemoteStep.of("p", "far", int.class, int.class), 1)),
                 IllegalStateException.class);
-        contains(assertThrows(AssertionError.class, engine::close), "'stamp'", "'captured'", "\"far\" needs a stub");
+        contains(assertThrows(AssertionError.class, engine::close), "'stamp'", "\"far\" needs a stub");
         contains(LOG, "no step has used the stub \"typo\"");
     }
 
