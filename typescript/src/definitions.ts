@@ -6,7 +6,6 @@ import { checkOptions, type Duration, type Queue, type StepOptions } from "./opt
 import type { Schema } from "./schema.js";
 import type { StepContext } from "./steps/attempt.js";
 import { threadModule } from "./steps/threads/messages.js";
-import { lostAssignments } from "./workflow/assignments.js";
 import type { Context } from "./workflow/context.js";
 
 declare const types: unique symbol;
@@ -117,12 +116,6 @@ export function workflow<Input = void, Output = void>(
   const holdOn = options.holdOn ?? [];
   if (!Array.isArray(holdOn) || holdOn.some((one) => typeof one !== "function")) {
     const text = `holdOn of the workflow ${name} must be a list of error classes; look for a circular import`;
-    process.emitWarning(text, "FuseeWarning");
-  }
-  for (const variable of lostAssignments(String(code))) {
-    const text =
-      `a step of the workflow ${name} assigns to the variable ${variable}, which the workflow reads` +
-      " afterwards. A replay skips the step, so return the value from it instead";
     process.emitWarning(text, "FuseeWarning");
   }
   return { ...definition, version, schema, options, code };

@@ -55,6 +55,12 @@ for (const [name, one] of Object.entries(errors)) {
   identify(one, `fusee\0${name}`);
 }
 
+/** Returns what a reloaded class usually keeps: its base, its constructor's length and its members. */
+function shapeOf({ length, prototype }: ErrorClass): string {
+  const base = Object.getPrototypeOf(prototype);
+  return [builtinOf(base) || identities.get(base), length, ...Object.getOwnPropertyNames(prototype)].join();
+}
+
 /**
  * Makes errors of a class come back as instances of it, with their fields.
  *
@@ -71,7 +77,7 @@ export function registerError(errorClass: ErrorClass, name: string = errorClass?
   if (isOther || (standard.get(name) ?? errorClass) !== errorClass) {
     throw new TypeError(`another error class has the name ${name}; pass a name of your own`);
   }
-  if (String(earlier) !== String(errorClass)) {
+  if (shapeOf(earlier) !== shapeOf(errorClass)) {
     process.emitWarning(
       `a class with other code replaces the error class ${name}; unless its module was reloaded,` +
         " give registerError another name for one of them",

@@ -46,7 +46,7 @@ function read(error: object, name: string): unknown[] {
 export function explainPrivateFields(copy: Error): void {
   for (const [name, member] of inherited(copy)) {
     const code: unknown = member.get ?? member.value;
-    if (typeof code !== "function" || !/\.#|private/i.test(String(code))) continue;
+    if (typeof code !== "function") continue;
     const explained = (...parameters: unknown[]) => {
       try {
         return code.apply(copy, parameters);
@@ -59,6 +59,7 @@ export function explainPrivateFields(copy: Error): void {
         );
       }
     };
-    Object.defineProperty(copy, name, { ...member, [member.get ? "get" : "value"]: explained });
+    const kind = member.get ? "get" : "value";
+    Object.defineProperty(copy, name, { ...member, enumerable: false, [kind]: explained });
   }
 }

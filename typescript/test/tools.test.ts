@@ -1,9 +1,11 @@
-/** The packed package under CommonJS, the compiler, Jest, Vitest and tsx. */
+/** The packed package under CommonJS, the compiler, ESLint, Jest, Vitest and tsx. */
 
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { basename, join } from "node:path";
 import { test } from "node:test";
 import { Project, TSC } from "./packed.js";
-import { Program } from "./support.js";
+import { Program, ROOT } from "./support.js";
 
 const project = await Project.create("runners");
 
@@ -58,6 +60,57 @@ test("the types are the same for import and require, under each module resolutio
     const options = `--strict --noEmit --skipLibCheck --target es2022 --lib es2022 --types node`;
     const modules = ["--module", module, "--moduleResolution", resolution];
     await project.node(TSC, ...options.split(" "), ...modules, `types/${file}`);
+  }
+});
+
+test("the manual's ESLint configuration finds mistakes, and accepts the correct programs", async () => {
+  const mistakes: [string, RegExp][] = [
+    ['let x = 0; await ctx.step("a", () => { x = 1; }); return x;', /skips this assignment/],
+    ['let x = 0; await ctx.step("a", async () => { const y = 1; x += y; });', /skips this/],
+    ['let x = 0; await ctx.step("a", () => x++); return x;', /skips this assignment/],
+    ['ctx.sleep("1h");', /must be awaited/],
+    ['if (ctx.step("a", () => false)) return 1;', /Expected non-Promise/],
+    ['[1].forEach(async () => { await ctx.step("a", () => 1); });', /Promise returned/],
+    ["return Date.now();", /ctx.now/],
+    ["await ctx.step(String(new Date()), () => 1);", /ctx.now/],
+    ["return [1].map(() => Math.random());", /ctx.random/],
+    ["return crypto.randomUUID();", /ctx.uuid/],
+    ["await new Promise((resolve) => setTimeout(resolve, 5));", /ctx.sleep/],
+    ['await fetch("/prices");', /into a step/],
+  ];
+  const correct = [
+    'return ctx.step("a", () => [Date.now(), new Date(), Math.random(), crypto.randomUUID()]);',
+    'return ctx.step("a", () => { let sum = 0; for (const n of [1]) sum += n; return sum; });',
+    'let x = 0; x += await ctx.step("a", () => fetch("/prices").then(() => 1)); return x;',
+    'ctx.onQuery("age", () => Date.now()); console.log(Date.now()); return new Date(5);',
+  ];
+  const write = (name: string, body: string) =>
+    project.write(
+      `eslint/${name}.ts`,
+      `import { workflow } from "fusee"; workflow("a", async (ctx) => { ${body} });`,
+    );
+  for (const [index, [body]] of mistakes.entries()) write(`wrong-${index}`, body);
+  for (const [index, body] of correct.entries()) write(`right-${index}`, body);
+  cpSync(new URL("typescript/test/programs", ROOT), join(project.dir, "eslint"), {
+    recursive: true,
+  });
+  project.write(
+    "eslint/tsconfig.json",
+    '{"compilerOptions": {"strict": true, "module": "nodenext"}}',
+  );
+  project.write(
+    "lint.mjs",
+    `import { ESLint } from "eslint";
+    console.log(JSON.stringify(await new ESLint({ cwd: process.cwd() + "/eslint" }).lintFiles(".")));`,
+  );
+  const files: { filePath: string; messages: { message: string }[] }[] = JSON.parse(
+    await project.node("lint.mjs"),
+  );
+  assert.ok(files.length > mistakes.length + correct.length + 30);
+  for (const { filePath, messages } of files) {
+    const [, index] = /^wrong-(\d+)/.exec(basename(filePath)) ?? [];
+    const found = messages.map(({ message }) => message).join();
+    assert.match(found, mistakes[Number(index)]?.[1] ?? /^$/, `${filePath}: ${found}`);
   }
 });
 

@@ -10,7 +10,6 @@
 
 import { realProcess, setImmediate } from "../timers.js";
 import { places, sharedInProcess } from "./async-context.js";
-import { beginWatch, endWatch } from "./unrecorded.js";
 
 type Emit = (this: unknown, name: string | symbol, ...given: unknown[]) => boolean;
 
@@ -71,7 +70,6 @@ export function isolated<T>(
     const close = () => {
       if (--awaited > 0) return;
       guard.report = undefined;
-      endWatch();
       try {
         resolve(after(unhandled));
       } catch (error) {
@@ -81,7 +79,6 @@ export function isolated<T>(
     // Node runs these two with no other callback between them.
     setImmediate(() => {
       wrapEmit();
-      beginWatch();
       guard.report = (reason) => void unhandled.push(reason);
       try {
         code(close);

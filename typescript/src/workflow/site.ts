@@ -9,20 +9,8 @@ const FRAME = /^\s*at (?:async )?(?:(.+?) \()?(.+?):(\d+):\d+\)?$/;
 
 /** Returns a text such as `/app/shop.js:12 in checkout`, or an empty one if no frame is the user's. */
 export function callSite(): string {
-  return NOT_THE_USERS ? siteIn(new Error().stack?.split("\n") ?? []) : "";
-}
-
-/** Returns the place that has called a running function, unless it is in a library or in the SDK. */
-export function directCallSite(callee: (...given: never[]) => unknown): string {
-  const trace = new Error();
-  Error.captureStackTrace(trace, callee);
-  const [, caller = ""] = String(trace.stack).split("\n", 2);
-  return caller.includes("node_modules") ? "" : siteIn([caller]);
-}
-
-function siteIn(frames: string[]): string {
   if (!NOT_THE_USERS) return "";
-  for (const line of frames) {
+  for (const line of new Error().stack?.split("\n") ?? []) {
     const [, name, file, number] = FRAME.exec(line) ?? [];
     if (!file || NOT_THE_USERS.some((own) => file.startsWith(own))) continue;
     return `${file.replace(/^file:\/\//, "")}:${number}${name ? ` in ${name}` : ""}`;
