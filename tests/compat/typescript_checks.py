@@ -120,6 +120,26 @@ def test_a_run_that_the_release_began_resumes_with_its_key_and_values(
     assert re.findall(r"^(?:seen|charging|ran) .*", after, re.MULTILINE) == [seen, charging]
 
 
+WARNING_PROGRAM = """
+import { Engine, workflow } from "./dist/index.js";
+const hasty = workflow("hasty", async (ctx) => void ctx.sleep("1h"));
+const engine = await Engine.open({ dir: ":memory:", workflows: [hasty] });
+for (const id of ["a", "b"]) await engine.run(hasty, id);
+await engine.close();
+"""
+
+
+def test_the_host_of_the_release_logs_a_warning_once_with_its_code(released, current):
+    program = current.package / "warning.mjs"
+    program.write_text(WARNING_PROGRAM)
+
+    log = output_of(["sh", "-c", 'node "$0" 2>&1', program], released.environment)
+
+    assert re.findall(r"WARNING fusee.workflow: (\S+) .* \[(.*)\]", log) == [
+        ("a/1", "unawaited-operation")
+    ]
+
+
 def test_mocks_and_readers_of_the_released_reports_still_compile(source, current):
     released = (source / "typescript/src/client/reports.ts").read_text()
     names = re.findall(r"^export (?:type|interface) (\w+)", released, re.MULTILINE)

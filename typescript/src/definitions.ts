@@ -1,5 +1,6 @@
 /** Definitions: the named and typed things that workflow code and its callers share. */
 
+import { diagnoseDefinition } from "./diagnostics.js";
 import type { ErrorClass } from "./failures.js";
 import { declared } from "./json-schemas.js";
 import { checkOptions, type Duration, type Queue, type StepOptions } from "./options.js";
@@ -116,7 +117,7 @@ export function workflow<Input = void, Output = void>(
   const holdOn = options.holdOn ?? [];
   if (!Array.isArray(holdOn) || holdOn.some((one) => typeof one !== "function")) {
     const text = `holdOn of the workflow ${name} must be a list of error classes; look for a circular import`;
-    process.emitWarning(text, "FuseeWarning");
+    diagnoseDefinition("invalid-hold-on", text);
   }
   return { ...definition, version, schema, options, code };
 }

@@ -2,6 +2,7 @@
 
 import { Client } from "./client/client.js";
 import type { AnyWorkflow } from "./definitions.js";
+import type { DiagnosticAction } from "./diagnostics.js";
 import { ConfigError } from "./errors.js";
 import { type HostOptions, Session } from "./host/session.js";
 import { schemasOf } from "./json-schemas.js";
@@ -27,15 +28,25 @@ export interface EngineOptions extends HostOptions {
   config?: string;
   /** Settings under their names in that file, such as `{ api: true }`. They override it. */
   settings?: Record<string, unknown>;
+  /** Makes an error of each diagnostic that can mean a wrong result. The default is `false`. */
+  strict?: boolean;
+  /** The action for each code, as in `{ "changed-input": "error" }`. It outranks `strict`. */
+  diagnostics?: Record<string, DiagnosticAction>;
+  /**
+   * With `true`, workflows and steps see the `AsyncLocalStorage` values of the code that opens the
+   * engine. With `false`, they do not. Without the option they do not either, and `open` warns of such values.
+   */
+  inheritAsyncContext?: boolean;
   /** How many threads run the steps that have the option `thread`. The default is one for each CPU. */
   threads?: number;
   /** With `false`, Ctrl-C and SIGTERM do not close the engine. */
   handleSignals?: boolean;
 }
 
-const OPTIONS = "dir workflows queues limits config settings command threads handleSignals".split(
-  " ",
-);
+/** The options that a simulation has too. */
+export const ENGINE_OPTIONS =
+  "workflows queues limits config settings strict diagnostics command threads inheritAsyncContext";
+const OPTIONS = `dir ${ENGINE_OPTIONS} handleSignals`.split(" ");
 
 function checkOpen(options: EngineOptions): void {
   // Python takes `key`. A warning is too little for data that would be stored in the clear.
@@ -52,10 +63,24 @@ function checkOpen(options: EngineOptions): void {
   }
 }
 
+/** Returns the settings with the options that stand for some of them. */
+export function settingsOf({
+  settings,
+  strict,
+  diagnostics,
+}: EngineOptions): Record<string, unknown> {
+  return {
+    ...settings,
+    ...(strict !== undefined && { strict }),
+    ...(diagnostics && { diagnostics: { ...Object(settings?.diagnostics), ...diagnostics } }),
+  };
+}
+
 /** Starts a host, and returns its session when the engine is open. */
 export async function openSession(options: EngineOptions, more: object = {}): Promise<Session> {
   checkOpen(options);
-  const { dir, config, settings, queues, limits, workflows } = options;
+  const { dir, config, queues, limits, workflows } = options;
+  const settings = settingsOf(options);
   const schemas = workflows ? schemasOf(workflows) : undefined;
   const open = { dir, config, settings, schemas, ...wireOptions({ queues, limits }), ...more };
   const session = new Session(options, workflows, open);

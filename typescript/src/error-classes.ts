@@ -5,6 +5,7 @@
  * each time that a module of its own is loaded. `instanceof` treats them all as one class.
  */
 
+import { diagnoseDefinition } from "./diagnostics.js";
 import * as errors from "./errors.js";
 import { builtinOf, prototypesOf } from "./realms.js";
 import { shared } from "./shared.js";
@@ -58,7 +59,11 @@ for (const [name, one] of Object.entries(errors)) {
 /** Returns what a reloaded class usually keeps: its base, its constructor's length and its members. */
 function shapeOf({ length, prototype }: ErrorClass): string {
   const base = Object.getPrototypeOf(prototype);
-  return [builtinOf(base) || identities.get(base), length, ...Object.getOwnPropertyNames(prototype)].join();
+  return [
+    builtinOf(base) || identities.get(base),
+    length,
+    ...Object.getOwnPropertyNames(prototype),
+  ].join();
 }
 
 /**
@@ -78,10 +83,10 @@ export function registerError(errorClass: ErrorClass, name: string = errorClass?
     throw new TypeError(`another error class has the name ${name}; pass a name of your own`);
   }
   if (shapeOf(earlier) !== shapeOf(errorClass)) {
-    process.emitWarning(
+    diagnoseDefinition(
+      "replaced-error-class",
       `a class with other code replaces the error class ${name}; unless its module was reloaded,` +
         " give registerError another name for one of them",
-      "FuseeWarning",
     );
   }
   registeredHere.set(name, errorClass);

@@ -44,6 +44,7 @@ export {
   update,
   workflow,
 } from "./definitions.js";
+export type { DiagnosticAction } from "./diagnostics.js";
 export { Engine, type EngineOptions } from "./engine.js";
 export * from "./errors.js";
 export { registerError } from "./failures.js";

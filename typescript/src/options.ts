@@ -1,6 +1,7 @@
 /** The options of steps, starts and queues, and their form for the engine. */
 
 import { types } from "node:util";
+import { diagnoseDefinition } from "./diagnostics.js";
 import { DURATION_OPTIONS, OPTION_NAMES } from "./generated/options.js";
 import { encode, forOtherLanguage } from "./values.js";
 
@@ -108,9 +109,6 @@ const TYPES = new Map(
   Object.entries({ readOnly: "boolean", pool: "string", version: "string", reason: "string" }),
 );
 
-const warned = new Set<string>();
-const WARNINGS_MAX = 100;
-
 /**
  * Returns the error for options that the compiler would refuse, which tsx and its like do not run.
  *
@@ -133,10 +131,7 @@ export function mistakeIn(
   if (!known || unknown === undefined) return undefined;
   const text = `${call} has no option ${unknown}; its options are ${known.join(", ")}`;
   if (!known.some((name) => name in options)) return new TypeError(text);
-  if (warned.size < WARNINGS_MAX && !warned.has(text)) {
-    warned.add(text);
-    process.emitWarning(text, "FuseeWarning");
-  }
+  diagnoseDefinition("unknown-option", text);
   return undefined;
 }
 

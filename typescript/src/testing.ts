@@ -2,7 +2,7 @@
 
 import { jsonOf } from "./client/api.js";
 import type { AnyWorkflow } from "./definitions.js";
-import { Engine, type EngineOptions, openSession } from "./engine.js";
+import { Engine, type EngineOptions, openSession, settingsOf } from "./engine.js";
 import type { Replayed } from "./host/protocol.js";
 import { Session } from "./host/session.js";
 import { skipWhileWaiting } from "./host/waiting.js";
@@ -44,7 +44,7 @@ export class TestEngine extends Engine {
 export interface ReplayReport {
   /** How many runs replay as they were recorded. */
   same: number;
-  /** For each run that the engine would hold, where the code departs from the journal. */
+  /** For each run that the engine would hold, where its code departs or which diagnostic is an error. */
   different: Record<string, string>;
   /** The runs whose workflow or version is not among the given ones. */
   withoutCode: string[];
@@ -55,10 +55,14 @@ export interface ReplayReport {
 /** Replays the runs in a directory that `fusee export` has written. It runs no step. */
 export async function replay(
   dir: string,
-  options: Pick<EngineOptions, "command" | "settings"> & { workflows: readonly AnyWorkflow[] },
+  options: Pick<
+    EngineOptions,
+    "command" | "settings" | "strict" | "diagnostics" | "inheritAsyncContext"
+  > & { workflows: readonly AnyWorkflow[] },
 ): Promise<ReplayReport> {
-  // A caller may pass all the options of its engine, but a replay needs only the key.
-  const settings = { encryption_key_file: options.settings?.encryption_key_file };
+  // A caller may pass all the options of its engine, but a replay needs only these settings.
+  const { encryption_key_file, strict, diagnostics } = settingsOf(options);
+  const settings = { encryption_key_file, strict, diagnostics };
   const session = new Session(options, options.workflows, { replay: dir, settings });
   const report = (await session.ready.promise) as Replayed;
   await session.stopped.promise;

@@ -140,19 +140,9 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
   throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
 }
 
-let hasWarnedOfPrototype = false;
-
 /** An object without a prototype gets no tag, because other languages read it as plain JSON. */
 function kindOf(prototype: object | null): string | undefined {
-  if (prototype) return builtinOf(prototype);
-  if (!hasWarnedOfPrototype) {
-    hasWarnedOfPrototype = true;
-    console.warn(
-      "fusee: an object without a prototype, as from Object.groupBy, comes back as an ordinary object," +
-        ' which inherits keys such as "constructor"; pass a Map, or { ...object } if that does no harm',
-    );
-  }
-  return "Object";
+  return prototype ? builtinOf(prototype) : "Object";
 }
 
 function isEnumerable(value: object, key: symbol): boolean {

@@ -1,7 +1,7 @@
 /** The errors and the log of a host give no advice about Python. */
 
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Engine, signal, workflow } from "fusee";
@@ -40,6 +40,9 @@ test("common mistakes get advice without Python", async (t) => {
     t.after(() => engine.close());
     return engine;
   };
+  for (const level of ["warn", "error"] as const) {
+    t.mock.method(console, level, (text: string) => appendFileSync(log, `${text}\n`));
+  }
   const texts: string[] = [];
   const refused = async (call: Promise<unknown>, name: string) => {
     const error = (await call.catch((thrown) => thrown)) as Error;

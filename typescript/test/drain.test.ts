@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { Engine, workflow } from "fusee";
-import { temporaryDirectory, until } from "./support.js";
+import { Engine, NonRetryable, StepWorker, step, workflow } from "fusee";
+import { freePort, temporaryDirectory, until } from "./support.js";
 
 test("a refused call and a signalled child process are not recorded", async (t) => {
   let [isFirst, isCalling, hasDied] = [true, false, false];
@@ -40,3 +40,35 @@ test("a refused call and a signalled child process are not recorded", async (t) 
   process.kill(engine.hostPid, "SIGKILL");
   assert.match(await until(() => mock.calls[0]?.arguments[0]), /no run goes on.*SIGKILL/);
 });
+
+for (const pool of [undefined, "pool"]) {
+  test(`an error during the close of ${pool ? "a step worker" : "an engine"} counts only if it is final`, async (t) => {
+    let [begun, isClosing, isRestarted] = [0, false, false];
+    const work = async (isFinal: boolean) => {
+      if (isRestarted) return "ran again";
+      begun += 1;
+      await until(() => isClosing);
+      throw isFinal ? new NonRetryable("declined") : new Error("the pool is closed");
+    };
+    const query = step("query", work, { pool });
+    const job = workflow("job", (ctx) =>
+      ctx.map([false, true], (isFinal) => ctx.step(query, isFinal).catch(({ message }) => message)),
+    );
+    const api = `127.0.0.1:${await freePort()}`;
+    const options = { dir: temporaryDirectory(t), workflows: [job], settings: { api } };
+    const startWorker = () =>
+      StepWorker.start({ url: `http://${api}`, pool: "pool", steps: [query] });
+    let [engine, worker] = [await Engine.open(options), startWorker()];
+    t.after(() => worker.close().then(() => engine.close()));
+    await engine.start(job, "a");
+    await until(() => begun === 2);
+    const closed = (pool ? worker : engine).close();
+    isClosing = true;
+    await closed;
+
+    isRestarted = true;
+    if (pool) worker = startWorker();
+    else engine = await Engine.open(options);
+    assert.deepEqual(await engine.get("a").result(), ["ran again", "declined"]);
+  });
+}

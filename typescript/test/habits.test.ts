@@ -97,11 +97,9 @@ test("a library may take many ticks between two operations", async () => {
   assert.deepEqual(await run.result(), [2, 4, 6]);
 });
 
-test("the log warns of a run that nothing can wake, and of a branch that is dropped", async () => {
+test("the log warns of a run that nothing can wake, and of a sleep that nothing awaits", async () => {
   await logged(await start("any", () => new Promise(() => {})), /ctx has not returned/);
-  const run = await start("any", (ctx) =>
-    Promise.all([ctx.sleep("1d"), Promise.reject(new Error())]),
-  );
+  const run = await start("any", async (ctx) => void ctx.sleep("1d"));
   await logged(run, /ends while a sleep or a waitFor is pending/);
 });
 

@@ -36,7 +36,10 @@ test("a rejection of workflow code is logged, and reaches no listener", async ()
   });
   await run.query(state);
   for (const text of ["in a turn", "between turns", "in a step", "in a query", "SyntaxError"]) {
-    await logged(run, new RegExp(`ERROR .*unhandled rejection, and goes on.*${text}`, "s"));
+    await logged(
+      run,
+      new RegExp(`unhandled rejection, and goes on.*${text}.*unawaited-failure`, "s"),
+    );
   }
   await run.signal(go);
   assert.equal(await run.result(), "in a step");

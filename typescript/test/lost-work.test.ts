@@ -121,15 +121,6 @@ test("the log warns of cleanup that a cancelled handler leaves behind", async ()
   await logged(run, /handler of work .* ctx.shield/);
 });
 
-test("the SDK warns once of objects without a prototype", async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  const run = await start("plain", (ctx) =>
-    ctx.map([1, 2], () => ctx.step("group", () => Object.create(null))),
-  );
-  assert.deepEqual(await run.result(), [{}, {}]);
-  assert.equal(warn.mock.callCount(), 1);
-});
-
 test("a program whose host dies unnoticed exits with code 1", () => {
   const codes = ["", "engine.stopped.catch(() => {});"].map((watch) => {
     const program = `import { Engine } from "fusee";

@@ -186,7 +186,7 @@ test("a stub replaces only the function, and its heartbeats count in virtual tim
     mock.calls.map((call) => call.arguments[0]),
     [
       "fusee: a simulated run logs: low stock",
-      "fusee: no step has called the stub slwo; check its name",
+      "fusee: no step has called the stub slwo; check its name [unused-stub]",
     ],
   );
 });

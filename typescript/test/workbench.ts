@@ -1,7 +1,14 @@
 /** One engine for a file of tests, each of which brings its own workflow code. */
 
 import { after, before } from "node:test";
-import { type AnyWorkflow, type Context, type Run, type WorkflowOptions, workflow } from "fusee";
+import {
+  type AnyWorkflow,
+  type Context,
+  type EngineOptions,
+  type Run,
+  type WorkflowOptions,
+  workflow,
+} from "fusee";
 import { TestEngine } from "fusee/testing";
 import { until } from "./support.js";
 
@@ -24,10 +31,14 @@ export function logged(run: Run, pattern: RegExp): Promise<string> {
   return until(() => logOf(run).find((entry) => pattern.test(entry)));
 }
 
-/** Registers a workflow for each of the options, and `others`. `open` may wrap the opening. */
+/** Registers a workflow for each of the options, and `others`. `options` are the engine's, and `open` may wrap the opening. */
 export function workbench<Kind extends string>(
   kinds: Record<Kind, WorkflowOptions<unknown>>,
-  { others = [] as AnyWorkflow[], open = (call: () => Promise<TestEngine>) => call() } = {},
+  {
+    others = [] as AnyWorkflow[],
+    options = {} as EngineOptions,
+    open = (call: () => Promise<TestEngine>) => call(),
+  } = {},
 ) {
   const codes = new Map<string, Code<unknown>>();
   const dispatch: Code<unknown> = (ctx, input) => (codes.get(ctx.id) as Code<unknown>)(ctx, input);
@@ -36,7 +47,9 @@ export function workbench<Kind extends string>(
   );
   let engine: TestEngine;
   before(async () => {
-    engine = await open(() => TestEngine.open({ workflows: [...workflows, ...others] }));
+    engine = await open(() =>
+      TestEngine.open({ ...options, workflows: [...workflows, ...others] }),
+    );
   });
   after(() => engine.close());
   return {

@@ -1,13 +1,16 @@
 /** The program's side of the host protocol: it opens the host, and handles its messages in order. */
 
+import type { AsyncResource } from "node:async_hooks";
 import { deferred } from "../deferred.js";
 import { type AnyWorkflow, nameOf } from "../definitions.js";
+import { collected, hosts, print, printAlone } from "../diagnostics.js";
 import { ConfigError, EngineStopped } from "../errors.js";
 import { errorOfApi } from "../failures.js";
 import { wireOptions } from "../options.js";
 import { storable } from "../schema.js";
 import { now } from "../timers.js";
 import { decode, encode } from "../values.js";
+import { capture, hasValues } from "../workflow/async-context.js";
 import { Context } from "../workflow/context.js";
 import { type Answer, answerOf, Execution, type StepCode } from "../workflow/execution.js";
 import { Answers, allowsMore } from "./answers.js";
@@ -17,6 +20,7 @@ import { HostProcess } from "./process.js";
 import {
   type AttemptMessage,
   type Check,
+  type DefinitionDiagnostic,
   type Incoming,
   PROTOCOL,
   type Replayed,
@@ -47,7 +51,14 @@ export interface Tester {
   rest(): Promise<void>;
 }
 
-const FEATURES = ["batches", "run_calls", "simulation"];
+const FEATURES = ["batches", "diagnostics", "run_calls", "simulation"];
+
+const UNINHERITED_CONTEXT = {
+  code: "uninherited-async-context",
+  text:
+    "the engine opens in an async context that has values, which its workflows and steps do not see;" +
+    " pass inheritAsyncContext: true if they need those values, and otherwise false",
+};
 
 const keyOf = (name: string, version: string): string => JSON.stringify([name, version]);
 
@@ -59,7 +70,11 @@ export class Session {
   /** Resolves when the host has closed, and rejects if it has ended in another way. */
   readonly stopped = deferred<void>();
   tester: Tester | undefined;
+  /** The async context in which runs begin, unless that is an empty one. */
+  readonly inherited: AsyncResource | undefined;
 
+  /** The diagnostics about this opening. */
+  readonly #found: DefinitionDiagnostic[];
   readonly #open: object;
   readonly #workflows = new Map<string, AnyWorkflow>();
   readonly #executions = new Map<number, Execution>();
@@ -74,7 +89,11 @@ export class Session {
 
   /** Starts a host. `open` has the fields of that message, except for the workflows. */
   constructor(
-    { command, threads }: HostOptions & { threads?: number },
+    {
+      command,
+      threads,
+      inheritAsyncContext,
+    }: HostOptions & { threads?: number; inheritAsyncContext?: boolean },
     workflows: readonly AnyWorkflow[] | undefined,
     open: object,
   ) {
@@ -92,10 +111,27 @@ export class Session {
     const checked = workflows?.flatMap((one, index) => (one.schema ? [index] : []));
     // The copy makes options that have no JSON form fail here, before a process is started.
     this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
+    this.inherited = inheritAsyncContext ? capture() : undefined;
+    const isUndecided = inheritAsyncContext === undefined && !!workflows?.length && hasValues();
+    this.#found = isUndecided ? [UNINHERITED_CONTEXT] : [];
     this.#attempts = new Attempts((message) => this.host.send(message), threads);
     this.host = new HostProcess(command, (messages) => this.#receive(messages));
     this.#answers = new Answers(this.host, (run) => this.#executions.get(run)?.evict());
     void this.host.ended.then((error) => this.#end(error));
+  }
+
+  /** Whether the host is alive and takes diagnostics, which that of Fusee 0.4.0 does not. */
+  get hasDiagnostics(): boolean {
+    return hosts.has(this.#sendDiagnostic);
+  }
+
+  readonly #sendDiagnostic = (diagnostic: DefinitionDiagnostic): void =>
+    this.host.send({ type: "diagnostic", ...diagnostic });
+
+  /** Reports a diagnostic outside a turn. */
+  diagnose(code: string, text: string, subject?: string): void {
+    if (this.hasDiagnostics) this.host.send({ type: "diagnostic", code, text, subject });
+    else printAlone(code, text);
   }
 
   #receive(messages: (Incoming | EarlyTurn)[]): void {
@@ -142,11 +178,14 @@ export class Session {
         } else if (message.protocol === PROTOCOL) {
           const features = FEATURES.filter((name) => message.features?.includes(name));
           this.calls.features = features;
+          if (features.includes("diagnostics")) hosts.add(this.#sendDiagnostic);
+          else for (const { code, text } of this.#found) printAlone(code, text);
           this.host.send({
             type: "open",
             features,
             protocol: PROTOCOL,
             clock: now(),
+            diagnostics: this.hasDiagnostics ? [...collected.values(), ...this.#found] : undefined,
             ...this.#open,
           });
         } else {
@@ -160,6 +199,9 @@ export class Session {
         break;
       case "fatal":
         this.#fatal = errorOfApi(message.error);
+        break;
+      case "log":
+        print(message);
         break;
       case "idle":
         void this.tester?.rest().then(() => this.host.send({ type: "waiting" }));
@@ -217,7 +259,7 @@ export class Session {
     if (event.type === "begin") {
       const workflow = this.#workflows.get(keyOf(event.workflow, event.version)) as AnyWorkflow;
       const stray = (site: string) => this.host.send({ type: "stray", run, site });
-      const execution = new Execution(workflow, event, stray, (own) => new Context(own));
+      const execution = new Execution(workflow, event, this, stray, (own) => new Context(own));
       this.#executions.set(run, execution);
     }
     const execution = this.#executions.get(run);
@@ -245,6 +287,7 @@ export class Session {
 
   async #end(exitError: Error | undefined): Promise<void> {
     this.#hasEnded = true;
+    hosts.delete(this.#sendDiagnostic);
     while (this.#openTurn) await this.#openTurn;
     const fatal = this.#fatal;
     const error = fatal

@@ -23,9 +23,10 @@ function otherWork(): string | undefined {
     .find((kind) => kind !== "PipeWrap" && kind !== "TTYWrap" && !expected.delete(kind));
 }
 
-/** Runs until the engine stops. Warns once of a long wait for which the clock cannot jump. */
-export async function skipWhileWaiting({ calls, host, stopped }: Session): Promise<void> {
-  let [isOpen, hasWarned, wasIdle, looks] = [true, false, false, 0];
+/** Runs until the engine stops. Warns of a long wait for which the clock cannot jump. */
+export async function skipWhileWaiting(session: Session): Promise<void> {
+  const { calls, host, stopped } = session;
+  let [isOpen, wasIdle, looks] = [true, false, 0];
   const close = () => {
     isOpen = false;
   };
@@ -53,10 +54,10 @@ export async function skipWhileWaiting({ calls, host, stopped }: Session): Promi
     if (isIdle && wasIdle) {
       host.send({ type: "waiting" });
       looks = 0;
-    } else if (++looks >= LOOKS_BEFORE_WARNING && !hasWarned) {
-      hasWarned = true;
-      console.warn(
-        `fusee: a test waits for ${path}, and TestEngine skips no time, because the test may be busy` +
+    } else if (++looks === LOOKS_BEFORE_WARNING) {
+      session.diagnose(
+        "test-cannot-skip",
+        `a test waits for ${path}, and TestEngine skips no time, because the test may be busy` +
           ` (${reason ?? "it uses the CPU"}); if the run waits for a timer, call engine.skip() before` +
           " you await that call, or use simulate",
       );

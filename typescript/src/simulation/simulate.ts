@@ -1,7 +1,8 @@
 /** Runs a test with one seed after another, on one host. */
 
 import type { AnyWorkflow } from "../definitions.js";
-import { type EngineOptions, openSession } from "../engine.js";
+import { printAlone } from "../diagnostics.js";
+import { ENGINE_OPTIONS, type EngineOptions, openSession } from "../engine.js";
 import type { SimulationReport } from "../host/protocol.js";
 import type { Session } from "../host/session.js";
 import { wireOptions } from "../options.js";
@@ -46,8 +47,7 @@ export class SimulationFailed extends Error {
   }
 }
 
-const OPTIONS =
-  "workflows queues limits config settings command threads seed seeds faults replays eventsMax";
+const OPTIONS = `${ENGINE_OPTIONS} seed seeds faults replays eventsMax`;
 const COUNT_MAX = 1000;
 
 /** Calls a test once for each seed, on an empty machine. Throws `SimulationFailed` at the first failure. */
@@ -76,7 +76,7 @@ export async function simulate(
   } finally {
     for (const name of notes.named) {
       if (!notes.called.has(name))
-        notes.warn(`no step has called the stub ${name}; check its name`);
+        printAlone("unused-stub", `no step has called the stub ${name}; check its name`);
     }
     session.host.send({ type: "close" });
     await session.stopped.promise.catch(() => {}); // A call has reported the host's death.

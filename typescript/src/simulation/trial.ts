@@ -4,6 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { jsonOf } from "../client/api.js";
 import type { Request, Response, Transport } from "../client/transport.js";
 import { deferred } from "../deferred.js";
+import { isFirst } from "../diagnostics.js";
 import type { Calls } from "../host/calls.js";
 import type { AttemptMessage, Question } from "../host/protocol.js";
 import type { Tester } from "../host/session.js";
@@ -17,20 +18,12 @@ export const inStub = new AsyncLocalStorage<{ token: number; attempt: Attempt }>
 
 /** How long the end of a test waits for the stubs that have called the engine. */
 const STUBS_MS_MAX = 2000;
-const WARNINGS_MAX = 100;
 
 /** What the seeds of one simulation collect together. */
 export class Notes {
   /** The names that stubs were given as a text, which no compiler checks. */
   readonly named = new Set<string>();
   readonly called = new Set<string>();
-  readonly #warned = new Set<string>();
-
-  warn(text: string): void {
-    if (this.#warned.has(text) || this.#warned.size >= WARNINGS_MAX) return;
-    this.#warned.add(text);
-    console.warn(`fusee: ${text}`);
-  }
 }
 
 export function bodyOf<T>(reply: Response): T {
@@ -78,7 +71,8 @@ export class Trial implements Transport, Tester {
     for (const command of commands) {
       const isWarning =
         command.type === "log" && (command.level === "warning" || command.level === "error");
-      if (isWarning) this.notes.warn(`a simulated run logs: ${command.text}`);
+      if (isWarning && isFirst(command.text))
+        console.warn(`fusee: a simulated run logs: ${command.text}`);
     }
   }
 

@@ -10,6 +10,7 @@ import {
 } from "../client/transport.js";
 import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
+import { printAlone } from "../diagnostics.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, failureOf, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
 import { checkOptions, durationOf } from "../options.js";
@@ -258,8 +259,9 @@ export class StepWorker {
     job.timer = setTimeout(() => {
       const isFreed = this.#abandoned.size < ABANDONED_MAX;
       if (isFreed) this.#abandoned.add(token);
-      console.warn(
-        `fusee: step ${JSON.stringify(job.step)} (${job.attempt.key}) still runs` +
+      printAlone(
+        "hung-step",
+        `step ${JSON.stringify(job.step)} (${job.attempt.key}) still runs` +
           ` ${this.#abandonMs / 1000} s after its attempt has ended, and` +
           ` ${isFreed ? "loses its slot" : "keeps its slot until the process restarts"};` +
           " pass its signal to what it awaits",
@@ -276,7 +278,11 @@ export class StepWorker {
     written: number,
   ): Promise<void> {
     const ending = "value" in outcome ? outcome : verdictOf(outcome.thrown, TRACEBACK_BYTES_MAX);
-    const hasGivenUp = "failure" in ending && attempt.hasGivenUp(ending);
+    // A shutdown may have caused any error but a verdict on retries. A host has the same rule.
+    const hasGivenUp =
+      "failure" in ending &&
+      (attempt.hasGivenUp(ending) ||
+        (attempt.isClosing && !ending.nonRetryable && ending.retryAfter === undefined));
     const partial = attempt.isStopped || attempt.hasSeenClosing || hasGivenUp;
     const send = (fields: object) =>
       this.#decided("finish", { token, outcome: { ...fields, written, partial } });
@@ -347,7 +353,10 @@ export class StepWorker {
   #warn(error: Error): undefined {
     if (this.#isUnreachable || this.#state !== "open") return;
     this.#isUnreachable = true;
-    console.warn(`fusee: the step worker keeps trying: ${error.message.split(";")[0]}`);
+    printAlone(
+      "engine-unreachable",
+      `the step worker keeps trying: ${error.message.split(";")[0]}`,
+    );
   }
 }
 

@@ -2,7 +2,8 @@
  * The async context of workflow code and steps, which holds the values of each `AsyncLocalStorage`.
  *
  * The host's messages all arrive in the context that has opened the engine. A run therefore begins
- * in an empty context of its own, and a function that it passes to `ctx` gets a copy of its caller's.
+ * in a context of its own, which is empty unless the application has asked to inherit that one.
+ * A function that the run passes to `ctx` gets a copy of its caller's.
  */
 
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
@@ -25,21 +26,35 @@ export function sharedInProcess<T>(name: string, create: () => T): T {
 export const places = sharedInProcess("places", () => new AsyncLocalStorage<Place>());
 
 /** Returns a copy of the present context. */
-const capture = () => new AsyncResource("Fusee");
+export const capture = () => new AsyncResource("Fusee");
+
+/** Returns the fields in which Node keeps the values: one for each storage, or since Node 24 a map. */
+function valueKeysOf(context: AsyncResource): symbol[] {
+  return Object.getOwnPropertySymbols(context).filter(
+    ({ description }) => description === "kResourceStore" || description === "context_frame",
+  );
+}
 
 /**
  * Node cannot create an empty context. The one in which this module loads is empty unless a request
- * loads it, so this also clears the fields in which Node keeps the values.
+ * loads it, so this also clears its values.
  */
 const empty = capture();
-for (const key of Object.getOwnPropertySymbols(empty)) {
-  const hasValues = key.description === "kResourceStore" || key.description === "context_frame";
-  if (hasValues) Reflect.set(empty, key, undefined);
+for (const key of valueKeysOf(empty)) Reflect.set(empty, key, undefined);
+
+/** Returns whether an `AsyncLocalStorage` of the application has a value in the present context. */
+export function hasValues(): boolean {
+  const context = capture();
+  return valueKeysOf(context).some((key) => {
+    const field = Reflect.get(context, key);
+    const values = key.description === "context_frame" ? [...(field?.values() ?? [])] : [field];
+    return values.some((value) => value !== undefined && value !== places.getStore());
+  });
 }
 
-/** Returns a context that has only a place. */
-export function contextOf(place: Place): AsyncResource {
-  return empty.runInAsyncScope(() => places.run(place, capture));
+/** Returns a context that has a place, and otherwise only the values of `base`. */
+export function contextOf(place: Place, base: AsyncResource = empty): AsyncResource {
+  return base.runInAsyncScope(() => places.run(place, capture));
 }
 
 /** Returns a function whose every call gets a new copy of the present context. */

@@ -35,9 +35,10 @@ import { inputOf, mapped, nothing, textOf } from "./calls.js";
 import { Continuation } from "./continuation.js";
 import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
 import type { Message } from "./handlers.js";
-import { type Level, warnOnce } from "./log.js";
+import type { Level } from "./log.js";
 import { type Child, type ExternalRun, externalRun, startChild } from "./other-runs.js";
-import { UnawaitedSignals } from "./unawaited.js";
+import type { Scope } from "./scopes.js";
+import { UnawaitedSignals, watchAwait } from "./unawaited.js";
 
 export type { Child, ExternalRun };
 
@@ -103,8 +104,8 @@ const WAIT_OPTIONS = ["timeout", "signal"];
 /** The first argument of a workflow. `Input` is the workflow's input, for `continueAsNew`. */
 export class Context<Input = never> {
   readonly #execution: Execution;
-  /** By the name of a signal, the newest wait for it and the event of its turn. */
-  #waits: Map<string, { id: number | undefined; turn: object }> | undefined;
+  /** By the name of a signal, the newest wait for it, the event of its turn and its scope. */
+  #waits: Map<string, { id: number; turn: object; scope: Scope }> | undefined;
 
   constructor(execution: Execution) {
     this.#execution = execution;
@@ -258,10 +259,10 @@ export class Context<Input = never> {
       name: hasName ? textOf(name, "a name") : undefined,
       ...end,
     };
-    return mapped(
-      this.#execution.operation(command, (options as Cancellable)?.signal).promise,
-      nothing,
-    );
+    const wait = this.#execution.operation(command, (options as Cancellable)?.signal);
+    const result = mapped(wait.promise, nothing);
+    watchAwait(result, wait);
+    return result;
   }
 
   /** Returns the next value of a signal. With a timeout, only that gives `undefined`. */
@@ -296,22 +297,25 @@ export class Context<Input = never> {
       return value === undefined && hasTimeout && execution.patched(SIGNAL_PATCH) ? null : value;
     });
     execution.unawaitedSignals ??= new UnawaitedSignals();
-    const noteTaken = execution.unawaitedSignals.watch(result, name);
+    const noteTaken = execution.unawaitedSignals.watch(result, wait, name);
     return result;
   }
 
   /** Warns of a wait behind one of an earlier turn, which has usually lost a `Promise.race`. */
   #noteWait(name: string, id: number | undefined): void {
     if (id === undefined) return;
-    const { turn } = this.#execution;
+    const { turn, scopes } = this.#execution;
+    const scope = scopes.current;
     this.#waits ??= new Map();
     const earlier = this.#waits.get(name);
-    this.#waits.set(name, { id, turn: turn.event });
-    if (!earlier || earlier.turn === turn.event || !this.#execution.isPending(earlier.id)) return;
+    this.#waits.set(name, { id, turn: turn.event, scope });
+    // Handlers and the items of a map wait side by side on purpose.
+    if (earlier?.scope !== scope || scope.parent) return;
+    if (earlier.turn === turn.event || !this.#execution.isPending(earlier.id)) return;
     const text = () =>
       `an earlier waitFor of signal ${name} is still pending, and takes the next value; if it has` +
       " lost a Promise.race, that value is lost: use ctx.race or the option timeout";
-    warnOnce(this.#execution, "second wait", text);
+    this.#execution.warn("second-wait", text, name);
   }
 
   /**

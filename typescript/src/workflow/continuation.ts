@@ -36,7 +36,6 @@ export class Continuation {
   #hasEnded = false;
   #hasDeferred = false;
   #hasRested = false;
-  readonly #warned = new Set<string>();
 
   /** `command` ends the run. The workflow must return it. */
   constructor(
@@ -67,7 +66,7 @@ export class Continuation {
   /** Puts a signal aside if the code is on its way out, and else calls `deliver`. */
   receive({ number, handler }: Arrival, deliver: () => void): void {
     if (number === undefined || !this.#isLeaving || !this.#execution.patched(CONTINUE_PATCH)) {
-      this.#warn("has taken a signal", "wait for signals before that call");
+      this.#warn("work-after-continue", "has taken a signal", "wait for signals before that call");
       deliver();
       return;
     }
@@ -88,7 +87,11 @@ export class Continuation {
     const execution = this.#execution;
     this.#checkHandlers();
     if (!this.#isLeaving) {
-      this.#warn("goes on", "write `return ctx.continueAsNew(...)` in the workflow's own function");
+      this.#warn(
+        "work-after-continue",
+        "goes on",
+        "write `return ctx.continueAsNew(...)` in the workflow's own function",
+      );
     } else if (!this.#hasEnded && !this.#hasDeferred && execution.patched(CONTINUE_PATCH)) {
       this.#hasDeferred = true;
       execution.command({ type: "defer_updates" });
@@ -112,15 +115,17 @@ export class Continuation {
     const { signal, update } = this.#execution.handlers.running;
     if (signal + update === 0) return;
     const wait = "ctx.condition(() => !ctx.runningUpdates && !ctx.runningSignalHandlers)";
-    this.#warn("still runs handlers", `first call ctx.deferUpdates(), and await ${wait}`);
+    this.#warn(
+      "handlers-at-continue",
+      "still runs handlers",
+      `first call ctx.deferUpdates(), and await ${wait}`,
+    );
   }
 
-  #warn(what: string, advice: string): void {
-    if (this.#warned.has(what)) return;
-    this.#warned.add(what);
-    const text =
+  #warn(code: string, what: string, advice: string): void {
+    const text = () =>
       `${what} after ctx.continueAsNew(...)${this.#site}, which has already copied the input of the` +
       ` next run; ${advice}`;
-    this.#execution.warn(text);
+    this.#execution.warn(code, text, what);
   }
 }

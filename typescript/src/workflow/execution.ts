@@ -9,6 +9,7 @@
 import type { AsyncResource } from "node:async_hooks";
 import { isPromise } from "node:util/types";
 import type { AnyWorkflow } from "../definitions.js";
+import { isFirst } from "../diagnostics.js";
 import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
 import { errorOf, failureOf } from "../failures.js";
 import type { Begin, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
@@ -18,7 +19,7 @@ import { bound, contextOf } from "./async-context.js";
 import type { Context } from "./context.js";
 import type { Arrival, Continuation } from "./continuation.js";
 import { Handlers } from "./handlers.js";
-import { type Level, lineOf, unhandledTexts, warnOnce, writeNow } from "./log.js";
+import { type Level, lineOf, unhandledTexts, writeNow } from "./log.js";
 import { isolated } from "./rejections.js";
 import { Schemas } from "./schemas.js";
 import { idleWait, Scopes, type Wait } from "./scopes.js";
@@ -45,6 +46,13 @@ export interface Answer {
   commands: Command[];
   hold?: string;
   effect?: Effect | undefined;
+}
+
+/** What an execution needs of its session. */
+interface Surroundings {
+  readonly inherited: AsyncResource | undefined;
+  readonly hasDiagnostics: boolean;
+  diagnose(code: string, text: string, subject: string): void;
 }
 
 /** Returns the answer to an event that only reads: a function's result, or its error. */
@@ -85,7 +93,8 @@ export class Execution {
   readonly #stray: (site: string) => void;
   readonly #ctx: Context<unknown>;
   readonly #main = this.scopes.main;
-  readonly #asyncContext: AsyncResource = contextOf(this.#main);
+  readonly #session: Surroundings;
+  readonly #asyncContext: AsyncResource;
   readonly #operations = new Map<number, Wait>();
   readonly #conditions = new Map<Wait, () => unknown>();
   readonly #drawn = { now: 0, random: 0, uuid: 0 };
@@ -107,10 +116,13 @@ export class Execution {
   constructor(
     workflow: AnyWorkflow,
     readonly begin: Begin,
+    session: Surroundings,
     stray: (site: string) => void,
     ctxOf: (execution: Execution) => Context<unknown>,
   ) {
     this.workflow = workflow;
+    this.#session = session;
+    this.#asyncContext = contextOf(this.#main, session.inherited);
     this.#stray = stray;
     this.#ctx = ctxOf(this);
   }
@@ -129,7 +141,7 @@ export class Execution {
           whenSettled(end);
         },
         (unhandled) => {
-          for (const text of unhandledTexts(unhandled)) writeNow(this, "error", text);
+          this.reportUnhandled(unhandled);
           return { commands };
         },
       );
@@ -145,10 +157,10 @@ export class Execution {
         this.#failures?.endTurn(unhandled);
         // A library such as Node's streams may take several ticks, and call `ctx` after the rest.
         const goesOn = !this.#isAtRest && !this.#isDead;
+        if (unhandled.length > 0) this.reportUnhandled(unhandled);
         if (!goesOn) this.#endTurn(commands);
         this.#commands = undefined;
         if (this.#hold) return { commands: [], hold: this.#hold };
-        for (const text of unhandledTexts(unhandled)) commands.push(lineOf("error", text));
         return goesOn ? this.#runTurn(commands) : { commands, effect: this.schemas.effect };
       },
     );
@@ -188,19 +200,18 @@ export class Execution {
     const text = () =>
       "waits for something that ctx has not returned, such as a request, or a limiter or a promise" +
       " that several runs share; use a step for the first, and ctx.map or a step's limits for the rest";
-    warnOnce(this, "stuck", text);
+    this.warn("stuck-run", text);
   }
 
-  /** Warns of the failures, the signals and the waiting branches that the workflow's end drops. */
-  #checkDropped(end: Command): void {
-    if (end.type === "return" || end.type === "continue") this.#failures?.report(this);
-    if (end.type === "continue") this.unawaitedSignals?.report(this);
-    if (end.type !== "return" && (end.type !== "fail" || end.hold)) return;
-    if (![...this.#main.waits].some(({ type }) => type === "sleep" || type === "wait")) return;
+  /** Warns of the failures, the signals and the waits that the code has never awaited. */
+  #checkDropped({ type }: Command): void {
+    if (type === "return" || type === "continue") this.#failures?.report(this);
+    if (type === "continue") this.unawaitedSignals?.report(this);
+    if (type !== "return" || !this.hasPending((wait) => !!wait.isUnawaited)) return;
     const text = () =>
-      "ends while a sleep or a waitFor is pending, so the code after it and its finally blocks never" +
-      " run; await each branch, or use ctx.map or ctx.race, which cancel the other branches";
-    warnOnce(this, "dropped", text);
+      "ends while a sleep or a waitFor is pending that nothing has awaited, so the code has gone on" +
+      " without it; await it, or begin it only where you do";
+    this.warn("unawaited-operation", text);
   }
 
   /** Gives the code a signal that it has missed after `continueAsNew`, if it goes on after all. */
@@ -397,10 +408,23 @@ export class Execution {
     else this.#isInTurn();
   }
 
-  /** Logs a warning of the SDK's own. */
-  warn(text: string): void {
-    if (this.#commands) this.#commands.push(lineOf("warning", text));
-    else writeNow(this, "warning", text);
+  /** Reports a diagnostic about the code, unless it replays. `subject` tells occurrences apart. */
+  warn(code: string, text: () => string, subject = "", level: Level = "warning"): void {
+    if (this.#commands && this.turn.replaying) return;
+    const { name } = this.workflow;
+    if (this.#session.hasDiagnostics) {
+      const { id, ordinal } = this.begin;
+      if (this.#commands) this.#commands.push({ type: "diagnostic", code, text: text(), subject });
+      else this.#session.diagnose(code, `${id}/${ordinal} ${text()}`, `${name} ${subject}`);
+    } else if (level === "error" || isFirst(`${name} ${code} ${subject}`)) {
+      if (this.#commands) this.#commands.push(lineOf(level, `${text()} [${code}]`));
+      else writeNow(this, level, `${text()} [${code}]`);
+    }
+  }
+
+  reportUnhandled(errors: unknown[]): void {
+    for (const text of unhandledTexts(errors))
+      this.warn("unawaited-failure", () => text, "", "error");
   }
 
   /** Returns the wait of a call that is refused for a cancellation. In a held run it never ends. */
@@ -429,7 +453,7 @@ export class Execution {
     wait.cancel = (error, reason) => {
       if (!this.#operations.has(id) || !this.mayAct()) return;
       this.command({ type: "cancel", id, reason: reason?.toWellFormed() });
-      this.#watchCancelled(id);
+      if (!(command.type === "step" && command.read_only)) this.#watchCancelled(id);
       cancel(error);
     };
     this.#operations.set(id, wait);
@@ -446,7 +470,7 @@ export class Execution {
       const text = () =>
         `has begun its cleanup while the cancelled step ${name} still ran, and that step has now` +
         " succeeded; put a step that cleanup must undo into ctx.shield, or let it throw when s.signal aborts";
-      if (this.scopes.cleanups > cleanups) warnOnce(this, "early cleanup", text);
+      if (this.scopes.cleanups > cleanups) this.warn("cleanup-before-step", text, name);
     };
   }
 
@@ -487,7 +511,7 @@ export class Execution {
       const text = () =>
         `calls ctx.now() in a predicate${atCallSite()}, which gets a later time on replay below` +
         ` format level ${CLOCK_LEVEL}; give the condition a timeout instead`;
-      warnOnce(this, "clock", text);
+      this.warn("unrecorded-predicate-time", text);
       return clock();
     }
     // Only a predicate is read-only within a turn. It may run often, so the turn records one time.

@@ -6,7 +6,6 @@ import { checkReceived, type Schema } from "../schema.js";
 import { decode, encode, type Json } from "../values.js";
 import { bound, places } from "./async-context.js";
 import type { Execution } from "./execution.js";
-import { warnOnce } from "./log.js";
 import { Scope } from "./scopes.js";
 
 /** The patch that marks a run whose handlers keep the order of a workflow without `stopOnCancel`. */
@@ -74,7 +73,7 @@ export class Handlers {
         const text = () =>
           `accepts the update ${name}, although its validator has returned` +
           ` ${verdict === false ? "false" : "a string"}; throw an error to refuse an update`;
-        warnOnce(execution, `validator of ${name}`, text);
+        execution.warn("ignored-validator-result", text, name);
       }
       return verdict;
     });
@@ -106,7 +105,7 @@ export class Handlers {
       const text = () =>
         `ends the cancelled handler of ${name} while one of its branches still cleans up, and does not` +
         " wait for that branch; put the cleanup into ctx.shield";
-      warnOnce(execution, "cleanup of a handler", text);
+      execution.warn("cancelled-tasks", text, name);
     }
     if (execution.hasEnded && execution.scopes.shieldsHandler(scope) && this.followProtocol()) {
       this.#delayedEnds.set(scope, end);

@@ -11,9 +11,6 @@ export type Level = "debug" | "info" | "warning" | "error";
 /** How many unhandled errors of one turn the log has. */
 const ERRORS_MAX = 10;
 
-/** By workflow, the subjects of which the log has warned. Some code does such things on purpose. */
-const warned = new WeakMap<object, Set<string>>();
-
 export function lineOf(level: Level, text: string): Command {
   return { type: "log", level, text: text.toWellFormed() };
 }
@@ -26,15 +23,6 @@ export function writeNow({ begin }: Execution, level: Level, text: string): void
   const time = local.slice(0, -1).replace("T", " ").replace(".", ",");
   const line = `${begin.id}/${begin.ordinal} ${text}`.replace(/\n(?! )/g, "\n  ");
   process.stderr.write(`${time} ${level.toUpperCase()} fusee.workflow: ${line}\n`);
-}
-
-/** Warns of a subject once for each workflow. */
-export function warnOnce(execution: Execution, subject: string, text: () => string): void {
-  const { workflow, turn } = execution;
-  const subjects = warned.get(workflow) ?? new Set();
-  if (turn.replaying || subjects.has(subject)) return;
-  warned.set(workflow, subjects.add(subject));
-  execution.warn(text());
 }
 
 /** Returns the lines for errors that workflow code has left unhandled. A cancellation is no error. */

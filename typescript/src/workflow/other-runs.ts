@@ -8,7 +8,6 @@ import { encode } from "../values.js";
 import { inputOf, mapped, nothing, textOf } from "./calls.js";
 import type { ChildOptions } from "./context.js";
 import type { Execution } from "./execution.js";
-import { warnOnce } from "./log.js";
 import { onAwait } from "./unawaited.js";
 
 /** The patch that marks where a race has left the child of its winner running. */
@@ -71,7 +70,7 @@ export function startChild<Output>(
         `has a ctx.race that cancels the child ${id}, whose result no branch awaits; if the child` +
         " must go on, start it before the race";
       const mayBeWanted = !execution.isPending(newestCall) && options.onCancel !== "abandon";
-      if (mayBeWanted) warnOnce(execution, "child of a race", text);
+      if (mayBeWanted) execution.warn("race-cancels-child", text);
       return false;
     };
   }

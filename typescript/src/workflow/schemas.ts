@@ -8,7 +8,6 @@ import { accepts, checkReceived, gives, type Schema, withDefaults } from "../sch
 import { decode } from "../values.js";
 import { effectOf, inOrderOf } from "./effects.js";
 import type { Execution } from "./execution.js";
-import { warnOnce } from "./log.js";
 
 /** The patch that marks where a schema has changed or refused a value in workflow code. */
 const SCHEMA_PATCH = "fusee-schema";
@@ -85,7 +84,7 @@ export class Schemas {
     const text = () =>
       `has a schema for ${where} that gives another result each time, so a replay gets another` +
       " value; let the sender give that field, or draw it in the workflow, as with ctx.uuid()";
-    warnOnce(this.#execution, `schema for ${where}`, text);
+    this.#execution.warn("varying-schema", text, where);
   }
 
   /** Warns of a schema that would transform a value once more in each run of a chain. */
@@ -96,7 +95,7 @@ export class Schemas {
     const text = () =>
       "has a schema that changes its own result, and the next run applies it to the input of" +
       " ctx.continueAsNew; pass the value as a caller would, or move the transform into the code";
-    warnOnce(this.#execution, "schema of the next run", text);
+    this.#execution.warn("repeated-transform", text);
   }
 
   /**

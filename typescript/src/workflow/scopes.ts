@@ -5,7 +5,7 @@ import { CancelledError } from "../errors.js";
 import { withoutFrames } from "../failures.js";
 import { type Place, places } from "./async-context.js";
 import type { Execution } from "./execution.js";
-import { isCancellation, unhandledTexts, warnOnce, writeNow } from "./log.js";
+import { isCancellation } from "./log.js";
 import { atCallSite } from "./site.js";
 
 /** The patch that marks where `stopOnCancel` has refused a call. */
@@ -24,6 +24,8 @@ export interface Wait extends Deferred<unknown> {
   type?: string;
   /** Whether it began after its cancellation, and the run's end should wait for it. */
   isCleanup?: boolean;
+  /** Whether it is a sleep or a wait for a signal, and the code has not awaited its promise. */
+  isUnawaited?: boolean;
   /** Called when its race has a winner. Returns whether the race must not cancel it. */
   outlivesRace?(): boolean;
   /** A child that is cancelled gets `reason`. Without one, the engine names the run that asks. */
@@ -90,7 +92,7 @@ export class Scope implements Place {
   }
 
   report(reason: unknown): void {
-    for (const text of unhandledTexts([reason])) writeNow(this.execution, "error", text);
+    this.execution.reportUnhandled([reason]);
   }
 }
 
@@ -171,7 +173,7 @@ export class Scopes {
       `begins an operation${atCallSite()} in code that is cancelled (${error.message}); to stop` +
       " such work, give the workflow the option stopOnCancel: true and put its cleanup into" +
       " ctx.shield; to allow it, give it stopOnCancel: false";
-    warnOnce(execution, "cancelled", text);
+    execution.warn("ignored-cancellation", text);
   }
 
   /** Warns if the caller escapes the run's cancellation through a shield that has ended. */
@@ -184,7 +186,7 @@ export class Scopes {
       `begins an operation${atCallSite()} despite its cancellation, in the context of a ctx.shield` +
       " that has already ended; await that work inside the shield, or if a queue or a limiter runs" +
       " it, wrap each job in AsyncResource.bind";
-    warnOnce(this.#execution, "ended shield", text);
+    this.#execution.warn("inherited-scope", text, "ended shield");
   }
 
   /** Returns a wait of the caller's scope. `forget` is called when it ends. */
@@ -248,7 +250,7 @@ export class Scopes {
     const text = () =>
       "discards the result of a ctx.shield for a cancellation, so its cleanup cannot use that result;" +
       " give the workflow the option stopOnCancel: true, or assign the result inside the shield";
-    warnOnce(this.#execution, "discarded", text);
+    this.#execution.warn("discarded-shield-result", text);
   }
 
   /** Warns if a race that nothing has cancelled fails with the cancellation of another one. */
@@ -258,7 +260,7 @@ export class Scopes {
     const text = () =>
       "has a ctx.race that fails because another race has cancelled its work; begin shared work before" +
       " both, and if a queue or a limiter runs it, wrap each job in AsyncResource.bind";
-    warnOnce(this.#execution, "cancelled race", text);
+    this.#execution.warn("inherited-scope", text, "race");
   }
 
   /** Warns if the function of a shield has met a refusal, which belongs to the code around it. */
@@ -267,7 +269,7 @@ export class Scopes {
     const text = () =>
       "has a ctx.shield whose function was cancelled; if a queue or a limiter runs its work, wrap" +
       " each job in AsyncResource.bind";
-    warnOnce(this.#execution, "cancelled shield", text);
+    this.#execution.warn("inherited-scope", text, "shield");
   }
 
   /** Settles as the first of the promises does, and cancels what `begin` still has pending then. */

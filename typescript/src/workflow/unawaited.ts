@@ -4,7 +4,7 @@ import { leaveUnhandled } from "../deferred.js";
 import { failureOf } from "../failures.js";
 import { sharedInProcess } from "./async-context.js";
 import type { Execution } from "./execution.js";
-import { warnOnce } from "./log.js";
+import type { Wait } from "./scopes.js";
 
 const FAILURES_MAX = 100;
 const listeners = new WeakMap<object, () => void>();
@@ -23,6 +23,15 @@ const watching = Object.create(Promise.prototype, {
 export function onAwait(promise: Promise<unknown>, listener: () => void): void {
   listeners.set(promise, listener);
   Object.setPrototypeOf(promise, watching);
+}
+
+/** Marks a wait as unawaited until code awaits the promise of its call, and then calls `listener`. */
+export function watchAwait(promise: Promise<unknown>, wait: Wait, listener?: () => void): void {
+  wait.isUnawaited = true;
+  onAwait(promise, () => {
+    if (wait.isUnawaited) listener?.();
+    wait.isUnawaited = false;
+  });
 }
 
 /** Returns whether Node has reported a promise as unhandled, which rejections.ts records. */
@@ -60,7 +69,7 @@ export class UnawaitedFailures {
     const text = () =>
       `ends although a step that nothing awaits has failed (${type}: ${message}); await each` +
       " ctx.step, or add a catch to one that may fail";
-    warnOnce(execution, "unawaited", text);
+    execution.warn("unawaited-failure", text);
   }
 }
 
@@ -70,14 +79,11 @@ export class UnawaitedSignals {
   readonly #counts = new Map<string, number>();
 
   /** Watches the promise of a wait. Call the returned function when the wait takes its signal. */
-  watch(promise: Promise<unknown>, name: string): () => void {
-    let [isAwaited, isTaken] = [false, false];
-    onAwait(promise, () => {
-      if (isTaken && !isAwaited) this.#count(name, -1);
-      isAwaited = true;
-    });
+  watch(promise: Promise<unknown>, wait: Wait, name: string): () => void {
+    let isTaken = false;
+    watchAwait(promise, wait, () => isTaken && this.#count(name, -1));
     return () => {
-      if (!isAwaited) this.#count(name, 1);
+      if (wait.isUnawaited) this.#count(name, 1);
       isTaken = true;
     };
   }
@@ -92,6 +98,6 @@ export class UnawaitedSignals {
     const text = () =>
       `continues as new although a waitFor that nothing awaits has taken signal ${lost[0]}, so the` +
       " next run does not get it; call waitFor only where you await it, or use ctx.onSignal";
-    warnOnce(execution, "unawaited signal", text);
+    execution.warn("forgotten-wait", text, lost[0]);
   }
 }

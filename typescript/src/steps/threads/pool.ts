@@ -3,9 +3,11 @@
 import { availableParallelism } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { inspect } from "node:util";
 import { Worker } from "node:worker_threads";
 import { type Deferred, deferred } from "../../deferred.js";
 import type { AnyStep } from "../../definitions.js";
+import { diagnose } from "../../diagnostics.js";
 import { ConfigError, StepCancelled } from "../../errors.js";
 import { check } from "../../schema.js";
 import { clearTimeout, setTimeout } from "../../timers.js";
@@ -256,7 +258,7 @@ class StepThread {
       const text =
         `a thread has died of an error that step ${this.#task.culprit} has thrown after its end;` +
         " let that step await its timers and promises";
-      console.warn(`fusee: ${text}:`, cause);
+      diagnose("step-thread-died", `${text}: ${inspect(cause)}`);
       // Only a new attempt tells the readers of a stream to drop the items so far.
       if (this.#task.hasWritten) this.#task.ending.reject(new Error(text, { cause }));
       else this.#task.ending.resolve(undefined);
@@ -265,7 +267,7 @@ class StepThread {
       const text = `the thread of step ${this.#task.job.step} ${how}`;
       this.#task.ending.reject(new Error(text, { cause }));
     } else if (cause !== undefined) {
-      console.warn("fusee: an idle step thread has died:", cause);
+      diagnose("step-thread-died", `an idle step thread has died: ${inspect(cause)}`);
     }
     this.#release();
     this.#onFree(true);

@@ -110,6 +110,10 @@ final class Attempt implements Runnable {
         stop();
     }
 
+    long token() {
+        return message.token;
+    }
+
     boolean isDraining() {
         return isClosing && !isStopped;
     }
@@ -123,6 +127,8 @@ final class Attempt implements Runnable {
             value = call(finish);
         } catch (Throwable e) {
             describe(e, finish);
+        } finally {
+            Step.CURRENT.remove(); // A diagnostic about the function's exception needs the attempt too.
         }
         double took = session.clock() - began;
         session.quickSteps.note(message.name, (long) (took * 1e6));
@@ -173,7 +179,6 @@ final class Attempt implements Runnable {
             }
             value = code.call(session.setup.codec(), message.input);
         } finally {
-            Step.CURRENT.remove();
             synchronized (writeLock) {
                 synchronized (this) {
                     queueHeartbeat();

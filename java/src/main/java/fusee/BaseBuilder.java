@@ -48,7 +48,7 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
         return self();
     }
 
-    /** Sets the logger of the SDK and of workflow code. The default is the system logger {@code fusee}. */
+    /** Sets the logger of the SDK, of workflow code and of the host's warnings. The default is the system logger {@code fusee}. */
     public B logger(System.Logger logger) {
         this.logger = Objects.requireNonNull(logger);
         return self();
@@ -62,7 +62,8 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
 
     Setup setup() {
         var guarded = new GuardedLogger(logger, "", () -> false);
-        return new Setup(codec, new Failures(codec, errors, loaders, guarded), guarded, propagator);
+        var diagnostics = new Diagnostics(guarded);
+        return new Setup(codec, new Failures(codec, errors, loaders, diagnostics), guarded, diagnostics, propagator);
     }
 
     @SuppressWarnings("unchecked")

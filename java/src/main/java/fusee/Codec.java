@@ -9,6 +9,7 @@ import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.core.json.JsonWriteFeature;
+import com.fasterxml.jackson.databind.BeanProperty;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JavaType;
@@ -46,7 +47,9 @@ import java.lang.reflect.Type;
 import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Iterator;
 import java.util.LinkedHashSet;
@@ -209,7 +212,8 @@ final class Codec {
         Json json = write(binding.writer, value);
         String difference;
         try {
-            difference = EXACT.contains(type) ? null : differences.between(value, read(json, binding));
+            difference =
+                    EXACT.contains(type) ? null : differences.between(value, read(json, binding, new ArrayList<>(0)));
         } catch (IOException | RuntimeException | StackOverflowError e) {
             difference = " cannot be read back: " + textOf(e);
         }
@@ -266,11 +270,26 @@ final class Codec {
 
     @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"}) // The caller's declaration pairs T with the type.
     <T> T decode(Json json, Type type) {
+        return (T) decode(json, type, new ArrayList<>(0));
+    }
+
+    /** Describes an object in the value that lacks an optional field and has an unknown key, or returns null. */
+    String likelyRename(Json json, Type type) {
+        var renames = new ArrayList<String>();
+        decode(json, type, renames);
+        return renames.isEmpty() ? null : renames.get(0);
+    }
+
+    static String renameText(String missing, String unknown) {
+        return "lacks the key \"%s\" and has the unknown key \"%s\"".formatted(missing, unknown);
+    }
+
+    private Object decode(Json json, Type type, List<String> renames) {
         if (isNothing(type)) {
-            return type.equals(Signal.Empty.class) ? (T) Signal.Empty.VALUE : null;
+            return type.equals(Signal.Empty.class) ? Signal.Empty.VALUE : null;
         }
         try {
-            return (T) read(json == null ? Json.NULL : json, bindings.computeIfAbsent(type, this::bind));
+            return read(json == null ? Json.NULL : json, bindings.computeIfAbsent(type, this::bind), renames);
         } catch (IOException | RuntimeException e) {
             throw new DecodeException("cannot read the value as " + type.getTypeName() + ": " + textOf(e), null);
         }
@@ -281,11 +300,11 @@ final class Codec {
         return EXACT.contains(type) || takesAnything(type) ? null : differences.between(decoded, decode(json, type));
     }
 
-    private Object read(Json json, Binding binding) throws IOException {
+    private Object read(Json json, Binding binding, List<String> renames) throws IOException {
         try {
             return binding.reader.readValue(json.text());
         } catch (UnrecognizedPropertyException e) {
-            var skipped = new HashSet<String>();
+            var skipped = new HashMap<String, Set<BeanDeserializerBase>>(); // By each key, the classes that lack it.
             var skipper = new DeserializationProblemHandler() {
                 @Override
                 public boolean handleUnknownProperty(
@@ -295,7 +314,10 @@ final class Codec {
                         Object bean,
                         String key)
                         throws IOException {
-                    skipped.add(key);
+                    var owners = skipped.computeIfAbsent(key, any -> new HashSet<>());
+                    if (reader instanceof BeanDeserializerBase owner) {
+                        owners.add(owner);
+                    }
                     in.skipChildren();
                     return true;
                 }
@@ -303,30 +325,41 @@ final class Codec {
             Object value = binding.reader.withHandler(skipper).readValue(json.text());
             String rewritten =
                     withAllKeys.writerFor(binding.reader.getValueType()).writeValueAsString(value);
-            refuseRenaming(mapper.readTree(json.text()), mapper.readTree(rewritten), skipped);
+            findRenames(mapper.readTree(json.text()), mapper.readTree(rewritten), skipped, renames);
             return value;
         }
     }
 
-    /** Refuses an object that both lacks a field and has an unknown key. */
-    private static void refuseRenaming(JsonNode given, JsonNode known, Set<String> skipped) throws IOException {
+    /** Lists the objects that both lack a field and have an unknown key, and refuses one whose field is required. */
+    private static void findRenames(
+            JsonNode given, JsonNode known, Map<String, Set<BeanDeserializerBase>> skipped, List<String> renames)
+            throws IOException {
         for (int i = 0; given.isArray() && i < given.size(); i++) {
-            refuseRenaming(given.path(i), known.path(i), skipped);
+            findRenames(given.path(i), known.path(i), skipped, renames);
         }
         Map<Boolean, List<String>> others = given.propertyStream()
                 .map(Map.Entry::getKey)
                 .filter(key -> !known.has(key))
-                .collect(Collectors.partitioningBy(skipped::contains));
+                .collect(Collectors.partitioningBy(skipped::containsKey));
         Iterator<String> aliases = others.get(false).iterator(); // Jackson has read these under other names.
         for (var field : known.properties()) {
             String key = !given.has(field.getKey()) && aliases.hasNext() ? aliases.next() : field.getKey();
             if (!given.has(key) && !others.get(true).isEmpty()) {
-                throw new IOException(
-                        "it lacks the key \"%s\" and has the unknown key \"%s\"; give a renamed field a @JsonAlias"
-                                .formatted(key, others.get(true).get(0)));
+                String unknown = others.get(true).get(0);
+                String text = renameText(key, unknown) + "; give a renamed field a @JsonAlias";
+                if (skipped.get(unknown).stream()
+                        .anyMatch(owner -> isRequired(owner.findProperty(key), field.getValue()))) {
+                    throw new IOException("it " + text);
+                }
+                renames.add(text);
             }
-            refuseRenaming(given.path(key), field.getValue(), skipped);
+            findRenames(given.path(key), field.getValue(), skipped, renames);
         }
+    }
+
+    /** A primitive is required unless its class gives it a default other than zero or false. */
+    private static boolean isRequired(BeanProperty field, JsonNode defaultValue) {
+        return field != null && (field.isRequired() || (field.getType().isPrimitive() && defaultValue.asDouble() == 0));
     }
 
     private static String textOf(Throwable error) {

@@ -467,8 +467,10 @@ public final class Context {
         }
         execution.refuseAfterContinue();
         if (!handlersDone()) {
-            execution.warn("handlers still run at continueAsNew, and the next input lacks what they change; first call"
-                    + " ctx.deferUpdates() and ctx.await(ctx::handlersDone)");
+            execution.warn(
+                    "handlers-at-continue",
+                    "handlers still run at continueAsNew, and the next input lacks what they change; first call"
+                            + " ctx.deferUpdates() and ctx.await(ctx::handlersDone)");
         }
         Json recorded = execution.encode(input, workflow.input, workflow.name());
         execution.next =

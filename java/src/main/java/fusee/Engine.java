@@ -1,5 +1,6 @@
 package fusee;
 
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import fusee.errors.ConfigException;
 import fusee.errors.EngineStoppedException;
 import java.nio.file.Path;
@@ -8,6 +9,7 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -64,7 +66,9 @@ public final class Engine extends Client implements AutoCloseable {
             throw new IllegalStateException("this engine has already been opened or closed; build another");
         }
         try {
-            opening.done.complete(builder.start());
+            Session session = builder.start();
+            setup.diagnostics().session = session;
+            opening.done.complete(session);
             return this;
         } catch (RuntimeException | Error e) {
             opening.done.completeExceptionally(new CompletionException(e));
@@ -152,6 +156,21 @@ public final class Engine extends Client implements AutoCloseable {
             return this;
         }
 
+        /**
+         * Makes an error of each diagnostic that can mean a wrong result. The engine then holds the run, or refuses the
+         * call or the opening. It is off by default. {@link TestEngine} uses it too.
+         */
+        public Builder strict(boolean isStrict) {
+            return setting("strict", isStrict);
+        }
+
+        /** Sets the action for one code, such as {@code forgotten-wait}. It outranks {@link #strict}. */
+        public Builder diagnostic(String code, DiagnosticAction action) {
+            var actions = settings.getOrDefault("diagnostics", new Json("{}")).as(ObjectNode.class);
+            settings.put("diagnostics", Json.of(actions.putPOJO(Json.name(code), Objects.requireNonNull(action))));
+            return this;
+        }
+
         /** Gives a workflow its code. Register every version that an open run needs. */
         public <I, O> Builder workflow(Workflow<I, O> workflow, Workflow.Code<I, O> code, WorkflowOptions... options) {
             loaders.add(code.getClass().getClassLoader());
@@ -175,8 +194,9 @@ public final class Engine extends Client implements AutoCloseable {
         }
 
         /**
-         * Sets how long workflow code may block, while all other runs stand still. The engine then holds its run. Code that
-         * computes or reads a socket gets five times as long. The default is two seconds; give a debugger a day.
+         * Sets how long workflow code may block, while all other runs stand still. The engine then tries the turn again
+         * later, and holds the run at the third slow turn in a row. Code that computes or reads a socket gets five times as
+         * long. The default is two seconds; give a debugger a day.
          */
         public Builder turnTimeout(Duration timeout) {
             if (timeout.compareTo(Duration.ofMillis(Session.TICK_MILLIS)) < 0) {

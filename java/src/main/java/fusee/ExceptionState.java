@@ -146,12 +146,17 @@ final class ExceptionState {
         if (cause != null) {
             copy.initCause(cause);
         }
-        boolean hasUnknownKey =
-                data.keySet().stream().anyMatch(key -> !key.startsWith("$") && !fields.containsKey(key));
+        Optional<String> unknown = data.keySet().stream()
+                .filter(key -> !key.startsWith("$") && !fields.containsKey(key))
+                .findFirst();
+        Execution run = Execution.CURRENT.get();
         for (var field : fields.entrySet()) {
             Json value = data.get(field.getKey());
-            if (value == null && (hasUnknownKey || field.getValue().getType().isPrimitive())) {
+            if (value == null && field.getValue().getType().isPrimitive()) {
                 throw new DecodeException("the record lacks its field " + field.getKey(), null);
+            }
+            if (value == null && unknown.isPresent() && run != null) {
+                run.checkRename(failure.type, () -> Codec.renameText(field.getKey(), unknown.get()));
             }
             field.getValue().set(copy, read(value, field.getValue(), cause, codec));
         }

@@ -164,17 +164,25 @@ final class Execution {
 
     /** Gives the workflow's end, and deals with the outcomes that its code has not looked at. */
     void end(Scheduler.Root main) {
+        boolean continues = main.end == next && !main.isCancelled;
+        boolean succeeds = continues || main.end instanceof Wire.ReturnCommand;
+        // A run that fails at its first exception cannot get the others, and hides no failure.
         for (Task<?> task : failed) {
-            warn("an operation or a task has failed, and the workflow has not called its get(): " + task.failureText());
+            warn(
+                    succeeds ? "unawaited-failure" : "cancelled-tasks",
+                    "an operation or a task has failed, and the workflow has not called its get(): "
+                            + task.failureText());
         }
         if (!main.fibers.isEmpty() && !turn.message.replaying) {
             warn(
+                    succeeds ? "unfinished-tasks" : "cancelled-tasks",
                     "the workflow ends before " + main.fibers.size() + " of its tasks, which wait at " + main.sites()
                             + "; their further work and cleanup is lost, so call get() on each, or cancel() in a finally block");
         }
-        boolean continues = main.end == next && !main.isCancelled;
         if (main.end instanceof Wire.ReturnCommand && main.isCancelled) {
-            warn("the run was cancelled, but completes, because its code has returned a result");
+            warn(
+                    "ignored-cancellation",
+                    "the run was cancelled, but completes, because its code has returned a result");
         }
         inbox.leave(continues);
         add(main.end == next && !continues ? new Wire.CancelledCommand() : main.end);
@@ -221,8 +229,10 @@ final class Execution {
                     && !caller.isShielded()
                     && code == null
                     && ++caller.waitsSinceCancellation == 2) {
-                warn("a cancelled task waits again at " + Sites.here()
-                        + ", and keeps its run open; a loop must not swallow the CancelledException");
+                warn(
+                        "ignored-cancellation",
+                        "a cancelled task waits again at " + Sites.here()
+                                + ", and keeps its run open; a loop must not swallow the CancelledException");
             }
             caller.outcome.lastSignal = null;
             task.id = ++lastId;
@@ -329,6 +339,7 @@ final class Execution {
     <T> T decode(Json recorded, Type type, String name) {
         return require("the type for a recorded value of", name, () -> {
             T value = codec.decode(recorded, type);
+            checkRename(name, () -> codec.likelyRename(recorded, type));
             String difference = codec.differenceOnRereading(value, recorded, type);
             if (difference != null) {
                 throw new IllegalArgumentException(
@@ -364,9 +375,26 @@ final class Execution {
         scheduler.evict();
     }
 
-    void warn(String text) {
+    /** Reports a diagnostic about the code of this turn, unless the code repeats recorded work. */
+    void warn(String code, String text) {
         if (!turn.message.replaying) {
-            log(Level.WARNING, text, null);
+            report(code, text);
+        }
+    }
+
+    private void report(String code, String text) {
+        if (session.hasDiagnostics && !isAnswering() && !turn.event.type.equals("check")) {
+            add(new Wire.DiagnosticCommand().code(code).text(text).subject(text));
+        } else { // The answer to a query, a validator or a check has no room for it.
+            session.setup.diagnostics().send(code, "run " + info.id() + ": " + text);
+        }
+    }
+
+    /** Reports a likely rename, but only to a replay test, because an added and a removed field look the same. */
+    void checkRename(String name, Supplier<String> rename) {
+        String found = session.isReplayTest() ? rename.get() : null;
+        if (found != null) {
+            report("likely-rename", "a recorded value of \"" + name + "\" " + found);
         }
     }
 

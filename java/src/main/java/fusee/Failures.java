@@ -6,7 +6,6 @@ import fusee.errors.DecodeException;
 import fusee.errors.EngineException;
 import fusee.errors.PayloadTooLargeException;
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -41,13 +40,13 @@ final class Failures {
     private final Map<String, Class<?>> classes;
     private final Map<Class<?>, String> names = new HashMap<>();
     private final Set<ClassLoader> loaders;
-    private final System.Logger logger;
+    private final Diagnostics diagnostics;
 
-    Failures(Codec codec, Map<String, Class<?>> classes, Set<ClassLoader> loaders, System.Logger logger) {
+    Failures(Codec codec, Map<String, Class<?>> classes, Set<ClassLoader> loaders, Diagnostics diagnostics) {
         this.codec = codec;
         this.classes = Map.copyOf(classes);
         this.loaders = new LinkedHashSet<>(loaders);
-        this.logger = logger;
+        this.diagnostics = diagnostics;
         classes.forEach((name, type) -> names.putIfAbsent(type, name));
         ExceptionState.OF.get(RuntimeException.class); // A JDK without the needed module fails now.
     }
@@ -116,18 +115,20 @@ final class Failures {
             return link;
         }
         try {
-            Json data = ExceptionState.OF
-                    .get(error.getClass())
-                    .write(error, codec, text -> logger.log(Level.WARNING, text));
+            Json data = ExceptionState.OF.get(error.getClass()).write(error, codec, this::warn);
             if (data != null && data.text().getBytes(UTF_8).length > DATA_BYTES_MAX) {
                 throw new PayloadTooLargeException("they have over 63 KiB", null);
             }
             link.data = data;
             link.exact = link.data != null;
         } catch (Throwable e) { // That must not hide the error itself.
-            logger.log(Level.WARNING, "cannot record the fields of " + link.type + ": " + e.getMessage());
+            warn("cannot record the fields of " + link.type + ": " + e.getMessage());
         }
         return link;
+    }
+
+    private void warn(String text) {
+        diagnostics.report("inexact-error-copy", text);
     }
 
     /** Prepares a recorded chain for another record, which must keep the fields of its Java exceptions. */
@@ -181,10 +182,8 @@ final class Failures {
                     throw run.refuse(
                             "a change of " + type.getName() + " that does not fit its record (" + e.getMessage() + ")");
                 }
-                logger.log(
-                        Level.WARNING,
-                        "cannot restore " + type.getName() + ", so its copy is an ApplicationException: "
-                                + e.getMessage());
+                warn("cannot restore " + type.getName() + ", so its copy is an ApplicationException: "
+                        + e.getMessage());
             }
         }
         own = own == null ? new ApplicationException(failure.type, failure.message, cause) : own;

@@ -61,6 +61,9 @@ final class Group<T extends Task<?>> {
                                 + "\", which a losing fork has already read; use ctx.startWait instead of that fork, or ctx.first");
             }
         }
+        if (!winner.hasFailed()) {
+            finished.forEach(execution.failed::remove); // They have lost, so their failures do not count.
+        }
         tasks.forEach(task -> task.hasLost = !task.hasOutcome() || task.hasUnreadSignal());
         stopAll();
         if (winner.hasFailed()) {

@@ -15,7 +15,7 @@ import java.util.function.Consumer;
  */
 public abstract sealed class HostBuilder<B> extends BaseBuilder<B> permits Engine.Builder, StepWorker.Builder {
     List<String> command = List.of();
-    Consumer<String> hostLog = line -> System.err.println(line);
+    Consumer<String> hostLog; // It is null unless the application has set one.
     Duration drain;
     boolean avoidsVirtual;
 
@@ -30,7 +30,10 @@ public abstract sealed class HostBuilder<B> extends BaseBuilder<B> permits Engin
         return self();
     }
 
-    /** Passes each line of the host's log to a function, instead of to {@link System#err}. */
+    /**
+     * Passes each line of the host's log to a function, instead of to {@link System#err}. The host's warnings and errors
+     * also reach the {@link #logger}.
+     */
     public B hostLog(Consumer<String> lines) {
         this.hostLog = Objects.requireNonNull(lines);
         return self();

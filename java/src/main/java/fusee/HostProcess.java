@@ -56,16 +56,20 @@ final class HostProcess {
         try (BufferedReader lines = process.errorReader(UTF_8)) {
             for (String line = lines.readLine(); line != null; line = lines.readLine()) {
                 tail.append('\n').append(line).delete(0, Math.max(0, tail.length() - LAST_WORDS_MAX));
-                try {
-                    log.accept(line);
-                } catch (RuntimeException e) {
-                    // A broken log must not stop the host.
-                }
+                pass(line, log);
             }
         } catch (IOException e) {
             tail.append('\n').append(e);
         }
         lastWords.complete(tail.isEmpty() ? "" : ". The end of its log:" + tail);
+    }
+
+    static void pass(String line, Consumer<String> log) {
+        try {
+            log.accept(line);
+        } catch (RuntimeException e) {
+            // A broken log must not stop the host.
+        }
     }
 
     /** Returns the next message, or null at the end. One thread at a time may read. */

@@ -8,11 +8,9 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.PriorityQueue;
-import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Predicate;
@@ -24,8 +22,8 @@ final class Inbox {
     /** The running calls of handlers, oldest first. */
     final Map<Long, Scheduler.Root> handlers = new LinkedHashMap<>();
 
-    /** The signals that waits have taken, and that the code has not got. */
-    final Set<Wire.Event> unread = new LinkedHashSet<>();
+    /** The signals that the code has not got, each with the wait that has taken it. */
+    final Map<Wire.Event, Task<?>> unread = new LinkedHashMap<>();
 
     /** It lets the scheduler find out whether a predicate waits for the handlers. */
     boolean wasAskedAboutHandlers;
@@ -58,7 +56,7 @@ final class Inbox {
         task.signal = signal.name();
         task.needsSignal = timeout == null;
         if (hasGivenBack(signal.name())) {
-            task.settle(givenBack.get(signal.name()).remove());
+            take(task, givenBack.get(signal.name()).remove());
             return task;
         }
         return execution.begin(
@@ -81,10 +79,16 @@ final class Inbox {
             return;
         }
         if (wait.watchers.isEmpty() && waitsFor(wait.signal).anyMatch(other -> !other.watchers.isEmpty())) {
-            execution.warn("an earlier wait has taken the signal \"" + wait.signal
-                    + "\" that the code awaits; cancel that wait, or use race instead of first");
+            execution.warn(
+                    "second-wait",
+                    "an earlier wait has taken the signal \"" + wait.signal
+                            + "\" that the code awaits; cancel that wait, or use race instead of first");
         }
-        unread.add(signal);
+        take(wait, signal);
+    }
+
+    private void take(Task<?> wait, Wire.Event signal) {
+        unread.put(signal, wait);
         wait.settle(signal);
     }
 
@@ -102,7 +106,7 @@ final class Inbox {
             handleGivenBack(name);
         } else {
             execution.add(new Wire.CancelCommand().id(pending.id));
-            pending.settle(signal);
+            take(pending, signal);
         }
     }
 
@@ -111,17 +115,24 @@ final class Inbox {
         UnaryOperator<Json> handler = readers.get("signal " + name);
         while (handler != null && hasGivenBack(name)) {
             Wire.Event signal = givenBack.get(name).remove();
-            handlersOfGivenBack.add(execution.scheduler.fork(
-                    () -> execution.next == null && unread.remove(signal) ? handler.apply(signal.value) : null));
+            handlersOfGivenBack.add(execution.scheduler.fork(() ->
+                    execution.next == null && unread.remove(signal) != null ? handler.apply(signal.value) : null));
         }
     }
 
     void leave(boolean continues) {
         if (continues) {
-            unread.forEach(signal -> execution.add(new Wire.UnreadCommand().number(signal.number)));
-        } else if (!unread.isEmpty()) {
+            unread.keySet().forEach(signal -> execution.add(new Wire.UnreadCommand().number(signal.number)));
+            return;
+        }
+        // The code knows of a wait that it has cancelled, or whose isDone it has called.
+        long count = unread.values().stream()
+                .filter(wait -> wait.hasUnreadSignal() && !wait.isPolled)
+                .count();
+        if (count > 0) {
             execution.warn(
-                    "the workflow ends without having read " + unread.size() + " signals that its waits have taken");
+                    execution.scheduler.main.end instanceof Wire.ReturnCommand ? "forgotten-wait" : "unread-signals",
+                    "the workflow ends without having read " + count + " signals that its waits have taken");
         }
     }
 
@@ -176,8 +187,17 @@ final class Inbox {
         if (execution.number == 0) {
             return execution.session.turns.workflows.get((int) event.schema).check(execution.codec, event.value);
         }
-        if (execution.codec.decode(event.value, schemas.get((int) event.schema - 1)) == null) {
+        Type type = schemas.get((int) event.schema - 1);
+        if (execution.codec.decode(event.value, type) == null) {
             throw new DecodeException("the signal needs a value that is not null", null);
+        }
+        // Release 0.4.0 refused a likely rename. A signal that it has left unread must not satisfy a later wait, and
+        // its
+        // own host cannot tell which those are.
+        boolean mayBeStale = event.passedOver || !execution.session.hasDiagnostics;
+        String rename = mayBeStale ? execution.codec.likelyRename(event.value, type) : null;
+        if (rename != null) {
+            throw new DecodeException("cannot read the value as " + type.getTypeName() + ": it " + rename, null);
         }
         return null;
     }
@@ -198,17 +218,19 @@ final class Inbox {
                 return end.value(read(event));
             } catch (Exception e) {
                 Wire.Failure failure = execution.isDead ? null : execution.failureOf(e);
-                if (failure != null && event.type.equals("signal")) {
-                    // The journal has no outcome of this handler, so only the log can show that a deploy has broken it.
+                boolean isSignal = event.type.equals("signal");
+                if (failure != null && isSignal && !execution.session.hasDiagnostics) { // A newer host reports that.
                     execution.log(
                             Level.WARNING,
                             "the handler of the signal \"" + event.name + "\" has thrown"
                                     + (execution.turn.message.replaying ? " in a replay" : "")
-                                    + ", and the run goes on without its effect",
+                                    + ", and the run goes on without its effect [signal-handler-failed]",
                             e);
-                } else if (failure != null && execution.scheduler.current.root.fibers.size() > 1) {
-                    execution.warn("the update \"" + event.name
-                            + "\" has failed, but tasks that it has forked go on; cancel them, or use all");
+                } else if (failure != null && !isSignal && execution.scheduler.current.root.fibers.size() > 1) {
+                    execution.warn(
+                            "forks-of-failed-update",
+                            "the update \"" + event.name
+                                    + "\" has failed, but tasks that it has forked go on; cancel them, or use all");
                 }
                 return end.error(failure).cancelled(failure == null);
             }

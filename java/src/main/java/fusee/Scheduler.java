@@ -1,6 +1,5 @@
 package fusee;
 
-import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -431,11 +430,9 @@ final class Scheduler {
     Execution.Unwind unwind() {
         Fiber fiber = FIBER.get();
         if (fiber != null && ++fiber.throwCount > THROWS_MAX) {
-            execution.log(
-                    Level.ERROR,
-                    "the code catches Throwable or Error around " + Sites.here()
-                            + ", so its thread is lost; catch Exception instead",
-                    null);
+            String text = "run " + execution.info.id() + ": the code catches Throwable or Error around " + Sites.here()
+                    + ", so its thread is lost; catch Exception instead";
+            execution.session.setup.diagnostics().send("caught-eviction", text);
             leave(fiber);
             new Semaphore(0).acquireUninterruptibly();
         }

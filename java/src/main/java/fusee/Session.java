@@ -5,6 +5,7 @@ import fusee.errors.EngineStoppedException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -14,6 +15,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 import java.util.function.Function;
 
 /** The life of one host: its opening, the dispatch of its messages, and its end. */
@@ -35,7 +37,11 @@ final class Session {
 
     volatile Wire.HostMessage replayed;
 
+    /** Whether the host is alive and has the feature {@code diagnostics}, which that of 0.4.0 lacks. */
+    volatile boolean hasDiagnostics;
+
     private final Wire.OpenMessage open;
+    private final Consumer<String> hostLog;
     private final Function<Wire.HostMessage, Attempt.Code> stepsByName;
     private final CompletableFuture<Void> opened = new CompletableFuture<>();
 
@@ -55,7 +61,10 @@ final class Session {
         threads.avoidsVirtual = builder.avoidsVirtual;
         this.stepsByName = stepsByName;
         this.turns = new Turns(this, List.copyOf(workflows), turnTimeout);
-        this.host = new HostProcess(builder.command, builder.hostLog, threads);
+        this.hostLog = builder.hostLog;
+        this.host =
+                new HostProcess(builder.command, hostLog == null ? line -> System.err.println(line) : hostLog, threads);
+        setup.diagnostics().session = this;
         this.quickSteps = new QuickSteps(threads, this::replaceReader);
         threads.pool.execute(this::read);
         Thread watchdog = threads.platform("fusee-watchdog", () -> {
@@ -151,23 +160,40 @@ final class Session {
             case "stop", "closing", "written" ->
                 Optional.ofNullable(attempts.get(message.token)).ifPresent(attempt -> attempt.receive(message));
             case "reply", "page" -> calls.receive(message);
+            case "log" -> log(message);
             case "idle" -> calls.answerIdle();
             default -> {}
         }
     }
 
+    private void log(Wire.HostMessage message) {
+        setup.logger().log(message.level.equals("error") ? Level.ERROR : Level.WARNING, message.text);
+        if (hostLog != null) {
+            message.text.lines().forEach(line -> HostProcess.pass(line, hostLog));
+        }
+    }
+
+    boolean isReplayTest() {
+        return open.fields.containsKey("replay");
+    }
+
     private void greet(Wire.HostMessage hello) {
-        var needed = (List<?>) open.fields.get("features");
+        var needed = new ArrayList<Object>((List<?>) open.fields.get("features"));
         if (hello.protocol != Wire.PROTOCOL || !hello.features.containsAll(needed)) {
             throw new ConfigException(
                     "the host of Fusee %s has protocol %s with %s, but this SDK needs protocol %s with %s; use the host of the SDK's release"
                             .formatted(hello.version, hello.protocol, hello.features, Wire.PROTOCOL, needed),
                     null);
         }
-        host.send(open.protocol(Wire.PROTOCOL).clock(clock()));
+        hasDiagnostics = hello.features.contains("diagnostics");
+        if (hasDiagnostics) {
+            needed.add("diagnostics");
+        }
+        host.send(open.protocol(Wire.PROTOCOL).clock(clock()).put("features", needed));
     }
 
     private void end() {
+        hasDiagnostics = false;
         attempts.values().forEach(Attempt::abandon);
         String exit = host.awaitExit();
         if (failure == null && !hasClosed && replayed == null) {
@@ -221,7 +247,8 @@ final class Session {
         }
         var steps = attempts.values().stream().map(attempt -> attempt.ended).toArray(CompletableFuture<?>[]::new);
         if (!Threads.endsWithin(CompletableFuture.allOf(steps), 1000)) {
-            setup.logger().log(Level.WARNING, "a step ignores its interruption, and outlives the engine");
+            setup.diagnostics()
+                    .send("step-outlives-engine", "a step ignores its interruption, and outlives the engine");
         }
     }
 }

@@ -25,6 +25,7 @@ public sealed class Task<T> permits Child {
     Scheduler.Cancellation cancelled;
     boolean isDetached; // A cancellation of its caller reaches it only while code awaits it.
 
+    boolean isPolled; // The code has called isDone.
     boolean hasLost; // A race has cancelled it.
     T value;
 
@@ -58,6 +59,7 @@ public sealed class Task<T> permits Child {
     /** Reports whether there is an outcome, so that {@link #get} would not wait. */
     public final boolean isDone() {
         execution.observe();
+        isPolled |= !execution.isAnswering();
         return hasOutcome();
     }
 

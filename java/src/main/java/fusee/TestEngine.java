@@ -1,7 +1,6 @@
 package fusee;
 
 import fusee.errors.PayloadException;
-import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -104,9 +103,9 @@ public final class TestEngine extends Client implements AutoCloseable {
 
     /**
      * Checks that the builder's workflows can continue the runs that {@code fusee export} has written. It calls no step,
-     * and logs each run whose code now passes another input, which a deploy may do.
+     * and logs each changed input and each likely rename of a field, which a deploy may intend.
      *
-     * @throws AssertionError if a run would be held or has no code, or if there is no run
+     * @throws AssertionError if a run would be held, has no code or has a diagnostic that is an error, or if there is no run
      */
     public static void replay(Engine.Builder builder, Path export) {
         Session session = builder.start(
@@ -118,7 +117,7 @@ public final class TestEngine extends Client implements AutoCloseable {
         found.withoutCode.forEach(
                 run -> problems.add("run " + run + " needs a workflow or a version that the builder lacks"));
         found.changedInputs.forEach(
-                (run, text) -> session.setup.logger().log(Level.WARNING, "run " + run + ": " + text));
+                (run, text) -> session.setup.diagnostics().send("changed-input", "run " + run + ": " + text));
         if (!problems.isEmpty() || found.same + found.changedInputs.size() == 0) {
             throw new AssertionError(problems.isEmpty() ? export + " has no run" : String.join("\n", problems));
         }
@@ -221,7 +220,7 @@ public final class TestEngine extends Client implements AutoCloseable {
         Wire.SimulationReport report = report(REPLAYS);
         for (String step : stubs.keySet()) {
             if (report.calls.stream().noneMatch(call -> call.name.equals(step))) {
-                setup.logger().log(Level.WARNING, "no step has used the stub \"" + step + "\"");
+                setup.diagnostics().log("unused-stub", "no step has used the stub \"" + step + "\"");
             }
         }
         if (!misuses.isEmpty() || !report.problems.isEmpty()) {

@@ -39,6 +39,7 @@ final class Turns {
         private final int index;
         private Message finish; // That of the attempt whose early turn this is.
         private long watchedMillis;
+        private volatile boolean isSlow;
 
         private Turn(Execution execution, Wire.HostMessage message, int index) {
             this.execution = execution;
@@ -156,6 +157,9 @@ final class Turns {
         var answer =
                 new Wire.CommandsMessage().run(execution.number).effect("none").early(turn.finish != null);
         List<Message> commands = execution.endTurn(answer);
+        if (turn.isSlow) {
+            answer.slow(true);
+        }
         boolean more = turn.index < next.size()
                 && execution.awaits(next.get(turn.index))
                 && commands.stream().allMatch(command -> IN_BATCH.contains(command.type()));
@@ -189,16 +193,21 @@ final class Turns {
                 thread == null ? UNSCHEDULED_FACTOR : thread.getState() == Thread.State.RUNNABLE ? COMPUTING_FACTOR : 1;
         turn.watchedMillis += Session.TICK_MILLIS / factor;
         if (turn.watchedMillis > timeoutMillis) {
+            String stack = Sites.stackOf(thread);
             String what = "a turn of over " + timeoutMillis
                     + " ms, which blocks every run; wait only through the context, and"
                     + " move sleeps, futures, locks, requests and long computations into a step:"
-                    + Sites.stackOf(thread);
+                    + stack;
             session.threads.avoidsVirtual = true;
-            turn.execution.scheduler.blocked = thread;
+            // An interrupted initializer would leave its class unusable, also for the next try of this turn.
+            turn.execution.scheduler.blocked = stack.contains("<clinit>") ? null : thread;
+            turn.isSlow = !turn.execution.isDead;
             turn.execution.hold(what);
             session.threads.pool.execute(() -> {
                 finish(turn);
-                turn.execution.log(Level.ERROR, "the code has made " + what, null);
+                if (!session.hasDiagnostics) {
+                    turn.execution.log(Level.ERROR, "the code has made " + what + " [slow-turn]", null);
+                }
             });
         }
     }

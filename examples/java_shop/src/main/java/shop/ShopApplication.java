@@ -23,7 +23,10 @@ public class ShopApplication {
     /** Without a directory, the engine reads fusee.toml and the FUSEE_* variables. */
     @Bean
     Engine engine(Checkout checkout) {
-        return Engine.builder().workflow(Checkout.WORKFLOW, checkout::run).build();
+        return Engine.builder()
+                .strict(true)
+                .workflow(Checkout.WORKFLOW, checkout::run)
+                .build();
     }
 
     /** Recovered steps run at once, so the engine opens after all beans are ready, and before the web server. */

@@ -196,7 +196,11 @@ class EngineTest extends Scripts {
     }
 
     static final class Renamed extends RuntimeException {
-        Long number;
+        long number;
+    }
+
+    static final class Replaced extends RuntimeException {
+        String reason;
     }
 
     @Test
@@ -222,6 +226,66 @@ class EngineTest extends Scripts {
         try (Engine engine =
                 builder().directory(folder).error("Declined", Extended.class).open()) {
             assertEquals("1 7", engine.get(SCRIPT, id).result());
+        }
+    }
+
+    @Test
+    void anExceptionClassMayLoseOneFieldAndGainAnother() {
+        String id = register(ctx -> {
+            try {
+                return failWith(ctx, new Declined(7));
+            } catch (RuntimeException e) {
+                mark(ctx, "caught");
+                return ctx.waitFor(POKE) + " " + ((Replaced) e).reason;
+            }
+        });
+        try (Engine engine =
+                builder().directory(folder).error("Declined", Declined.class).open()) {
+            var run = engine.start(SCRIPT, id, 0);
+            eventually(() -> marksOf(run).equals("caught"));
+        }
+        try (Engine engine =
+                builder().directory(folder).error("Declined", Replaced.class).open()) {
+            engine.get(id).signal(POKE, 1);
+            assertEquals("1 null", heldText(engine.get(SCRIPT, id)));
+        }
+    }
+
+    @Test
+    void anErrorDuringACloseCountsOnlyIfItIsFinal() throws Exception {
+        var builder = builder().directory(folder).error("Declined", Declined.class);
+        var begun = new Semaphore(0);
+        var closing = new CountDownLatch(1);
+        Step.Function<String, String> work = name -> {
+            if (closing.getCount() == 0) {
+                return "ran again";
+            }
+            begun.release();
+            try {
+                eventually(() -> {
+                    if (name.equals("notices")) {
+                        Step.current().stopIfClosing();
+                    }
+                    return closing.getCount() == 0;
+                });
+            } finally {
+                closing.countDown();
+            }
+            throw name.equals("final") ? Step.nonRetryable(new Declined(1)) : new Declined(2);
+        };
+        String id = register(ctx -> ctx.map(List.of("notices", "registered", "final"), 3, name -> {
+            try {
+                return ctx.step(name, work, name);
+            } catch (Declined e) {
+                return e.code;
+            }
+        }));
+        try (Engine engine = builder.open()) {
+            engine.start(SCRIPT, id, 0);
+            begun.acquire(3);
+        }
+        try (Engine engine = builder.open()) {
+            assertEquals("[ran again, ran again, 1]", engine.get(SCRIPT, id).result());
         }
     }
 

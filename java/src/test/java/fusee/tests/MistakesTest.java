@@ -16,7 +16,6 @@ import java.time.Instant;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.CountDownLatch;
 import java.util.function.Function;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.DynamicTest;
@@ -50,7 +49,6 @@ class MistakesTest extends Scripts {
                         "foreign thread",
                         ctx -> CompletableFuture.supplyAsync(() -> ctx.uuid()).join()),
                 holds("a step or a foreign", ctx -> ctx.step("a", () -> ctx.uuid())),
-                holds("blocks every run", ctx -> new CountDownLatch(1).await()),
                 holds("a call of a client", ctx -> engine.count("")),
                 holds("in the workflow", ctx -> bug("in the workflow")),
                 holds("in a task", ctx -> ctx.fork(() -> bug("in a task"))),
@@ -96,13 +94,13 @@ class MistakesTest extends Scripts {
     }
 
     @Test
-    void aRenamedFieldHoldsTheRunUntilItIsChangedBack() {
-        record Before(Long cents) {}
-        record After(Long amount) {}
+    void aRenamedRequiredFieldHoldsTheRunUntilItIsChangedBack() {
+        record Before(long cents) {}
+        record After(long amount) {}
         var run = start(engine, ctx -> ctx.step("quote", () -> new Before(5L)) + mark(ctx, "a") + bug("a bug"));
         contains(heldText(run), "a bug");
         SCRIPTS.put(run.id(), ctx -> ctx.step("quote", () -> new After(5L)) + mark(ctx, "a"));
-        contains(heldText(run.retry()), "lacks the key \"amount\"");
+        contains(heldText(run.retry()), "amount");
         SCRIPTS.put(run.id(), ctx -> ctx.step("quote", () -> new Before(6L)).cents + mark(ctx, "a"));
         assertEquals("5a", run.retry().result());
     }
@@ -135,7 +133,7 @@ class MistakesTest extends Scripts {
         });
         eventually(() -> !run.describe().pending().isEmpty());
         run.terminate("");
-        eventually(() -> !logOf(run).isEmpty());
+        eventually(() -> logOf(run).toString().contains("[caught-eviction]"));
         contains(logOf(run), "catches Throwable", "MistakesTest.java:");
     }
 

@@ -159,6 +159,8 @@ class ValuesTest extends Scripts {
         assertEquals(new Renamed("a"), read("{\"name\":\"a\",\"old\":1}", Renamed.class));
         assertEquals(new Quote(5, null), read("{\"cents\":5}", Quote.class));
         assertEquals(new Quote(5, "a"), read("{\"cents\":5,\"note\":\"a\",\"old\":1}", Quote.class));
+        assertEquals(new Quote(5, null), read("{\"cents\":5,\"text\":\"a\"}", Quote.class));
+        assertEquals("4 legs", read("{\"age\":2}", Animal.class).toString());
     }
 
     @ParameterizedTest
@@ -168,7 +170,7 @@ class ValuesTest extends Scripts {
                 "{'cents':null}",
                 "{'cents':''}",
                 "{'cents':5,'note':1}",
-                "{'cents':5,'text':'a'}",
+                "{'amount':5,'note':'a'}",
                 "{}"
             })
     void whatWouldBeReadWronglyIsRefused(String json) {
@@ -260,13 +262,24 @@ class ValuesTest extends Scripts {
                         .result());
     }
 
+    static final class Counter {
+        int count;
+    }
+
+    static final class Named {
+        @com.fasterxml.jackson.annotation.JsonProperty(required = true)
+        String name;
+    }
+
     @Test
-    void neitherAnEqualDefaultNorAnAliasHidesARenaming() {
+    void anUnknownKeyBesideAMissingRequiredFieldIsRefused() {
         record Outer(
-                @com.fasterxml.jackson.annotation.JsonAlias("pet")
-                Animal animal) {}
-        assertThrows(DecodeException.class, () -> read("{\"feet\":2,\"age\":4}", Animal.class));
-        assertThrows(DecodeException.class, () -> read("{\"pet\":{\"feet\":2}}", Outer.class));
+                @com.fasterxml.jackson.annotation.JsonAlias("tally")
+                Counter counter) {}
+        assertEquals(0, read("{}", Counter.class).count);
+        assertThrows(DecodeException.class, () -> read("{\"total\":2,\"age\":0}", Counter.class));
+        assertThrows(DecodeException.class, () -> read("{\"tally\":{\"total\":2}}", Outer.class));
+        assertThrows(DecodeException.class, () -> read("{\"title\":\"a\"}", Named.class));
     }
 
     @Test

@@ -1,0 +1,191 @@
+package fusee.tests;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import fusee.Context;
+import fusee.DiagnosticAction;
+import fusee.Engine;
+import fusee.Run;
+import fusee.Signal;
+import fusee.TestEngine;
+import fusee.errors.ConfigException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class DiagnosticsTest extends Scripts {
+    private static final List<String> HOST_LOG = new CopyOnWriteArrayList<>();
+
+    @AutoClose
+    static final Engine strict = builder()
+            .strict(true)
+            .diagnostic("inexact-error-copy", DiagnosticAction.ERROR)
+            .diagnostic("handlers-at-continue", DiagnosticAction.WARN)
+            .turnTimeout(Duration.ofMillis(500))
+            .hostLog(HOST_LOG::add)
+            .open();
+
+    @TempDir
+    Path folder;
+
+    record Approval(boolean isApproved, String note) {}
+
+    record NewerApproval(boolean isApproved, String channel) {}
+
+    record RenamedApproval(boolean accepted, String note) {}
+
+    static final class Unstorable extends RuntimeException {
+        final Runnable retry = () -> {};
+    }
+
+    static final class SlowTables {
+        static final String VALUE = load();
+
+        private SlowTables() {}
+
+        private static String load() {
+            try {
+                Thread.sleep(1500);
+                return "loaded";
+            } catch (InterruptedException e) {
+                throw new IllegalStateException(e);
+            }
+        }
+    }
+
+    private static String forgetsAFailure(Context ctx) {
+        var task = ctx.fork(() -> Integer.parseInt("none"));
+        ctx.await(task::isDone);
+        return mark(ctx, "done");
+    }
+
+    private static void awaitLine(Run<?> run, String code) {
+        eventually(() -> logOf(run).stream().anyMatch(line -> line.endsWith("[" + code + "]")));
+    }
+
+    @Test
+    void strictHoldsARunUntilTheSettingIsRelaxed() {
+        String id = register(DiagnosticsTest::forgetsAFailure);
+        try (Engine engine = builder().directory(folder).strict(true).open()) {
+            contains(heldText(engine.start(SCRIPT, id, 0)), "has not called its get()", "unawaited-failure");
+        }
+        try (Engine engine = builder().directory(folder).open()) {
+            Run<String> run = engine.get(SCRIPT, id);
+            assertEquals("done done", run.result() + " " + marksOf(run));
+            awaitLine(run, "unawaited-failure");
+        }
+    }
+
+    @Test
+    void theActionOfACodeOutranksStrictAlsoInATestEngine() {
+        var ignoring = builder().strict(true).diagnostic("unawaited-failure", DiagnosticAction.IGNORE);
+        try (var engine = TestEngine.open(ignoring)) {
+            Run<String> run = start(engine, DiagnosticsTest::forgetsAFailure);
+            assertEquals("done []", run.result() + " " + logOf(run));
+        }
+        var misspelt = builder().diagnostic("no-such-code", DiagnosticAction.WARN);
+        contains(assertThrows(ConfigException.class, misspelt::open), "no-such-code");
+    }
+
+    @Test
+    void lostWorkHoldsItsRun() {
+        Map.<String, Script>of(
+                        "unfinished-tasks", ctx -> ctx.fork(() -> sleep(ctx)).isDone(),
+                        "inexact-error-copy", ctx -> failWith(ctx, new Unstorable()),
+                        "forgotten-wait",
+                                ctx -> {
+                                    ctx.startWait(POKE);
+                                    return ctx.waitFor(Signal.of("end"));
+                                })
+                .forEach((code, script) -> {
+                    Run<String> run = start(strict, script);
+                    run.signal(POKE, 1);
+                    run.signal(Signal.of("end"));
+                    contains(heldText(run), code);
+                });
+    }
+
+    @Test
+    void whatACorrectProgramMayDoIsOnlyAWarningUnderStrict() {
+        Run<String> run = start(strict, ctx -> {
+            var first = ctx.startWait(POKE);
+            return ctx.waitFor(POKE) - first.get();
+        });
+        List.of(1, 5).forEach(value -> run.signal(POKE, value));
+        assertEquals("4", heldText(run));
+        awaitLine(run, "second-wait");
+        eventually(() -> HOST_LOG.containsAll(logOf(run)));
+    }
+
+    @Test
+    void theLosersOfARaceGiveNoWarning() {
+        Run<String> run = start(strict, ctx -> {
+            var winner = ctx.fork(() -> "won");
+            var failing = ctx.fork(() -> Integer.parseInt("none"));
+            var wait = ctx.startWait(POKE);
+            ctx.waitFor(Signal.of("end"));
+            return ctx.race(winner, failing, wait, ctx.startSleep("", HOUR)).get();
+        });
+        run.signal(POKE, 1);
+        run.signal(Signal.of("end"));
+        assertEquals("won []", heldText(run) + " " + logOf(run));
+    }
+
+    @Test
+    void aSignalWithAnAddedFieldIsReadAndOneWithoutARequiredFieldIsReported() {
+        Script script = ctx -> ctx.waitFor(Signal.of("approval", Approval.class));
+        Run<String> newer = start(strict, script);
+        newer.signal(Signal.of("approval", NewerApproval.class), new NewerApproval(true, "web"));
+        assertEquals(new Approval(true, null) + " []", heldText(newer) + " " + logOf(newer));
+        Run<String> renamed = start(strict, script);
+        renamed.signal(Signal.of("approval", RenamedApproval.class), new RenamedApproval(true, ""));
+        contains(heldText(renamed), "unreadable-signal", "isApproved");
+    }
+
+    @Test
+    void aReplayTestReportsALikelyRename() throws Exception {
+        record Before(String note) {}
+        record After(String comment) {}
+        String id = register(ctx -> ctx.step("ask", () -> new Before("yes")) != null);
+        try (Engine engine = builder().directory(folder.resolve("data")).open()) {
+            engine.start(SCRIPT, id, 0).result();
+        }
+        Path export = folder.resolve("export");
+        fusee("export", export, "--dir", folder.resolve("data"));
+        SCRIPTS.put(id, ctx -> ctx.step("ask", () -> new After("yes")) != null);
+        TestEngine.replay(builder(), export);
+        contains(
+                LOG.stream().filter(line -> line.contains(id)).toList(),
+                "lacks the key \"comment\" and has the unknown key \"note\"",
+                "[likely-rename]");
+        contains(
+                assertThrows(
+                        AssertionError.class, () -> TestEngine.replay(builder().strict(true), export)),
+                "likely-rename");
+    }
+
+    @Test
+    void aSlowTurnIsTriedAgainAndHoldsOnlyIfItStaysSlow() {
+        var tries = new AtomicInteger();
+        Run<String> once = start(strict, ctx -> {
+            new CountDownLatch(tries.incrementAndGet() == 1 ? 1 : 0).await();
+            return "done";
+        });
+        assertEquals("done", heldText(once));
+        awaitLine(once, "slow-turn");
+        assertEquals("loaded", heldText(start(strict, ctx -> SlowTables.VALUE)));
+        Run<String> always = start(strict, ctx -> {
+            new CountDownLatch(1).await();
+            return "never";
+        });
+        contains(heldText(always), "blocks every run", "DiagnosticsTest.java:");
+    }
+}

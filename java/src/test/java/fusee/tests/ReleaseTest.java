@@ -1,0 +1,129 @@
+package fusee.tests;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import fusee.Context;
+import fusee.Engine;
+import fusee.Run;
+import fusee.Signal;
+import fusee.Workflow;
+import java.io.File;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Stream;
+import javax.tools.ToolProvider;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** This SDK continues the runs of release 0.4.0, and works with its host. Both come from git. */
+@Tag("slow")
+class ReleaseTest extends Scripts {
+    private static final String RELEASE = "dbf1cead";
+    private static final Workflow<String, String> KEPT = Workflow.of("kept", String.class, String.class);
+    private static final Signal<Approval> APPROVAL = Signal.of("approval", Approval.class);
+    private static final Signal<NewerApproval> NEWER = Signal.of("approval", NewerApproval.class);
+
+    @TempDir
+    static Path release;
+
+    record Approval(String by, String note) {}
+
+    record NewerApproval(String by, String channel) {}
+
+    /** It runs on the release's classes, so it uses only what they have. */
+    public static final class Program {
+        private Program() {}
+
+        static String run(Context ctx, String kind) {
+            var results = new ArrayList<Object>();
+            switch (kind) {
+                case "captures" -> List.of("tea", "cup").forEach(item -> results.add(ctx.step("pack", () -> item)));
+                case "held" ->
+                    List.of(List.of(1, 2), List.of(3))
+                            .forEach(rows -> results.add(ctx.step("copy", () -> rows.size())));
+                case "stale" -> {
+                    var first = ctx.startWait(APPROVAL);
+                    ctx.waitFor(Signal.of("expire"));
+                    first.cancel();
+                    mark(ctx, "expired");
+                }
+                default -> {}
+            }
+            return results + " " + ctx.waitFor(APPROVAL).by();
+        }
+
+        static Engine.Builder builder(Path data) {
+            return Engine.builder().directory(data).workflow(KEPT, Program::run);
+        }
+
+        static void leaveAStaleSignal(Engine engine, String id) {
+            Run<String> run = engine.start(KEPT, id, "stale");
+            run.signal(NEWER, new NewerApproval("stale", "web"));
+            run.signal(Signal.of("expire"));
+            eventually(() -> marksOf(run).equals("expired"));
+        }
+
+        public static void main(String[] args) {
+            try (Engine engine = builder(Path.of(args[0])).open()) {
+                Run<String> open = engine.start(KEPT, "released-captures", "captures");
+                eventually(() -> open.journal().size() == 3);
+                contains(open.journal().get(0), "captured");
+                contains(heldText(engine.start(KEPT, "released-held", "held")), "differ only in");
+                leaveAStaleSignal(engine, "released-stale");
+                engine.start(KEPT, "released-waiting", "waiting").signal(NEWER, new NewerApproval("ann", "web"));
+            }
+        }
+    }
+
+    @BeforeAll
+    static void buildTheRelease() throws Exception {
+        String unpack = "git archive $0 fusee java/src/main java/src/generated | tar -x -C \"$1\"";
+        output(0, new ProcessBuilder("sh", "-c", unpack, RELEASE, release.toString()).directory(new File("..")));
+        try (var paths = Files.walk(release.resolve("java"))) {
+            String[] arguments = Stream.concat(
+                            Stream.of(
+                                    "-proc:none",
+                                    "-d",
+                                    release.resolve("classes").toString()),
+                            paths.map(Path::toString).filter(path -> path.endsWith(".java")))
+                    .toArray(String[]::new);
+            assertEquals(0, ToolProvider.getSystemJavaCompiler().run(null, null, null, arguments));
+        }
+    }
+
+    private static String approve(Run<String> run) {
+        run.signal(APPROVAL, new Approval("bob", null));
+        return run.result(Duration.ofMinutes(1));
+    }
+
+    @Test
+    void theRunsOfTheReleaseGoOn(@TempDir Path data) throws Exception {
+        var program = new ProcessBuilder(
+                java(release.resolve("classes").toString(), Program.class.getName(), data.toString()));
+        program.environment().put("PYTHONPATH", release.toString());
+        output(0, program);
+        try (Engine engine = Program.builder(data).open()) {
+            assertEquals("[tea, cup] bob", approve(engine.get(KEPT, "released-captures")));
+            assertEquals("[2, 1] bob", approve(engine.get(KEPT, "released-held").retry()));
+            assertEquals("[] bob", approve(engine.get(KEPT, "released-stale")));
+            assertEquals("[] ann", heldText(engine.get(KEPT, "released-waiting")));
+        }
+    }
+
+    @Test
+    void thisSdkWorksWithTheHostOfTheRelease() {
+        var builder = builder().workflow(KEPT, Program::run).command("env", "PYTHONPATH=" + release, FUSEE);
+        try (Engine engine = builder.open()) {
+            Program.leaveAStaleSignal(engine, "old-host-stale");
+            assertEquals("[] bob", approve(engine.get(KEPT, "old-host-stale")));
+            Run<String> run = start(engine, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
+            assertEquals("false", run.result());
+            contains(logOf(run), "run " + run.id() + ": the workflow ends before", "[unfinished-tasks]");
+        }
+    }
+}

@@ -1,0 +1,144 @@
+/** Each warning has a code, and the host's settings decide what it does. */
+
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { type Context, Engine, type EngineOptions, signal, step, workflow } from "fusee";
+import { replay, type Simulation, simulate } from "fusee/testing";
+import { z } from "zod";
+import { FUSEE, temporaryDirectory, until } from "./support.js";
+import { logged, logOf, workbench } from "./workbench.js";
+
+const go = signal<number>("go", { schema: z.number() });
+const end = signal("end");
+const { start } = workbench({ any: { stopOnCancel: true } }, { options: { strict: true } });
+
+const forgetful = workflow("forgetful", async (ctx) => {
+  void ctx.step("mail", () => Promise.reject(new Error("no address")));
+  await ctx.sleep("1ms");
+  await ctx.waitFor(end);
+  return "done";
+});
+
+async function open(t: TestContext, options: EngineOptions): Promise<Engine> {
+  const engine = await Engine.open({ dir: ":memory:", ...options });
+  t.after(() => engine.close());
+  return engine;
+}
+
+test("strict holds a run until the setting is relaxed, and the console gets each code", async (t) => {
+  const [warn, error] = (["warn", "error"] as const).map(
+    (name) => t.mock.method(console, name, () => {}).mock,
+  );
+  const options = { dir: temporaryDirectory(t), workflows: [forgetful] };
+  const strict = await open(t, { ...options, strict: true });
+  const run = await strict.start(forgetful, "a");
+  await until(async () => (await run.describe()).pending.map(({ name }) => name).join() === "end");
+  await run.signal(end);
+  assert.match(await until(async () => (await run.describe()).heldText), /unawaited-failure/);
+  assert.match(await until(() => error?.calls[0]?.arguments[0]), /^fusee: .*a\/1 .*\]$/s);
+  await strict.close();
+
+  const relaxed = await open(t, options);
+  assert.equal(await relaxed.get("a").result(), "done");
+  const line = await until(() => warn?.calls.at(-1)?.arguments[0]);
+  assert.match(line, /^fusee: a\/1 .*no address.* \[unawaited-failure\]$/);
+});
+
+test("lost work holds its run under strict", async () => {
+  const mistakes: [string, (ctx: Context<unknown>) => Promise<unknown>][] = [
+    ["unawaited-operation", async (ctx) => void ctx.sleep("1h")],
+    ["unawaited-operation", async (ctx) => !!ctx.waitFor(end)],
+    ["unawaited-failure", async () => void Promise.reject(new Error("lost"))],
+    ["unreadable-signal", (ctx) => ctx.waitFor(go)],
+  ];
+  for (const [code, mistake] of mistakes) {
+    const run = await start("any", mistake);
+    await run.signal(signal<string>("go"), "no number");
+    assert.match(await until(async () => (await run.describe()).heldText), new RegExp(code));
+  }
+});
+
+test("races with timers, a logged clock and waits side by side give no warning", async () => {
+  const run = await start("any", async (ctx) => {
+    const late = async () => {
+      await ctx.sleep("1h");
+      throw new Error("too late");
+    };
+    const work = ctx.step("work", () => Object.create(null));
+    await Promise.race([work, ctx.sleep("1h"), ctx.sleep("2h").then(() => 1), late()]);
+    const values = await ctx.map([1, 2, 3], () => ctx.waitFor(go), { concurrency: 2 });
+    ctx.log.info("ended at %d", Date.now());
+    return values;
+  });
+  for (const value of [1, 2, 3]) await run.signal(go, value);
+  await logged(run, /ended/);
+  assert.deepEqual(await run.result(), [1, 2, 3]);
+  assert.equal(logOf(run).length, 1);
+});
+
+test("a simulation takes strict, and the action of a code outranks it", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const options = { workflows: [forgetful], strict: true };
+  const finish = async (sim: Simulation) =>
+    (await sim.signalWithStart(forgetful, "a", undefined, end)).result();
+  await simulate({ ...options, diagnostics: { "unawaited-failure": "ignore" } }, finish);
+  assert.equal(mock.callCount(), 0);
+  await assert.rejects(simulate(options, finish), /unawaited-failure/);
+});
+
+test("a replay takes the action of a code", async (t) => {
+  const [data, exported] = [temporaryDirectory(t), join(temporaryDirectory(t), "export")];
+  const charge = step("charge", (_cents: number) => {});
+  const billing = (cents: number) => workflow("bill", (ctx) => ctx.step(charge, cents));
+  const engine = await open(t, { dir: data, workflows: [billing(1)] });
+  await engine.run(billing(1), "a");
+  await engine.close();
+  execFileSync(FUSEE, ["export", exported, "--dir", data]);
+  const workflows = [billing(2)];
+  assert.deepEqual((await replay(exported, { workflows, strict: true })).different, {});
+  const report = await replay(exported, { workflows, diagnostics: { "changed-input": "error" } });
+  assert.match(String(report.different["a/1"]), /changed-input/);
+});
+
+test("a run inherits the async context of open only with the option", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const region = new AsyncLocalStorage<string>();
+  const where = workflow("where", (ctx) => ctx.step("read", () => region.getStore() ?? "none"));
+  const seen = async (inheritAsyncContext?: boolean) => {
+    const engine = await region.run("eu", () =>
+      open(t, { workflows: [where], inheritAsyncContext }),
+    );
+    return region.run("of a request", () => engine.run(where, "a"));
+  };
+  assert.deepEqual([await seen(true), await seen(false), mock.callCount()], ["eu", "none", 0]);
+  assert.equal(await seen(), "none");
+  assert.match(
+    String(mock.calls[0]?.arguments[0]),
+    /inheritAsyncContext.*\[uninherited-async-context\]$/,
+  );
+  const diagnostics = { "uninherited-async-context": "error" } as const;
+  await assert.rejects(
+    region.run("eu", () => open(t, { workflows: [where], diagnostics })),
+    { name: "ConfigError", message: /uninherited-async-context/ },
+  );
+});
+
+test("a mistake in a definition is one warning of the process, and as an error refuses the opening", async (t) => {
+  const warnings: (Error & { code?: string })[] = [];
+  process.on("warning", (warning) => warnings.push(warning));
+  const options = { version: "2", retension: "1d" };
+  const workflows = [workflow("misspelt", async () => {}, options)];
+  await until(() => warnings.length);
+  await open(t, { workflows });
+  await assert.rejects(open(t, { workflows, diagnostics: { "unknown-option": "error" } }), {
+    name: "ConfigError",
+    message: /no option retension/,
+  });
+  assert.deepEqual(
+    warnings.map(({ name, code }) => [name, code]),
+    [["FuseeWarning", "unknown-option"]],
+  );
+});
