@@ -135,7 +135,7 @@ export class Engine extends Client {
   /** Waits up to `drain` for running steps, and ends the host. Open runs continue at the next `open`. */
   async close({ drain }: { drain?: Duration } = {}): Promise<void> {
     if (drain !== undefined) durationOf(drain, "drain");
-    if (!this.#isClosing) this.#session.host.send({ type: "close", drain });
+    if (!this.#isClosing) this.#session.close(drain);
     this.#isClosing = true;
     process.off("beforeExit", failProcess);
     // Its calls and `stopped` report the host's death, but only this call knows of a bad `drain`.

@@ -24,6 +24,8 @@ export type TakeEarly = (value: Json, now: number, finish: () => void) => void;
 const EARLY_MS_MAX = 100;
 
 export class Attempts {
+  /** Whether the program has sent `close`. The engine begins to close a little later. */
+  isClosing = false;
   readonly #send: (message: ProgramMessage) => void;
   readonly #running = new Map<number, Running>();
   readonly #threads: ThreadPool;
@@ -66,6 +68,7 @@ export class Attempts {
     );
     this.#running.set(token, { attempt, writes });
     const outcome = await attempt.run((s) => code(decode(message.input), s));
+    if (this.isClosing && "thrown" in outcome) await attempt.awaitClose();
     this.#running.delete(token);
     if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
     const partial = attempt.hasSeenClosing || undefined;

@@ -134,6 +134,11 @@ export class Session {
     else printAlone(code, text);
   }
 
+  close(drain?: string): void {
+    this.#attempts.isClosing = true;
+    this.host.send({ type: "close", drain });
+  }
+
   #receive(messages: (Incoming | EarlyTurn)[]): void {
     for (const message of messages) this.#inbox.push(message);
     if (!this.#openTurn) this.#handleInbox();

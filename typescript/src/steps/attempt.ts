@@ -59,6 +59,8 @@ export class Expired extends Error {}
 export const HEARTBEAT_GAP_MS = 20;
 /** The effect of a shutdown can reach a function this long before the news of it. */
 const SHUTDOWN_NEWS_MS = 1000;
+/** A host confirms a close that the program has asked for within this time, even under load. */
+const CLOSE_NEWS_MS = 60_000;
 const DETAILS_BYTES_MAX = 16 * 1024;
 /** The host protocol allows this many writes without an answer. */
 const BATCH_ITEMS_MAX = 100;
@@ -234,10 +236,11 @@ export class Attempt implements StepContext {
     return this.#items.splice(0, end < 0 ? this.#items.length : end);
   }
 
-  async #awaitClose(): Promise<void> {
+  /** Waits for the news of a close, after which an error is not the step's outcome. */
+  async awaitClose(ms = CLOSE_NEWS_MS): Promise<void> {
     if (this.isClosing || this.isStopped) return;
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, SHUTDOWN_NEWS_MS);
+      const timer = setTimeout(resolve, ms);
       this.onInterrupt = () => resolve(clearTimeout(timer));
     });
   }
@@ -252,7 +255,7 @@ export class Attempt implements StepContext {
     }
     this.life.hasEnded = true;
     if (this.#writing) await this.#writing;
-    if ("thrown" in outcome && isShutdown(outcome.thrown)) await this.#awaitClose();
+    if ("thrown" in outcome && isShutdown(outcome.thrown)) await this.awaitClose(SHUTDOWN_NEWS_MS);
     // A step whose items are lost must not count as a success.
     return this.#writeError && "value" in outcome ? { thrown: this.#writeError } : outcome;
   }

@@ -215,6 +215,9 @@ final class Attempt implements Runnable {
             finish.nonRetryable(true);
         } else {
             FuseeException.find(error, Failures.Verdict.class).ifPresent(verdict -> finish.retryAfter(verdict.delay));
+            if (session.isClosing.get()) { // The engine discards such an error only once its own close has begun.
+                Threads.endsWithin(disturbed, SHUTDOWN_GRACE_MILLIS);
+            }
         }
     }
 
