@@ -470,18 +470,21 @@ class TasksTest extends Scripts {
 
     @Test
     void aFailedRunWaitsForTheForksThatItHasCancelledAndNamesTheOthers() {
-        var run = start(engine, ctx -> {
-            var kept = cleansUp(ctx, "undo");
-            ctx.fork(() -> ctx.await(() -> false));
-            try {
-                return failWith(ctx, new Declined(1));
-            } finally {
-                kept.cancel();
-            }
-        });
-        causeOf(run, Declined.class);
-        assertEquals("undo", marksOf(run));
-        contains(logOf(run), "before 1 of its tasks, which wait at TasksTest.java:");
+        try (var real = builder().strict(true).open()) {
+            var run = start(real, ctx -> {
+                var kept = cleansUp(ctx, "undo");
+                ctx.fork(() -> ctx.await(() -> false));
+                try {
+                    return failWith(ctx, new Declined(1));
+                } finally {
+                    kept.cancel();
+                }
+            });
+            causeOf(run, Declined.class);
+            assertEquals("undo", marksOf(run));
+            eventually(() -> logOf(run).toString().contains("[cancelled-tasks]"));
+            contains(logOf(run), "before 1 of its tasks, which wait at TasksTest.java:");
+        }
     }
 
     @Test
@@ -567,7 +570,7 @@ class TasksTest extends Scripts {
         assertThrows(UpdateFailedException.class, () -> run.update(book, null));
         engine.crash();
         run.result();
-        contains(logOf(run), "has thrown,", "has thrown in a replay", "forked go on");
+        contains(logOf(run), "[signal-handler-failed]", "[handler-fails-on-replay]", "forked go on");
     }
 
     @Test
