@@ -260,12 +260,12 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
 def repeat_attempt(core: Core, task: StepTask) -> None:
     """Begin an attempt again that has ended without an outcome, if its step is still wanted."""
     assert type(task) is AttemptState
-    run = task.run
-    if run.program is not None and (op := run.program.pending.get(task.position)) is not None:
-        if not run.program.machine.replaying:  # Otherwise the end of the replay starts it.
-            core.gate.when(run.last_ticket, start_attempt, (core, run, op))
-    elif run.program is None and run.held is None and run.is_open:
+    run, program = task.run, task.run.program
+    if program is None:
         core.queue(run)
+    elif program.machine.history is None and task.position in program.pending:
+        # In a replay, its end starts the step.
+        core.gate.when(run.last_ticket, start_attempt, (core, run, program.pending[task.position]))
 
 
 def _keep_items(core: Core, task: AttemptState, ended: OpResult | AttemptFailed) -> None:
