@@ -10,31 +10,29 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.run_state import records_of
-from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
+from fusee.record.kinds import OpKind, Outcome, Scheduled
 
 if TYPE_CHECKING:
     from fusee.engine.program import Program
     from fusee.engine.run_state import RunState, Signals
+    from fusee.journal.history import History
 
 
-def find_passed_over(run: RunState, signals: Signals, program: Program) -> frozenset[int]:
+def find_passed_over(history: History, signals: Signals, program: Program) -> frozenset[int]:
     """Return the numbers of those signals, at the end of a replay."""
-    names: dict[int, str] = {}
     ended_us: dict[str, int] = {}
     read: dict[str, int] = {}
-    for records in records_of(run):
-        for record in records:
-            if type(record) is Scheduled and record.op == OpKind.WAIT:
-                names[record.position] = record.name
-            elif type(record) is Completed and (name := names.pop(record.position, "")):
-                if record.outcome == Outcome.SIGNAL:
-                    read[name] = max(read.get(name, 0), record.number)
-                else:
-                    ended_us[name] = record.at_us
-    for position, name in names.items():
-        if position not in program.pending:  # A cancellation has no record, but needs a turn.
-            ended_us[name] = program.machine.now_us
+    for position, call in history.scheduled.items():
+        if type(call) is not Scheduled or call.op != OpKind.WAIT:
+            continue
+        end = history.wait_ends.get(position)
+        if end is None:
+            if position not in program.pending:  # A cancellation has no record, but needs a turn.
+                ended_us[call.name] = max(ended_us.get(call.name, 0), program.machine.now_us)
+        elif end.outcome == Outcome.SIGNAL:
+            read[call.name] = max(read.get(call.name, 0), end.number)
+        else:
+            ended_us[call.name] = max(ended_us.get(call.name, 0), end.at_us)
     return frozenset(
         signal.number
         for signal in signals.all_unread()

@@ -424,7 +424,7 @@ def _go_live(run: RunState, program: Program, history: History) -> None:
     while its outcome waits for a turn, and a finished step must not start again.
     """
     if run.signals is not None and run.signals.count and run.signals.unread:
-        run.signals.passed_over = find_passed_over(run, run.signals, program)
+        run.signals.passed_over = find_passed_over(history, run.signals, program)
     program.machine.go_live()
     program.called = list(program.pending.values())
     for record in history.undelivered.values():

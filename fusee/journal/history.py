@@ -81,7 +81,7 @@ if TYPE_CHECKING:
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
 _ADDRESSED = frozenset((OpKind.CHILD, OpKind.SEND, OpKind.CANCEL, OpKind.MESSAGE))
-_UPDATE, _SIGNAL = OpKind.UPDATE, Outcome.SIGNAL
+_UPDATE, _WAIT, _SIGNAL = OpKind.UPDATE, OpKind.WAIT, Outcome.SIGNAL
 """Looking up an enum member takes 0.1 µs on Python 3.11."""
 
 
@@ -101,6 +101,8 @@ class History(msgspec.Struct):
     attempts: dict[int, AttemptFailed] = {}
     signals: dict[int, SignalReceived] = {}
     consumed: set[int] = set()
+    wait_ends: dict[int, Completed] = {}
+    """By position, how each wait for a signal has ended."""
     closed: Closed | None = None
     position_last: int = 0
     has_links: bool = False
@@ -360,6 +362,8 @@ def _add_completed(history: History, record: Completed) -> None:
     scheduled = history.scheduled.get(record.position)
     if scheduled is None:
         raise DamagedJournal(f"{record!r} completes what was never scheduled")
+    if scheduled.op == _WAIT:
+        history.wait_ends[record.position] = record
     if record.outcome == _SIGNAL:
         history.consumed.add(record.number)
     if OP_TRAITS[scheduled.op].completes_at_call or scheduled.op == _UPDATE:
