@@ -66,5 +66,5 @@ class ClockSkewMonitor:
                     state.table.members[slot].name,
                     abs(apart_us) / 1e6,
                     "ahead of" if apart_us > 0 else "behind",
-                    subject=(state.slot, slot),
+                    subject=(state.slot, slot, apart_us > 0),
                 )

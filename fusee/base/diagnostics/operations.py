@@ -32,7 +32,8 @@ ENTRIES = (
         "store-unreadable",
         "A part of the run store cannot be read, so limits, queues, stored calls or the audit"
         " trail do not work.",
-        "Replace the replica, or restore the directory from its backup.",
+        "Replace the replica. If there are no other replicas, restore the directory from its"
+        " backup.",
     ),
     Diagnostic(
         "store-behind",
@@ -117,7 +118,7 @@ ENTRIES = (
         "clock-apart",
         "A replica's clock differs from those of its group.",
         "Synchronize the clocks.",
-        per="replica",
+        per="replica and direction",
         again_s=3_600,
     ),
     Diagnostic(

@@ -93,7 +93,8 @@ class Tracker:
         return _merged([*self.tallies(), *self._of_workers.values()])[:RECENT_MAX]
 
     def take_opening(self, other: Tracker) -> None:
-        """Take over the counts of what this engine's settings have caused before its opening."""
+        """Take over what this engine's settings have caused before its opening."""
+        self._lines, other._lines = other._lines | self._lines, {}
         for code in other._tallies.copy():
             if entry_of(code).stops == "opening" and (tally := other._tallies.pop(code, None)):
                 _add(self._tallies, tally)
