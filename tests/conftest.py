@@ -15,6 +15,8 @@ import pytest
 from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings, strategies
 
+from fusee.base import logging as diagnostics_log
+from fusee.base.diagnostics.policy import DEFAULT_POLICY
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.disk.file_systems import is_memory
 from fusee.io.disk.mounts import find_mount
@@ -138,6 +140,13 @@ def initialize_hypothesis(_: None) -> None:
     It checks the new generator with `gc.get_referrers`, which does not see frozen objects, and
     would warn in the first property test of each process that nothing refers to the generator.
     """
+
+
+@pytest.fixture(autouse=True)
+def fresh_diagnostics() -> None:
+    """Forget what earlier tests have reported outside an engine, as a new process would."""
+    diagnostics_log._definitions.clear()
+    diagnostics_log.PROCESS.__init__(DEFAULT_POLICY, diagnostics_log._wall_us)
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -120,8 +120,6 @@ def test_the_use_of_a_client_or_a_pool_is_not_a_change(tmp_path):
 
 
 def test_each_change_gets_one_warning(caplog):
-    warn_unrecorded.cache_clear()
-
     for changed in ("the cart", "the cart", "the table"):
         warn_unrecorded("tool 'add'", changed)
 

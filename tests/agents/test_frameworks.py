@@ -11,6 +11,7 @@ import pytest
 
 import fusee
 from fusee.integrations import frameworks
+from tests.support.virtual_time import run_in_virtual_time
 
 ROOT = Path(__file__).parents[2]
 INTEGRATIONS = ("fingerprints", "frameworks", "pydantic_ai", "openai_agents")
@@ -130,6 +131,7 @@ def test_only_a_version_above_the_tested_one_gets_a_warning(
     install(version, tmp_path, monkeypatch)
 
     frameworks.check_version("openai-agents")
+    run_in_virtual_time(lambda engine: asyncio.sleep(0), tmp_path / "data")
 
     assert caplog.text.count(f"{version} is installed, but Fusee is tested up to 0.30") == warnings
 

@@ -29,9 +29,7 @@ from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.toolsets import DynamicToolset
 
 import fusee
-from fusee.integrations.frameworks import warn_of_lost_usage
 from fusee.integrations.pydantic_ai import FuseeDurability
-from fusee.integrations.pydantic_ai.changes import warn_once
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED, describe
 from fusee.integrations.pydantic_ai.inputs import to_data
 from fusee.integrations.pydantic_ai.restore import Restorer
@@ -251,7 +249,6 @@ async def test_a_difference_gets_a_warning_or_an_error(kind, report, is_strict, 
             ctx.deps.notes.append(note)
         return User()
 
-    warn_once.cache_clear()
     agent = durable(
         scripted([("act", {"box": {}, "note": ""})]),
         *[Hooks(after_tool_execute=lambda ctx, *, result, **_: result)] * (kind == "hook"),
@@ -280,7 +277,6 @@ async def test_a_validator_of_a_dynamic_toolset_is_reported_if_it_changes_an_arg
     async def act(numbers: list[int]) -> list[int]:
         return numbers
 
-    warn_once.cache_clear()
     tools = FunctionToolset([Tool(act, args_validator=lambda ctx, numbers: numbers.sort())])
     agent = durable(
         scripted([("act", {"numbers": numbers})]),
@@ -310,7 +306,6 @@ def test_the_usage_of_an_earlier_attempt_is_counted_or_reported(delay, tokens):
     async def scenario(sim):
         return await (await sim.engine.start(chat, "chat")).result()
 
-    warn_of_lost_usage.cache_clear()
     agent = durable(scripted(ACT), tools=[act])
     sim = Simulator([chat := workflow_of(converse)])
 

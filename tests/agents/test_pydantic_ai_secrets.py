@@ -13,7 +13,6 @@ from pydantic import BaseModel, Field
 from pydantic_ai import RunContext
 
 from fusee.integrations.pydantic_ai import workflow
-from fusee.integrations.pydantic_ai.changes import warn_once
 from fusee.record.kinds import Scheduled
 from tests.agents.pydantic_ai_worlds import durable, outcome_of, scripted, started, workflow_of
 from tests.support.aio import in_loop
@@ -71,7 +70,6 @@ def nested(user, key):
 @pytest.mark.parametrize("make", [nested, Private, Marked, Validated, Packed, Ordinary])
 @in_loop
 async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(make, caplog):
-    warn_once.cache_clear()
     seen, starts = [], count()
 
     async def act(ctx: RunContext) -> None:

@@ -169,7 +169,7 @@ def test_each_warning_before_a_limit_is_given_once_however_the_run_is_reloaded(
     for _ in range(100):
         call(second, kind)
 
-    used = [text.split()[3] for text in first.warnings + second.warnings]
+    used = [one.text.split()[3] for one in first.warnings + second.warnings]
     assert used == ["50", "75", "90"]
     assert second.mismatch is None
 
@@ -182,4 +182,4 @@ def test_arguments_near_the_payload_limit_are_warned_of_once():
         second.schedule(OpKind.STEP, "ask", large)
 
     (warning,) = first.warnings + second.warnings
-    assert warning.startswith("chat/1 the arguments of step 'ask' are 2,097,152 bytes")
+    assert warning.text.startswith("chat/1 the arguments of step 'ask' are 2,097,152 bytes")

@@ -11,7 +11,6 @@ import pytest
 from fusee import StepFailed
 from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.record.codec import varying_defaults
-from fusee.record.failure import new_fields
 from fusee.record.failure.encode import decode_failure, encode_failure
 
 
@@ -42,9 +41,8 @@ def test_a_class_may_gain_and_lose_fields(make, names, monkeypatch):
         monkeypatch.setitem(globals(), "Detail", cls)
         return cls
 
-    warnings = []
-    new_fields._warn_once.cache_clear()
-    monkeypatch.setattr(varying_defaults, "listeners", [warnings.append])
+    warnings = set()  # The engine logs each text once.
+    monkeypatch.setattr(varying_defaults, "listeners", [lambda code, text: warnings.add(text)])
     data = encode_failure(ValueError(deploy(["old", "kept"])(old=[1], kept=[2])))
     cls = deploy(names)
 

@@ -30,7 +30,7 @@ VARYING = [uuid4, datetime.now, date.today, lambda: uuid4().hex]
 @pytest.mark.parametrize("make", CLASSES.values(), ids=CLASSES)
 @pytest.mark.parametrize("factory", [*VARYING, list, dict[str, int], lambda: ["new"]])
 def test_only_a_missing_field_that_varies_gets_one_warning(make, factory, caplog, monkeypatch):
-    monkeypatch.setattr(varying_defaults, "_examined", set())
+    monkeypatch.setattr(varying_defaults, "_varies", {})
     install_run_semantics()
     codec = codec_for(dict[int, list[make(factory) | None]], where="a test")
 

@@ -111,9 +111,9 @@ def test_a_wrong_variable_is_named(replicas):
 def test_a_misspelt_variable_is_a_warning_and_those_of_kubernetes_are_none():
     variables = {"FUSEE_CLUSTER__ME": "a", "FUSEE_SERVICE_HOST": "10.0.0.1", "FUSEE_PORT": "tcp://"}
 
-    assert load_config(None, variables).warnings == (
-        "the variable FUSEE_CLUSTER__ME is not a setting; did you mean FUSEE_CLUSTER_ME?",
-    )
+    assert [one.text for one in load_config(None, variables).findings] == [
+        "the variable FUSEE_CLUSTER__ME is not a setting; did you mean FUSEE_CLUSTER_ME?"
+    ]
 
 
 def test_a_named_file_that_is_missing_is_an_error():
@@ -166,10 +166,11 @@ def test_a_retention_without_a_unit_means_seconds_and_is_reported(tmp_path):
     bare = load(tmp_path, backup + "30", FUSEE_BACKUP_BASE_INTERVAL="1")
 
     assert (bare.config.backup.retention, bare.config.backup.base_interval) == (30, 1)
-    assert ":3: backup.retention = 30 has no unit, so it means 30 seconds" in bare.warnings[0]
-    assert bare.warnings[1].startswith("FUSEE_BACKUP_BASE_INTERVAL: backup.base_interval = 1 has")
-    assert len(load(tmp_path, backup + '"30"').warnings) == 1
-    assert load(tmp_path, backup + '"30s"').warnings == ()
+    first, second = (one.text for one in bare.findings)
+    assert ":3: backup.retention = 30 has no unit, so it means 30 seconds" in first
+    assert second.startswith("FUSEE_BACKUP_BASE_INTERVAL: backup.base_interval = 1 has")
+    assert len(load(tmp_path, backup + '"30"').findings) == 1
+    assert load(tmp_path, backup + '"30s"').findings == ()
 
 
 def test_the_variables_of_a_file_with_crlf_are_read(tmp_path):

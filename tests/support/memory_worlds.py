@@ -253,4 +253,5 @@ async def open_world(
     world = World(clock, storage or MemoryLog(), log)
     world.engine = Engine(world.assemble, registry, config, environment=environment)
     async with world.engine:
+        world.core.diagnostics._wall_us = lambda: clock.now_us  # For the rules for "only once".
         yield world

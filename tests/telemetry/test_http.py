@@ -9,7 +9,6 @@ from opentelemetry.propagators.textmap import TextMapPropagator
 
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, workflow
-from fusee.telemetry import incoming
 from fusee.telemetry.incoming import trace_context_of
 from sim.harness.engine_group import Group
 from tests.server.scripted import with_manual_time
@@ -160,8 +159,6 @@ def test_only_a_bounded_w3c_context_is_passed_on(more, kept):
 
 
 def test_dropped_baggage_is_logged_once(caplog):
-    incoming._warn_of_size.cache_clear()
-
     for size in (5_000, 6_000):
         trace_context_of([(b"traceparent", TRACEPARENT.encode()), (b"baggage", b"a" * size)])
 

@@ -107,7 +107,7 @@ async def test_a_termination_stops_the_function_and_so_ends_the_drain(tmp_path):
         assert held.cancelled == held.calls == ["slow"]
 
 
-@pytest.mark.parametrize("ending", ["error", "timeout", "cut off"])
+@pytest.mark.parametrize("ending", ["error", "retry after", "timeout", "cut off"])
 @with_manual_time
 async def test_the_next_call_gets_the_attempt_and_the_heartbeat_details(tmp_path, ending):
     held, seen = Held(), []
@@ -124,10 +124,13 @@ async def test_the_next_call_gets_the_attempt_and_the_heartbeat_details(tmp_path
         held.give("slow", 40)
         await held.called("rest")
         if ending == "error":
-            held.fail("rest", OSError("try again"))
+            held.fail("rest", OSError("the pool is closed"))
+        if ending == "retry after":
+            held.fail("rest", fusee.RetryAfter(1))
         await in_time(lambda: len(seen) == 2)
 
-        assert seen == [(1, None), (1 if ending == "cut off" else 2, 40)]
+        # An error while the worker closes costs no attempt (DR-11).
+        assert seen == [(1, None), (1 if ending in ("error", "cut off") else 2, 40)]
 
 
 @with_manual_time

@@ -9,7 +9,6 @@ import pytest
 from agents import RunContextWrapper, Runner, function_tool
 from pydantic import BaseModel, Field, PrivateAttr
 
-from fusee.integrations.fingerprints import warn_once, warn_unrecorded
 from fusee.integrations.openai_agents import DurabilityError, durable
 from tests.agents.openai_agents.support import assistant, call, converse
 from tests.agents.openai_agents.test_tools import changing
@@ -79,8 +78,6 @@ def visit_once(wrapper, _):
     ],
 )
 def test_equal_changes_merge_with_a_warning(change, make, expected, caplog):
-    warn_once.cache_clear()
-
     assert changing(change, make, calls=2).result == repr(expected)
     assert "have made the same change" in caplog.text
     with pytest.raises(DurabilityError, match="stale value"):
@@ -137,9 +134,6 @@ def change_and_fail(wrapper, number):
     ],
 )
 def test_a_lost_change_gets_one_warning_or_an_error(make_context, change, caplog):
-    warn_unrecorded.cache_clear()
-    warn_once.cache_clear()
-
     changing(change, make_context, calls=2, show=bool)
 
     assert sum(line.startswith("tool 'edit' changed") for line in caplog.messages) == 1

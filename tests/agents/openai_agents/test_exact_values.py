@@ -20,7 +20,6 @@ from agents import (
     tool_output_guardrail,
 )
 
-from fusee.integrations.fingerprints import warn_once
 from fusee.integrations.openai_agents import DurabilityError, durable
 from fusee.integrations.openai_agents.notes import Notes
 from fusee.integrations.openai_agents.objects import Copies
@@ -239,8 +238,6 @@ def with_a_tool_that_adds_a_handoff():
 
 @pytest.mark.parametrize("make_agent", [with_a_guarded_substitute, with_a_tool_that_adds_a_handoff])
 def test_what_a_replay_cannot_repeat_gets_a_warning_or_an_error(make_agent, caplog):
-    warn_once.cache_clear()
-
     assert ask(make_agent()).result == "Done."
     assert "tool 'get'" in caplog.text
     with pytest.raises(DurabilityError, match="tool 'get'"):

@@ -6,7 +6,6 @@ from random import Random
 
 import pytest
 
-from fusee.integrations.fingerprints import warn_once
 from fusee.integrations.openai_agents import DurabilityError
 from fusee.integrations.openai_agents.identities import Identities
 from fusee.integrations.openai_agents.objects import Copies
@@ -45,11 +44,6 @@ def shop_class(cls):
 
 
 SHOPS = {cls: shop_class(cls) for cls in (Order, NotedOrder, PrivateOrder)}
-
-
-@pytest.fixture(autouse=True)
-def _forget_warnings():
-    warn_once.cache_clear()
 
 
 def build(rng, cls=Order, names="abcd", current="a"):

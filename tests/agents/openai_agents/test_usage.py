@@ -17,7 +17,6 @@ from agents import (
 )
 
 import fusee
-from fusee.integrations.frameworks import warn_of_lost_usage
 from fusee.integrations.openai_agents import durable
 from fusee.testing import Simulator
 from tests.agents.model_server import ModelServer, Refusal, Reply
@@ -115,7 +114,6 @@ def test_the_usage_before_a_timeout_is_counted_or_reported(attempts, delay, requ
     async def scenario(sim):
         return await (await sim.engine.start(chat, "chat")).result()
 
-    warn_of_lost_usage.cache_clear()
     agent = assistant(call("research"), "Done.", tools=[research])
 
     assert (sim := Simulator([chat])).run(scenario) == requests

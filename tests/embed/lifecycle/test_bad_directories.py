@@ -15,6 +15,7 @@ import pytest
 
 from fusee import AcknowledgedDataLost, DirectoryRefused, Engine
 from fusee.base.checksum import hash128
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.io.disk.directory import Directory
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, SegmentSizes
@@ -107,10 +108,10 @@ def test_a_lost_quorum_of_superblock_copies_is_refused(path):
 
 
 def test_a_directory_of_another_format_is_refused_by_name(path):
-    (path / sb.FILE).write_bytes(_of_format(path, 7))
+    (path / sb.FILE).write_bytes(_of_format(path, NEWEST_LEVEL + 1))
     error = _refused(path, DirectoryRefused)
     assert "format" in str(error)
-    assert "7" in str(error)
+    assert str(NEWEST_LEVEL + 1) in str(error)
 
 
 def _of_format(path: Path, number: int) -> bytes:

@@ -196,7 +196,8 @@ async def test_a_run_that_ends_with_unread_signals_logs_them_unless_a_successor_
             await run.terminate()
         await world.settle()
 
-    assert [line for line in caplog.messages if "unread" in line] == ([logged] if logged else [])
+    lines = [line for line in caplog.messages if "unread" in line]
+    assert lines == ([f"{logged} [unread-signals]"] if logged else [])
 
 
 @workflow

@@ -62,7 +62,7 @@ async def test_a_mistaken_call_is_refused(call: Callable[[Any], Any], message: s
 
 @pytest.mark.parametrize("option", [{"retry": Retry(3)}, {"limit": Limit("bank", 1)}])
 @in_loop
-async def test_a_step_option_on_children_gives_one_warning_for_each_call(
+async def test_a_step_option_on_children_gives_one_warning(
     option: dict[str, Any], caplog: pytest.LogCaptureFixture
 ) -> None:
     async def call(ctx: Context) -> list[int]:
@@ -70,18 +70,18 @@ async def test_a_step_option_on_children_gives_one_warning_for_each_call(
         return [await shared.child(child, "c", 1), *await shared.map(child, [2, 3])]
 
     assert await result_of(call) == [1, 2, 3]
-    assert caplog.text.count(f"{next(iter(option))}= applies only to steps") == 2
+    assert caplog.text.count(f"{next(iter(option))}= applies only to steps") == 1
 
 
 @pytest.mark.parametrize("option", [{"queue": "mail"}, {"debounce": "1s"}])
 @in_loop
-async def test_a_child_option_on_steps_gives_one_warning_for_each_context(option, caplog):
+async def test_a_child_option_on_steps_gives_one_warning(option, caplog):
     async def call(ctx):
         first = await ctx.options(**option).options(name="first").step(echo, 1)
         return [first, *await ctx.options(**option).map(echo, [2, 3]), await ctx.step(echo, 4)]
 
     assert await result_of(call) == [1, 2, 3, 4]
-    assert caplog.text.count(f"{next(iter(option))}= applies only to children") == 2
+    assert caplog.text.count(f"{next(iter(option))}= applies only to children") == 1
 
 
 @in_loop

@@ -6,8 +6,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from fusee import Context, Engine, UpgradeRequired, WorkflowCancelled, WorkflowFailed, workflow
+from fusee.base.diagnostics.entry import LINES_PER_HOUR_MAX, Finding
+from fusee.base.diagnostics.policy import DEFAULT_POLICY
+from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.input_warnings import WARNINGS_PER_HOUR_MAX, InputWarnings
 from fusee.engine.lifecycle import reload
 from fusee.node.memory_log import MemoryLog
 from fusee.testing import Simulator
@@ -293,11 +295,15 @@ def test_a_moved_input_fails_a_simulation():
 
 
 def test_a_deploy_that_changes_every_run_neither_floods_the_log_nor_hides_a_move():
-    log, keys = InputWarnings(), [f"w-{n}/1" for n in range(WARNINGS_PER_HOUR_MAX + 1)]
+    now_us, keys = [0], [f"w-{n}/1" for n in range(LINES_PER_HOUR_MAX + 1)]
+    tracker = Tracker(DEFAULT_POLICY, lambda: now_us[0])
 
-    *_, last, left_out = (log.line(key, "changed", 0, is_move=False) for key in keys)
+    def line(code, key):
+        return tracker.note(Finding(code, "differs", run_key=key))
 
-    assert ("leaves out further" in last, left_out) == (True, "")
-    assert log.line(keys[0], "moved", 0, is_move=True) == "run w-0/1: moved"
-    next_hour = [key for key in keys if log.line(key, "changed", 3_600_000_000, is_move=False)]
-    assert next_hour == keys[-1:]
+    *_, last, left_out = (line("changed-input", key) for key in keys)
+
+    assert ("leaves out further" in last.text, left_out) == (True, None)
+    assert line("moved-input", keys[0]).text == "differs"
+    now_us[0] = 3_600_000_000
+    assert [key for key in keys if line("changed-input", key)] == keys[-1:]

@@ -349,7 +349,7 @@ async def test_lines_of_a_first_turn_that_a_signal_preceded_are_not_lost(
     assert len(log) == 2
     async with opened(talks, log=log) as world:
         await world.engine.get(talks, "w").result()
-    unread = "w/1 ended with 1 unread signal(s): 'x' (1)"
+    unread = "w/1 ended with 1 unread signal(s): 'x' (1) [unread-signals]"
     assert caplog.messages == ["w/1 before the step", "w/1 after the step", unread]
 
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, WorkflowFailed, workflow
-from fusee.engine.lifecycle import HOLDS_LOGGED_MAX
+from fusee.base.diagnostics.policy import entry_of
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
+
+HOLDS_LOGGED_MAX = entry_of("run-held").lines_max
 
 
 @workflow
@@ -37,7 +39,7 @@ def test_a_run_that_fails_while_nobody_waits_for_it_is_told_with_its_line(
         "run order-1/1 failed, and no caller is waiting for its result: "
         "the code raised LookupError('tea')"
     )
-    assert "test_run_logging.py:16 in checkout" in line
+    assert "test_run_logging.py:18 in checkout" in line
 
 
 def test_a_failure_that_a_caller_gets_is_not_told_twice(caplog: pytest.LogCaptureFixture) -> None:

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from fusee import Context, Retry, workflow
-from fusee.engine.failing_steps import COUNTED_STEPS_MAX
+from fusee.base.diagnostics.entry import LINES_PER_HOUR_MAX
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 
@@ -70,33 +70,32 @@ async def test_the_log_of_a_failed_run_names_the_line_that_raised_once(start, ca
 
 
 @in_loop
-async def test_a_step_that_keeps_failing_is_logged_less_and_less_often(caplog):
+async def test_a_step_that_keeps_failing_is_logged_from_its_third_attempt(caplog):
     async with opened(loading) as world:
         await run_all(world, [await world.engine.start(loading, "w", 40)])
 
-    assert attempts_in(caplog) == [3, 5, 9, 17, 33]
-    assert warnings_in(caplog)[2] == (
-        "step 'load' of run w/1 keeps failing, and is retried in 1.0 s: attempt 9 raised"
-        f" KeyError: 'amount' at {PLACE} (3 similar failures were not logged)"
-    )
+    assert warnings_in(caplog) == [
+        "step 'load' of run w/1 keeps failing, and is retried in 1.0 s: attempt 3 raised"
+        f" KeyError: 'amount' at {PLACE} [failing-step]"
+    ]
 
 
 @in_loop
-async def test_a_long_outage_is_logged_every_hour_and_the_next_one_at_once(caplog):
+async def test_a_long_outage_is_logged_every_ten_minutes_and_the_next_one_at_once(caplog):
     async with opened(loading) as world:
-        await run_all(world, [await world.engine.start(loading, "w", 20, "15m")])
+        await run_all(world, [await world.engine.start(loading, "w", 16, "3m")])
         world.advance(3 * 3600)
         await run_all(world, [await world.engine.start(loading, "next", 7)])
 
-    assert attempts_in(caplog) == [3, 5, 9, 13, 17, 3, 5]
+    assert attempts_in(caplog) == [3, 7, 11, 15, 3]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("has_own_names", "lines"), [(False, 9), (True, COUNTED_STEPS_MAX + 8)])
+@pytest.mark.parametrize(("has_own_names", "lines"), [(False, 1), (True, LINES_PER_HOUR_MAX)])
 @in_loop
-async def test_the_lines_grow_with_the_logarithm_of_the_runs(has_own_names, lines, caplog):
+async def test_the_lines_do_not_grow_with_the_runs(has_own_names, lines, caplog):
     async with opened(loading) as world:
-        names = [f"load-{number * has_own_names}" for number in range(511 - 156 * has_own_names)]
+        names = [f"load-{number * has_own_names}" for number in range(300)]
         starts = (world.engine.start(loading, f"w{n}", 4, name=one) for n, one in enumerate(names))
         await run_all(world, await asyncio.gather(*starts))
 

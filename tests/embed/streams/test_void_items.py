@@ -18,7 +18,6 @@ from fusee import (
     workflow,
 )
 from fusee.base.format_levels import FormatLevel
-from fusee.client.streams import warn_of_void_items
 from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.streams.read import MARKERS_MAX, find_page
 from fusee.record.items import RUN_OFFSETS
@@ -129,7 +128,6 @@ async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tm
 @in_every_mode
 @in_loop
 async def test_the_log_warns_once_of_readers_that_get_no_marker(mode, tmp_path, caplog):
-    warn_of_void_items.cache_clear()
     async with engine_in(mode, tmp_path) as (engine, _):
         run = await spoken(engine, "say a", "say b", "url u", "end")
         await run.result()

@@ -8,8 +8,9 @@ from contextlib import suppress
 
 import pytest
 
+from fusee.base.diagnostics.policy import entry_of
 from fusee.io.net.dev_certificates import Authority
-from fusee.io.net.refusal_counter import HOSTS_MAX, RefusalCounter
+from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.io.net.tls import Tls
 from tests.io.net.test_peers import group
 from tests.support.aio import in_loop, spin
@@ -66,5 +67,5 @@ def test_many_strangers_neither_drown_the_log_nor_silence_it(caplog):
     for number in range(1_000):
         refused.note(f"scanner-{number}:80", "not a frame")
     refused.note("10.0.4.11:4711", "other_incarnation")
-    assert len(caplog.records) == HOSTS_MAX + 1
+    assert len(caplog.records) == entry_of("connection-refused").lines_max + 1
     assert "other_incarnation" in caplog.text

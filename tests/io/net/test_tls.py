@@ -16,6 +16,7 @@ import pytest
 pytest.importorskip("cryptography", reason="cryptography is not for this platform")
 
 from fusee.base.limits import HANDSHAKES_MAX
+from fusee.base.logging import PROCESS
 from fusee.io.net.cert_rotation import LATER_S
 from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
@@ -116,13 +117,24 @@ def test_a_bad_renewal_leaves_the_old_certificate_in_use(authority, tmp_path, sp
     assert tls.is_rejected
 
 
-def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path, caplog):
+@pytest.fixture
+def tick(monkeypatch):
+    """Tick at a time that the rule for "only once" sees too."""
+
+    def tick(tls, now_s):
+        monkeypatch.setattr(PROCESS, "_wall_us", lambda: int(now_s * 1e6))
+        tls.tick(now_s)
+
+    return tick
+
+
+def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path, caplog, tick):
     Authority("orders").write(tmp_path)
     files = Authority.at(tmp_path, "orders", days=30).issue(tmp_path, "a")
     tls, now_s = Tls(files), time.time()
 
     for days in (0, 24, 26, 26.5, 27.1):
-        tls.tick(now_s + days * DAY_S)
+        tick(tls, now_s + days * DAY_S)
     assert [record.message for record in caplog.records if "renew it" in record.message] == [
         record.message for record in caplog.records
     ]
@@ -139,14 +151,14 @@ def test_a_certificate_that_ends_soon_is_warned_of_until_it_is_renewed(tmp_path,
     assert not tls.is_rejected
 
 
-def test_a_clock_that_was_years_ahead_for_a_moment_silences_no_warning(tmp_path, caplog):
+def test_a_clock_that_was_years_ahead_for_a_moment_silences_no_warning(tmp_path, caplog, tick):
     Authority("orders").write(tmp_path)
     tls, now_s = Tls(Authority.at(tmp_path, "orders", days=30).issue(tmp_path, "a")), time.time()
 
-    tls.tick(now_s + 3650 * DAY_S)
-    tls.tick(now_s)
+    tick(tls, now_s + 3650 * DAY_S)
+    tick(tls, now_s)
     caplog.clear()
-    tls.tick(now_s + 26 * DAY_S)
+    tick(tls, now_s + 26 * DAY_S)
 
     assert "renew it" in caplog.text
 
