@@ -70,10 +70,7 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
 	s.attempts.Store(m.Token, a)
 	s.busy.Add(1)
-	s.spawn(func() {
-		growStack()
-		a.call(code)
-	})
+	s.spawn(func() { a.call(code) })
 }
 
 func (a *attempt) receive(m *wire.HostMessage) {
@@ -93,6 +90,7 @@ func (a *attempt) stop() {
 }
 
 func (a *attempt) call(code stepCode) {
+	growStack()
 	s, m, began := a.session, a.message, time.Now()
 	var finish *wire.FinishMessage
 	defer func() {
@@ -162,13 +160,14 @@ func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
 	}
 	if a.ctx.Err() == nil {
 		var exit *exec.ExitError
-		if !errors.As(err, &exit) || !slices.Contains(signalCodes, exit.ExitCode()) {
+		isOfSignal := errors.As(err, &exit) && slices.Contains(signalCodes, exit.ExitCode())
+		if !isOfSignal && !a.session.isClosing.Load() { // The engine discards an error only once its close has begun.
 			return false
 		}
 		// A signal to the process group ends a step's child before the program can close its engine.
 		ctx, cancel := context.WithTimeout(a.ctx, signalGrace)
 		defer cancel()
-		return a.awaitClosing(ctx)
+		return a.awaitClosing(ctx) && isOfSignal
 	}
 	if a.isClosing.Load() || errors.Is(err, context.Canceled) {
 		return true

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -167,21 +168,25 @@ func TestAStepThatFailsWhileItsEngineClosesRunsAgain(t *testing.T) {
 	t.Parallel()
 	config := newConfig()
 	config.Dir, config.Settings = t.TempDir(), map[string]any{"drain": time.Minute}
-	engine, begun := open(t, config), make(chan none)
+	engine, begun, breaks := open(t, config), make(chan none), make(chan none)
 	var calls atomic.Int32
 	upload := func(context.Context, none) (string, error) {
 		if calls.Add(1) > 1 {
 			return "stored", nil
 		}
 		close(begun)
-		// With its own context, the step would run again by another rule.
-		for errorOf(engine.Count(context.Background(), "")) == nil {
-			time.Sleep(10 * time.Millisecond)
-		}
+		<-breaks
 		return "", io.ErrUnexpectedEOF
 	}
 	start(t, engine, func(ctx *fusee.Context, _ int) (string, error) { return fusee.Step(ctx, "put", upload, none{}) })
 	<-begun
+	// The host then reads the error right behind the request to close, unless the SDK delays the error.
+	ok(t, syscall.Kill(engine.HostPID(), syscall.SIGSTOP))
+	time.AfterFunc(time.Second, func() {
+		close(breaks)
+		time.Sleep(100 * time.Millisecond)
+		_ = syscall.Kill(engine.HostPID(), syscall.SIGCONT)
+	})
 	ok(t, engine.Close())
 	returns(t, Script.Get(open(t, config), t.Name()), "stored")
 }

@@ -16,8 +16,7 @@ type StepOptions struct {
 	FixedOrder bool          // It has no effect.
 }
 
-// Attempts returns the options of a step with n attempts. It panics unless n
-// is positive or [Unlimited].
+// Attempts returns the options of a step with n attempts. It panics unless n is positive or [Unlimited].
 func Attempts(n int) StepOptions {
 	if n < 1 && n != Unlimited {
 		panic(fmt.Sprintf("fusee: Attempts needs at least 1 or fusee.Unlimited, not %d", n))

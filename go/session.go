@@ -38,6 +38,7 @@ type session struct {
 	busy       atomic.Int64 // How many attempts have not queued their outcome.
 	goroutines sync.WaitGroup
 	closing    sync.Once
+	isClosing  atomic.Bool
 
 	turnLock sync.Mutex // It is held for each turn, and guards the next two fields.
 	runs     map[int]*execution
@@ -189,6 +190,7 @@ func (s *session) spawn(code func()) {
 
 func (s *session) close(drain string) error {
 	s.closing.Do(func() {
+		s.isClosing.Store(true)
 		s.send(&wire.CloseMessage{Drain: drain})
 		s.awaitExit()
 		ended := make(chan struct{})

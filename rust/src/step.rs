@@ -355,11 +355,10 @@ impl Attempt {
         let text = format!("{error:?}");
         let is_of_signal = SIGNAL_TEXTS.iter().any(|one| text.contains(one));
         let end = Instant::now() + if is_of_signal { SIGNAL_GRACE } else { ERROR_GRACE };
-        while is_incidental(error)
-            && !session.is_simulated()
+        while !session.is_simulated()
             && !session.is_stopped()
             && matches!(*lock(&self.progress), Progress { is_closing: false, is_stopped: false, .. })
-            && (Instant::now() < end || session.watchdog.is_closing())
+            && (is_incidental(error) && Instant::now() < end || session.watchdog.is_closing())
         {
             session.pause(ERROR_GRACE).await;
         }

@@ -198,3 +198,30 @@ fn a_stopped_attempt_never_begins_and_a_thread_keeps_its_permit() -> Result<()> 
         Ok(())
     })
 }
+
+#[tokio::test]
+async fn a_step_that_fails_with_a_kind_while_its_engine_closes_runs_again() -> Result<()> {
+    static CALLS: AtomicU32 = AtomicU32::new(0);
+    static BREAKS: tokio::sync::Notify = tokio::sync::Notify::const_new();
+    async fn upload(_: Step, (): ()) -> Result<u32> {
+        match CALLS.fetch_add(1, SeqCst) {
+            0 => BREAKS.notified().map(|()| sold_out()).await,
+            earlier => Ok(earlier),
+        }
+    }
+    let dir = TempDir::new();
+    let open = || Engine::open(config().dir(&dir.0).setting("drain", "1m"));
+    let engine = open().await?;
+    let run = start(&engine, script!(|ctx| ctx.step("put", upload, &()).await?)).await?;
+    eventually(async || CALLS.load(SeqCst) == 1).await;
+    // The host then reads the error right behind the request to close, unless the SDK delays the error.
+    succeed(shell(&format!("kill -STOP {}", engine.host_pid())));
+    let breakage = async {
+        BREAKS.notify_one();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        succeed(shell(&format!("kill -CONT {}", engine.host_pid())));
+    };
+    join!(biased; engine.close(), breakage).0?;
+    assert_eq!(open().await?.get(SCRIPT, run.id()).result().await?, 1);
+    Ok(())
+}
