@@ -12,6 +12,7 @@ results, and every call has been made once.
 
 from __future__ import annotations
 
+import re
 from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -27,6 +28,8 @@ _KINDS: Final[dict[int, OpKind]] = {
     OpKind.SEND: OpKind.SEND,
     OpKind.MESSAGE: OpKind.SEND,  # A run can send one signal directly, and the next by its outbox.
 }
+JAVA_CAPTURES: Final = re.compile(rb'\{"input":\{"captured":"[0-9a-f]{1,16}"\}\}')
+"""For a step without an input, the Java SDK of 0.4.0 recorded a digest of its lambda's captures."""
 
 
 class Callee(NamedTuple):

@@ -217,11 +217,14 @@ class Machine:
 
     def _has_moved(self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes) -> bool:
         """Note that the next call passes a changed input. Set `mismatch` if it has moved (J-13)."""
-        from fusee.journal.changed_inputs import ChangedInputs, callee_of  # A late import (LI-1).
+        # A late import (LI-1).
+        from fusee.journal.changed_inputs import JAVA_CAPTURES, ChangedInputs, callee_of
 
         history, position, callee = self.history, self.next_position, callee_of(op, name, target)
         assert history is not None
         if callee is None or position <= history.accepted_to:
+            return False
+        if not data and JAVA_CAPTURES.fullmatch(recorded):
             return False
         if op == _STEP and self._needs_full_replay(name, data):
             return True

@@ -112,6 +112,7 @@ class ReleaseTest extends Scripts {
             assertEquals("[2, 1] bob", approve(engine.get(KEPT, "released-held").retry()));
             assertEquals("[] bob", approve(engine.get(KEPT, "released-stale")));
             assertEquals("[] ann", heldText(engine.get(KEPT, "released-waiting")));
+            assertEquals(List.of(), logOf(engine.get("released-captures")));
         }
     }
 
