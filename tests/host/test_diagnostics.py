@@ -115,6 +115,17 @@ def test_a_strict_simulation_reports_the_hold(open_host):
     assert sorted(program.codes()) == ["unfinished-tasks", "write-outside-transaction"]
 
 
+def test_a_simulation_forwards_what_the_sdk_reports_but_not_its_own_faults(open_host):
+    program = open_host([order], simulation={})
+
+    for code in ("step-thread-died", "step-outlives-engine"):
+        program.send("diagnostic", code=code, text=f"the SDK reports {code}")
+    program.start(order, "w", None)
+    program.ask("skip", duration="1s")
+
+    assert program.codes() == ["step-thread-died"]
+
+
 def test_a_slow_turn_is_tried_again_and_holds_its_run_only_at_the_third_time(open_host):
     keys.clear()
     program = open_host([order])

@@ -154,7 +154,8 @@ ENTRIES = (
     Diagnostic(
         "unused-stub",
         "A test has a stub that no step has called.",
-        "Check the stub's name.",
+        "Check the stub's name. Outside Python, the test tool logs this itself, and no setting"
+        " applies.",
         per="step",
     ),
     Diagnostic(

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from msgspec.structs import replace
 
 from fusee.api.requests import ResultRequest
+from fusee.base.diagnostics.catalogue import SUBJECTS
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import entry_of
 from fusee.base.logging import CODE_FIELD, PROCESS
@@ -45,19 +46,30 @@ class HostWorld(World):
     """Gets the diagnostics about the program's code, if the program wants them."""
 
     def _keep(self, record: logging.LogRecord) -> None:
-        """Also forward each text once. Other diagnostics report the simulation's own faults."""
+        """Also forward each text about the program's code once."""
         super()._keep(record)
         code = getattr(record, CODE_FIELD, "")
-        if self.forward is not None and code and entry_of(code).stops in ("run", "call"):
+        if self.forward is not None and code and _is_about_code(code):
             text = record.getMessage()
             if PROCESS.note(Finding(code, text, text)) is not None:
-                self.forward(outgoing.Log("warning", text, code))
+                level = "error" if record.levelno >= logging.ERROR else "warning"
+                self.forward(outgoing.Log(level, text, code))
 
     def _make_outside(self) -> OutsideLoop:
         return _CallLoop(self.scheduler, self._on_outside_error, self._run_until_done)
 
     def _make_process(self, registry: Registry) -> Process:
         return _HostProcess(self, self.lives, registry)
+
+
+def _is_about_code(code: str) -> bool:
+    """Return whether a diagnostic cannot come from the simulation's own faults."""
+    entry = entry_of(code)
+    return (
+        entry.stops in ("run", "call")
+        or entry in SUBJECTS["Other languages"]
+        or code in ("cancelled-tasks", "unread-signals")
+    )
 
 
 class _HostProcess(Process):
