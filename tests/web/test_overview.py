@@ -78,7 +78,7 @@ def groups_in(browser):
 
 def totals_in(page):
     """Return the numbers of started, completed and failed runs of all workflows."""
-    counts = [int(n) for n in re.findall(r'<a class="total.*?<b>(\d+)', page)]
+    counts = [int(n.replace(",", "")) for n in re.findall(r'<a class="total.*?<b>([\d,]+)', page)]
     return [sum(counts[first::3]) for first in range(3)]
 
 
