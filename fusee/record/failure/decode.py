@@ -125,7 +125,8 @@ class _ExactRebuilder:
     def _class_of(self, node: ExceptionRecord) -> type[Exception] | None:
         if not node.run_time_class:
             cls = find_class(node.type)
-            return _with_step_failed(cls) if cls is not None and node.is_step_failed else cls
+            is_both = cls is not None and node.is_step_failed
+            return _with_step_failed(cast("Any", cls)) if is_both else cls
         try:
             return stand_in_for((node.type, *node.bases), _existing_bases(node.bases))
         except Exception:  # The bases are incompatible, or one of them allows no subclass.
