@@ -362,7 +362,7 @@ class RunState:
         self.shard = shard
         self.started = started
         self.start_meaning: StartMeaning = ""
-        """What an operator has said about its start. Loading the run sets it (DB-29)."""
+        """What an operator has said about its start. Loading the run sets it (DB-32)."""
         self._continues: Continues | None = None
         self._reset: Reset | None = None
         self.head = group_head(workflow_id, ordinal)

@@ -15,7 +15,7 @@ a hash of that ID. Two such rows probably ask for the same work, so an equal cal
 returns the stored result, with a warning.
 
 If such a row may run its ID again, its origin ends with a hash of its own first half. The step then
-cannot tell whether an equal call under its key was the same work, so an operator decides (DB-29).
+cannot tell whether an equal call under its key was the same work, so an operator decides (DB-32).
 
 A result at a neighbouring position, or of a child with another ordinal, may be that of the same
 call or of an equal one. The step cannot tell, so it does its work and warns.

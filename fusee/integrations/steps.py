@@ -353,7 +353,7 @@ class TransactionalCall:
         return await self._insert(connection, self._row)
 
     def _start_meaning(self) -> StartMeaning:
-        """Return what an ambiguous start counts as, or "" if nobody has decided (DB-29)."""
+        """Return what an ambiguous start counts as, or "" if nobody has decided (DB-32)."""
         origin, attempt = self._origin, self._attempt
         if origin.meaning or not origin.is_ambiguous:
             return origin.meaning or "new"

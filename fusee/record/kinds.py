@@ -455,7 +455,7 @@ class Resumed(Record, frozen=True, tag=34):
     late: LateCrashes | None = None
     """Set once a step has survived its first 10 s, and during a wait. From format level 6 on."""
     start: StartMeaning = ""
-    """What the operator has said about the run's start (DB-29). From format level 7 on (K-4)."""
+    """What the operator has said about the run's start (DB-32). From format level 7 on (K-4)."""
 
 
 class Hung(Record, frozen=True, tag=49):
