@@ -78,7 +78,7 @@ if TYPE_CHECKING:
     from fusee.engine.outbox.messages import AnyMessage, ClosePolicyDue
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.turn_split import Part
-    from fusee.record.kinds import AnyRecord, Completed, OpRef
+    from fusee.record.kinds import AnyRecord, ChildScheduled, Completed, OpRef
 
 
 class Delivery:
@@ -236,8 +236,8 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         may_outlive = call.close_policy != ClosePolicy.TERMINATE
         if is_abandoned:
             slots = ()  # It can wait until its ancestors have ended (QU-7).
-    may_wait = bool(call.start_us) or core.queues is not None
-    is_abandoned &= may_wait and core.log.format_level >= FormatLevel.ABANDONED_CHILDREN
+    is_abandoned &= core.log.format_level >= FormatLevel.ABANDONED_CHILDREN
+    is_abandoned = is_abandoned and _may_wait(core, call)
     if call.start_us or call.deadline_us or call.memo or slots or is_abandoned:
         timeout_us = call.deadline_us and call.deadline_us - max(call.start_us, call.at_us)
         options.append(
@@ -269,6 +269,14 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     if admitted.warning:
         core.diagnose("start-repeats-work", admitted.warning, child)
     return receipt
+
+
+def _may_wait(core: Core, call: ChildScheduled) -> bool:
+    """Return whether a child has a start time or a queue, so that it may not begin at once."""
+    if call.start_us or call.queue is not None:
+        return True
+    queues = core.queues
+    return queues is not None and queues.resolve(call.workflow, call.version, None) is not None
 
 
 def _debounce(
