@@ -31,7 +31,8 @@ def ignores_order(function: WorkflowFunction, result: ast.AST) -> bool:
     if isinstance(result, ast.SetComp | ast.Set):
         return True
     is_dictionary = isinstance(result, ast.DictComp) and _has_own_keys(result)
-    uses: list[ast.AST] = [*(reads_of(function, function.parent(result)) or [result])]
+    reads: list[ast.AST] = [*(reads_of(function, function.parent(result)) or ())]
+    uses = reads or [result]
     return all(_is_unordered_use(function, one, is_dictionary=is_dictionary) for one in uses)
 
 
@@ -95,7 +96,7 @@ def _reads_after(function: WorkflowFunction, loop: ast.For, read: ast.Name) -> b
     while (node := function.parent(node)) is not function.scope:
         for clause in getattr(node, "generators", [node]):
             if isinstance(clause, ast.For | ast.comprehension) and any(
-                last_name(one) == read.id for one in ast.walk(clause.target)
+                isinstance(one, ast.Name) and one.id == read.id for one in ast.walk(clause.target)
             ):
                 return False
     return read.lineno > loop.lineno

@@ -52,8 +52,8 @@ class HostWorld(World):
         if self.forward is not None and code and _is_about_code(code):
             text = record.getMessage()
             if PROCESS.note(Finding(code, text, text)) is not None:
-                level = "error" if record.levelno >= logging.ERROR else "warning"
-                self.forward(outgoing.Log(level, text, code))
+                is_error = record.levelno >= logging.ERROR
+                self.forward(outgoing.Log("error" if is_error else "warning", text, code))
 
     def _make_outside(self) -> OutsideLoop:
         return _CallLoop(self.scheduler, self._on_outside_error, self._run_until_done)

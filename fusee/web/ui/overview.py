@@ -73,7 +73,7 @@ async def overview_page(call: PageCall) -> Page:
 
 
 def _diagnostic_row(tally: Tally) -> tuple[Tally, Diagnostic, datetime, list[tuple[str, str]]]:
-    runs = [key.rpartition("/")[::2] for key in tally.run_keys]
+    runs = [(name, ordinal) for name, _, ordinal in (key.rpartition("/") for key in tally.run_keys)]
     return tally, entry_of(tally.code), instant(tally.last_us), runs
 
 
