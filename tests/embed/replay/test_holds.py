@@ -310,7 +310,8 @@ async def test_code_that_is_stuck_after_continuing_in_the_last_recorded_turn_is_
         assert "but the code waits only for signals ('never')" in (await scene.held()).text
 
 
-async def pay(account: str) -> None: ...
+async def pay(account: str) -> str:
+    return account
 
 
 def pays(*accounts):
