@@ -9,8 +9,9 @@ import pytest
 from pydantic import BaseModel, Field, PlainSerializer, RootModel, create_model
 
 from fusee.journal.changed_inputs import Callee, ChangedInputs
+from fusee.journal.history import History
 from fusee.record.codec.payload import codec_for, register_classes
-from fusee.record.kinds import OpKind
+from fusee.record.kinds import OpKind, Started
 
 ORDERS = list(permutations((0, 64, 128)))
 """These numbers collide in a small set, so the order of insertion decides that of iteration."""
@@ -77,7 +78,8 @@ def test_the_sets_in_a_model_are_written_in_one_order(annotation, make):
 
 def test_inputs_that_were_recorded_in_hash_order_have_not_moved():
     model = create_model("Holder", tags=(set[Tag], ...))
-    codec, changed = codec_for(model, where="a test"), ChangedInputs()
+    codec = codec_for(model, where="a test")
+    changed = ChangedInputs(History(Started("w", "1", b"", b"", 0)))
     callee, passed = Callee(OpKind.STEP, "pay"), codec.encode(model(tags=tags(ORDERS[0])))
 
     for position, order in enumerate(ORDERS):
@@ -86,5 +88,5 @@ def test_inputs_that_were_recorded_in_hash_order_have_not_moved():
         if recorded != passed:
             changed.add(callee, position, recorded, passed, is_expected=False)
 
-    assert changed.move is None
+    assert (changed.move, changed.reordering) == (None, None)
     assert changed.repetition(callee, len(ORDERS), passed) is None
