@@ -90,6 +90,7 @@ class EngineObserver(WorldWatcher):
         """Damage what the last life left, if the weather says so; then read what is there."""
         self._views.begin_life()
         self._service.ended.clear()
+        self._service.raising.clear()
         self._is_sealed = True
         self._is_replayed = self._handed.has_frame = False
         process.device.watcher = self._handed

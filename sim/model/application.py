@@ -77,6 +77,7 @@ class Application:
         value = self.service.call(
             is_read_only=plan["kind"] == "read",
             ends=not plan["time_us"],
+            raises=self.must_fail(plan, step.attempt),
             label=label,
             plan=plan,
             digest=digest,

@@ -39,10 +39,12 @@ class Doomed(Exception):
 class Service(Protocol):
     """The external service that steps call. It keeps its own log."""
 
-    def call(self, *, is_read_only: bool = False, ends: bool = True, **given: Any) -> str:
+    def call(
+        self, *, is_read_only: bool = False, ends: bool = True, raises: bool = False, **given: Any
+    ) -> str:
         """Note a call with its key, and answer; never twice the same.
 
-        `ends`: the function that calls has nothing else to do.
+        `ends`: the function that calls has nothing else to do. `raises`: it then raises an error.
         """
         ...
 
@@ -73,14 +75,15 @@ class Till:
 
         @fusee.step(retry=QUICK)
         async def retry(digest: str, failures: int) -> str:
-            answer = call(digest=digest, failures=failures)
-            if fusee.current_step().attempt <= failures:
+            raises = fusee.current_step().attempt <= failures
+            answer = call(raises=raises, digest=digest, failures=failures)
+            if raises:
                 raise Declined(answer)
             return answer
 
         @fusee.step(retry=TWICE)
         def fails(digest: str) -> str:
-            raise Declined(call(digest=digest))
+            raise Declined(call(raises=True, digest=digest))
 
         @fusee.step(timeout=0.03, retry=TWICE)
         async def late(digest: str) -> str:

@@ -116,7 +116,7 @@ class Process:
             cipher=cipher,
             environment=self._environment(),
         )
-        self._is_asked = False
+        self.is_asked_to_close = False
         self._closing = self.loop.create_future()
         self.loop.create_task(self._main())
 
@@ -291,7 +291,7 @@ class Process:
                 await self._closing
             if not self.is_alive:
                 return  # It crashed while closing, in background work whose error is not raised.
-            self.was_closed = self._is_asked and self.engine.stopped is None
+            self.was_closed = self.is_asked_to_close and self.engine.stopped is None
         except (AcknowledgedDataLost, DirectoryRefused, RunStoreDamaged) as error:
             self.refusal = error
         except PowerLost:
@@ -319,7 +319,7 @@ class Process:
 
     def close(self) -> None:
         """Ask the process to close cleanly."""
-        self._is_asked = True
+        self.is_asked_to_close = True
         self._closing_now()
 
     def _closing_now(self) -> None:
