@@ -91,6 +91,7 @@ def knowing_everything() -> Vitals:
     measurements.retrying_runs = {("checkout", "20+"): 1}
     measurements.is_encrypted, measurements.key_ids = True, ("6e128348",)
     measurements.queues = {"reports": QueueUsage(20, 10.0, False, 3, 50, 7, 1.5)}
+    measurements.diagnostics = {"failing-step": 1}
     measurements.pools = {"gpu": PoolUsage(4, 2, 9)}
     measurements.outboxes = {"default": OutboxUsage(3, 1, 2.5)}
     measurements.limits = {

@@ -14,7 +14,10 @@ if TYPE_CHECKING:
 
 
 def contents(connection: sqlite3.Connection) -> Any:
-    """Return all rows and answers, but for where journals and items are cut into pieces."""
+    """Return all rows and answers, but for where journals and items are cut into pieces.
+
+    The end of a deleted run is left out too, because replicas do not exchange it.
+    """
     state = read_state(connection)
     index = Reader(connection, state)
     runs = index.page(0, 10_000)
@@ -22,7 +25,7 @@ def contents(connection: sqlite3.Connection) -> Any:
     return (
         state,
         connection.execute(f"SELECT {columns}, checksum FROM runs").fetchall(),
-        connection.execute("SELECT * FROM gone").fetchall(),
+        connection.execute("SELECT id_hash, ordinal, checksum FROM gone").fetchall(),
         connection.execute("SELECT * FROM attributes").fetchall(),
         runs,
         [(row, list(all_groups(connection, row))) for row in all_rows(connection)],
