@@ -50,7 +50,7 @@ _HOST_OPTIONS = (
 _API_OPTIONS = (
     _Root("RunBody", "StartOptions", without="id input signal update"),
     _Root("ResetBody", "ResetOptions"),
-    _Root("RetryBody", "RetryRunOptions"),
+    _Root("RetryBody", "RetryRunOptions", without="start"),  # It concerns transactional steps.
     _Root("ScheduleBody", "ScheduleOptions", without="when workflow input"),
     _Root("CalendarBody", "Calendar"),
     _Root("TriggerBody", "TriggerOptions"),

@@ -13,6 +13,7 @@ from tests.integrations.test_relay import errors_of, mail, sent, write
 from tests.integrations.test_restores import forgetting, restored
 from tests.integrations.test_steps import entering
 from tests.support.aio import in_loop, until
+from tests.web.test_api import mounted
 
 
 @on_sqlite
@@ -97,6 +98,27 @@ async def test_an_operator_says_whether_a_row_repeats_a_lost_start(app, tmp_path
         assert (await run.describe()).control_events[-1].detail == f"start={start}"
 
     assert app.entries() == sorted(times * ["points", "voucher"])
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_request_over_http_decides_too(app, tmp_path):
+    bonus = two_writes(app)
+    async with forgetting(tmp_path, bonus) as engine:
+        await finish(await ask(app, engine, bonus))
+
+    def decide(api):
+        assert api.post("/runs/ann/retry", {"start": "again"}).status == 400
+        assert api.post("/runs/ann/retry", {"start": "new"}).status == 200
+
+    async with restored(tmp_path, bonus) as engine:
+        run = await ask(app, engine, bonus)
+        await until(run.describe, lambda info: info.held == HELD)
+        await mounted(engine, decide)
+        await finish(run)
+
+    assert app.entries() == ["points", "points", "voucher", "voucher"]
 
 
 @on_sqlite

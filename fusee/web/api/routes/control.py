@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta
@@ -41,6 +41,10 @@ class RetryBody(ReasonBody, frozen=True, kw_only=True):
     accept_inputs: Annotated[
         bool, Meta(description="A run that is held as moved-input goes on, and may repeat a call.")
     ] = False
+    start: Annotated[
+        Literal["repeat", "new"] | None,
+        Meta(description="Whether a start that is held after a restore repeats a lost one."),
+    ] = None
 
 
 class DeleteParameters(RunParameters, frozen=True):
@@ -91,7 +95,12 @@ async def retry_run(call: ApiCall[RunParameters, RetryBody]) -> ResetResult:
     return await _continue(
         call,
         lambda ordinal: requests.RetryRequest(
-            workflow_id, ordinal, request_id, ordinal, accepts_inputs=call.body.accept_inputs
+            workflow_id,
+            ordinal,
+            request_id,
+            ordinal,
+            accepts_inputs=call.body.accept_inputs,
+            start=call.body.start or "",
         ),
     )
 
