@@ -285,8 +285,9 @@ async def test_a_write_through_another_session_gets_one_warning(app, use, warnin
             await settled(other.execute(sa.text("INSERT INTO own VALUES (1)")))
         await settled(other.close())
 
-    for _ in range(2):
-        await run_once(deposit)
+    async with Engine.open(":memory:", workflows=[workflow := calling(deposit)]) as engine:
+        for name in "ab":
+            await engine.run(workflow, name, name)
 
     assert caplog.text.count("writes through another session") == warnings
 
