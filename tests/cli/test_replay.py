@@ -67,7 +67,8 @@ def test_a_changed_input_is_a_warning_and_a_moved_one_a_difference(start_fusee, 
 
     for module, cards in {"app": "'abcdef'", "changed": "'abcdeX'", "moved": "{*'abcdef'}"}.items():
         code = APP.replace("await ctx.step(charge)", f"for c in {cards}: await ctx.step(charge, c)")
-        (tmp_path / f"{module}.py").write_text(code.replace("charge()", "charge(card)"))
+        code = code.replace("charge() -> None: ...", "charge(card) -> str: return card")
+        (tmp_path / f"{module}.py").write_text(code)
     subprocess.run([sys.executable, "app.py"], cwd=tmp_path, check=True)
 
     code, result, err = replay("changed")

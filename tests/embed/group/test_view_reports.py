@@ -91,7 +91,7 @@ async def test_the_last_replica_logs_the_loss_and_the_return_of_its_quorum_once(
         line for line in caplog.messages if re.match(f"replica {last}: (no )?quorum ", line)
     )
     assert re.search(r"no quorum for [\d.]+ s in view \d+, whose primary is \w; reason", lost)
-    assert re.search(r"restored after [\d.]+ s; the primary is \w in view \d+$", restored)
+    assert re.search(r"after [\d.]+ s; the primary is \w in view \d+ \[quorum-restored]$", restored)
 
 
 @pytest.mark.real
