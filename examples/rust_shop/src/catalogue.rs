@@ -31,9 +31,5 @@ pub fn list_price(order: &Order) -> Result<f64, &'static str> {
 /// This is a step because exchange rates move, so that two quotes for one order differ.
 pub async fn price(_: Step<Payments>, order: Order) -> Result<Payment> {
     let cents = list_price(&order)? * (0.98 + 0.04 * fastrand::f64());
-    Ok(Payment {
-        order: order.id,
-        cents: cents.round() as u64,
-        currency: order.currency,
-    })
+    Ok(Payment { order: order.id, cents: cents.round() as u64, currency: order.currency })
 }

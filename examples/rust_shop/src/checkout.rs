@@ -32,36 +32,23 @@ pub const REVIEW: Signal<bool> = Signal::new("review");
 pub async fn checkout(ctx: Ctx<Payments>, order: Order) -> Result<Receipt> {
     let payment = ctx.step("price", price, &order).read_only(true).await?;
     // A cancellation must not leave an order charged, so it leads to a refund from here on.
-    let charge = ctx
-        .shield(move || retried(ctx.step("charge", payments::charge, &payment)))
-        .await?;
+    let charge = ctx.shield(move || retried(ctx.step("charge", payments::charge, &payment))).await?;
     // A real shop would wait for days, with the run parked on disk.
     let review = ctx.wait_for(REVIEW).timeout(Duration::from_secs(1)).await;
     let shipped = matches!(review, Ok(Some(true)));
-    let paid = Settlement {
-        order: order.id,
-        charge: charge.clone(),
-    };
+    let paid = Settlement { order: order.id, charge: charge.clone() };
     let settlement = if shipped {
-        ctx.shield(move || retried(ctx.step("ship", payments::capture, &paid)))
-            .await?
+        ctx.shield(move || retried(ctx.step("ship", payments::capture, &paid))).await?
     } else {
-        ctx.shield(move || retried(ctx.step("refund", payments::refund, &paid)))
-            .await?
+        ctx.shield(move || retried(ctx.step("refund", payments::refund, &paid))).await?
     };
     review?; // A cancellation ends the run only now, after the refund.
-    Ok(Receipt {
-        charge,
-        settlement,
-        shipped,
-    })
+    Ok(Receipt { charge, settlement, shipped })
 }
 
 /// The payment service sometimes fails. A retry is safe, because it repeats the key.
 fn retried(call: StepCall<String>) -> StepCall<String> {
-    let retry = Retry::new(8)
-        .initial(Duration::from_millis(20))
-        .max(Duration::from_millis(300));
+    let retry = Retry::new(8).initial(Duration::from_millis(20)).max(Duration::from_millis(300));
     call.retry(retry).timeout(Duration::from_secs(5))
 }
 
@@ -74,38 +61,24 @@ mod tests {
     #[tokio::test]
     async fn a_cancelled_order_is_refunded() {
         for (id, delay_ms) in [("during-the-charge", 500), ("during-the-review", 1500)] {
-            let config = Config::with_state(Payments::default())
-                .strict(true)
-                .workflow(CHECKOUT.define(checkout));
+            let config =
+                Config::with_state(Payments::default()).strict(true).workflow(CHECKOUT.define(checkout));
             testing::run(config, async |engine| {
                 engine.stub("charge", async |step, _: Payment| {
                     testing::sleep(&step, Duration::from_secs(1)).await?;
                     Ok("charge-1".to_owned())
                 });
                 engine.stub("refund", async |_, _: Settlement| Ok("refund-1".to_owned()));
-                let order = Order {
-                    id: id.into(),
-                    sku: "strainer-fine".into(),
-                    qty: 1,
-                    currency: "EUR".into(),
-                };
+                let order =
+                    Order { id: id.into(), sku: "strainer-fine".into(), qty: 1, currency: "EUR".into() };
                 let run = engine.start(CHECKOUT, id, &order).await?;
 
                 engine.skip(Duration::from_millis(delay_ms)).await;
                 run.cancel("the customer has asked").await?;
 
-                assert_eq!(
-                    run.result().await.unwrap_err().kind(),
-                    kind::WORKFLOW_CANCELLED
-                );
+                assert_eq!(run.result().await.unwrap_err().kind(), kind::WORKFLOW_CANCELLED);
                 let refunds: Vec<Settlement> = engine.effects("refund").await;
-                assert_eq!(
-                    refunds,
-                    [Settlement {
-                        order: id.into(),
-                        charge: "charge-1".into()
-                    }]
-                );
+                assert_eq!(refunds, [Settlement { order: id.into(), charge: "charge-1".into() }]);
                 Ok(())
             })
             .await;

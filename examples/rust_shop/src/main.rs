@@ -18,16 +18,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let payments = Payments::new(variable("CHECKOUT_PAYMENTS_URL", "http://127.0.0.1:8100"));
     // Without a directory, the engine reads fusee.toml and the FUSEE_* variables.
-    let config = Config::with_state(payments)
-        .strict(true)
-        .workflow(CHECKOUT.define(checkout));
+    let config = Config::with_state(payments).strict(true).workflow(CHECKOUT.define(checkout));
     let engine = Engine::open(config).await?;
 
     let port: u16 = variable("PORT", "8000").parse()?;
     let listener = TcpListener::bind((variable("HOST", "127.0.0.1"), port)).await?;
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let server = axum::serve(listener, routes::router(&engine))
-        .with_graceful_shutdown(async { _ = stopped.await });
+    let server =
+        axum::serve(listener, routes::router(&engine)).with_graceful_shutdown(async { _ = stopped.await });
     let server = tokio::spawn(server.into_future());
 
     tokio::select! {

@@ -12,10 +12,7 @@ pub struct Payments {
 
 impl Payments {
     pub fn new(url: String) -> Self {
-        Self {
-            url,
-            http: reqwest::Client::new(),
-        }
+        Self { url, http: reqwest::Client::new() }
     }
 }
 
@@ -54,9 +51,7 @@ pub async fn refund(step: Step<Payments>, paid: Settlement) -> Result<String> {
 async fn post(step: Step<Payments>, path: &str, document: impl Serialize) -> Result<String> {
     let Payments { url, http } = step.state();
     // Every attempt of a step has the same key, also after a crash, so the money moves once.
-    let request = http
-        .post(format!("{url}{path}"))
-        .header("Idempotency-Key", step.key());
+    let request = http.post(format!("{url}{path}")).header("Idempotency-Key", step.key());
     let response = request.json(&document).send().await?;
     if response.status().is_client_error() {
         return Err(Error::new("PaymentRefused", response.status()).non_retryable());

@@ -21,29 +21,17 @@ pub fn router(engine: &Engine) -> Router {
 }
 
 /// Answers once the order is on disk, in a group on a majority of the disks.
-async fn place(
-    State(client): State<Client>,
-    Json(order): Json<Order>,
-) -> Result<impl IntoResponse, Problem> {
+async fn place(State(client): State<Client>, Json(order): Json<Order>) -> Result<impl IntoResponse, Problem> {
     validate(&order).map_err(|text| Problem(StatusCode::BAD_REQUEST, text.into()))?;
-    let run = client
-        .start(CHECKOUT, &order.id, &order)
-        .request_id(&order.id)
-        .await?;
+    let run = client.start(CHECKOUT, &order.id, &order).request_id(&order.id).await?;
     if run.input_differs() {
-        return Err(Problem(
-            StatusCode::CONFLICT,
-            format!("another order has the ID {}", order.id),
-        ));
+        return Err(Problem(StatusCode::CONFLICT, format!("another order has the ID {}", order.id)));
     }
     Ok((StatusCode::ACCEPTED, Json(json!({"order": order.id}))))
 }
 
 fn validate(order: &Order) -> Result<(), &'static str> {
-    let is_plain = order
-        .id
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+    let is_plain = order.id.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
     if !is_plain || !(1..=64).contains(&order.id.len()) {
         return Err("id must have 1 to 64 letters, digits, hyphens or underscores");
     }
@@ -63,12 +51,7 @@ async fn review(
     Path(id): Path<String>,
     Json(review): Json<Review>,
 ) -> Result<Json<Value>, Problem> {
-    let taken = match client
-        .get(CHECKOUT, &id)
-        .signal(REVIEW, &review.agrees)
-        .id("review")
-        .await
-    {
+    let taken = match client.get(CHECKOUT, &id).signal(REVIEW, &review.agrees).id("review").await {
         Ok(()) => true,
         Err(error) if error.is(kind::WORKFLOW_FINISHED) || error.is(kind::INPUT_DIFFERS) => false,
         Err(error) => return Err(error.into()),
@@ -77,10 +60,7 @@ async fn review(
 }
 
 /// Waits until the order has finished, or the customer hangs up.
-async fn receipt(
-    State(client): State<Client>,
-    Path(id): Path<String>,
-) -> Result<Json<Receipt>, Problem> {
+async fn receipt(State(client): State<Client>, Path(id): Path<String>) -> Result<Json<Receipt>, Problem> {
     Ok(Json(client.get(CHECKOUT, &id).result().await?))
 }
 
@@ -95,10 +75,7 @@ impl From<Failure> for Problem {
             Self(StatusCode::NOT_FOUND, "no such order".into())
         } else {
             eprintln!("a request has failed: {error:?}");
-            Self(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "the request has failed".into(),
-            )
+            Self(StatusCode::INTERNAL_SERVER_ERROR, "the request has failed".into())
         }
     }
 }
