@@ -22,7 +22,11 @@ from .workflows import WORKFLOWS, Order, Receipt, approval, checkout
 async def lifespan(app: FastAPI) -> AsyncGenerator[dict[str, Engine]]:
     """Keep an engine open while the server runs. fusee.toml supplies its directory and group."""
     logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
-    async with Engine.open(workflows=WORKFLOWS, strict=True) as engine:
+    async with Engine.open(
+        workflows=WORKFLOWS,
+        strict=True,
+        diagnostics={"start-input-differs": "warn"},  # The first order under an ID stands.
+    ) as engine:
         yield {"engine": engine}
 
 
