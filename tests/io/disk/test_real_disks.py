@@ -176,6 +176,6 @@ def test_a_mount_that_keeps_nothing_is_named_at_open_and_by_the_check(
     if words is None:
         assert (caplog.messages, report.warning) == ([], None)
     else:
-        assert caplog.messages == [report.warning]
+        assert caplog.messages == [f"{report.warning} [volatile-directory]"]
         assert report.warning.startswith(f"{place} is on {fs_type}")
         assert words in render(report)
