@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from fusee.record.failure.recorded import FailureInfo
 
-_OF_THE_PROCESS = (kinds.Parked, kinds.Resumed, kinds.StepWriter)
+_OF_THE_PROCESS = (kinds.Parked, kinds.Resumed, kinds.StepWriter, kinds.BuildChanged)
 _LEFT_OUT = {
     *("at_us", "first_started_us", "started_us", "order"),
     *("python", "fusee", "format_level", "by"),

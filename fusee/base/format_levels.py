@@ -181,6 +181,8 @@ class FormatLevel(IntEnum):
     """In a deadlock, a run can lend the slot of its queue to a descendant."""
     DECIDED_STARTS = 7
     """An operator's retry can say whether the start of a run repeats one from before a restore."""
+    BUILDS = 7
+    """A run records which build of the application runs its code."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

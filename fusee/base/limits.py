@@ -63,6 +63,8 @@ STORE_STUCK_S = 5.0
 # User input
 ID_BYTES_MAX = 512
 NAME_BYTES_MAX = 256
+BUILD_BYTES_MAX = 128
+"""Each run records its build, which may be the SHA-256 digest of an image."""
 ORDINAL_MAX = 2**53
 """The highest run number of an ID. Every JSON parser can represent it exactly."""
 PAYLOAD_BYTES_MAX = 4 * MIB

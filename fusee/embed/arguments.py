@@ -13,7 +13,7 @@ from msgspec import UNSET
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
 from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
-from fusee.runtime.config import CLUSTER, MEMORY, BackupConfig, EngineConfig, check_config
+from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, BackupConfig, EngineConfig, check_config
 
 if TYPE_CHECKING:
     from fusee.io.encryption.keys import KeySource
@@ -29,7 +29,8 @@ def resolve_config(
     """Return the configuration of an engine, and its cluster. Arguments win over `source`.
 
     `arguments` are fields of `EngineConfig`, each of them `UNSET` if the caller left it out. A
-    caller that gives a directory and no source gets neither a file nor the environment.
+    caller that gives a directory and no source gets neither a file nor the environment, except for
+    `FUSEE_BUILD`: the deploy sets that variable, and the program need not know of it.
     """
     _check_python()
     given = {name: value for name, value in arguments.items() if value is not UNSET}
@@ -38,7 +39,7 @@ def resolve_config(
     if isinstance(given.get("backup"), str | os.PathLike):
         given["backup"] = BackupConfig(url=given["backup"])
     if isinstance(source, EngineConfig) or (source is None and "dir" in given):
-        config = replace(source or EngineConfig(), **given)
+        config = _with_build_variable(replace(source or EngineConfig(), **given))
         check_config(config)
         if is_server_url(config):
             return _for_worker(config, cluster, given), None
@@ -48,13 +49,25 @@ def resolve_config(
     from fusee.runtime.config_loader import load_config
 
     loaded = load_config(source)
-    config = replace(loaded.config, **given)
+    config = _with_build_variable(replace(loaded.config, **given))
     check_config(config)
     loaded.report(config)
     if is_server_url(config):
         return _for_worker(config, cluster, given), None
     _refuse_other_url(config)
     return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
+
+
+def _with_build_variable(config: EngineConfig) -> EngineConfig:
+    setting = SETTINGS["build"]
+    build = os.environ.get(setting.variable, "").strip()
+    if config.build is not None or not build:
+        return config
+    try:
+        setting.check(build)
+    except ValueError as error:
+        raise ConfigError(f"{setting.variable}: {error}") from None
+    return replace(config, build=build)
 
 
 def is_server_url(config: EngineConfig) -> bool:

@@ -37,6 +37,7 @@ from fusee.embed.run_handle import Run
 from fusee.embed.sync import OpenableEngine, SyncEngine
 from fusee.engine.commands.start import unknown_queue
 from fusee.io.encryption.keys import KeySource
+from fusee.io.host.build_digest import source_build
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.loop.host_support import prepare_host
@@ -154,6 +155,7 @@ class Engine(OpenableEngine):
         journal_operations: int | UnsetType = UNSET,
         journal_bytes: int | UnsetType = UNSET,
         stream_bytes: int | UnsetType = UNSET,
+        build: str | UnsetType | None = UNSET,
         check_inputs: bool | UnsetType = UNSET,
         strict: bool | UnsetType = UNSET,
         diagnostics: Mapping[str, Action] | UnsetType | None = UNSET,
@@ -180,7 +182,7 @@ class Engine(OpenableEngine):
 
         Without `path`, every setting that is not an argument comes from the `FUSEE_*` variables,
         then from `fusee.toml`, then from its default (docs/configuration.md). With `path`, no file
-        and no variable is read unless `config` is given too.
+        and no variable but `FUSEE_BUILD` is read unless `config` is given too.
 
         Args:
             path: The data directory, or ":memory:" for an engine that stores nothing. The URL of a
@@ -206,6 +208,9 @@ class Engine(OpenableEngine):
             journal_operations: A run with more operations is held. The default is 100,000.
             journal_bytes: A run with a larger journal is held. The default is 256 MiB.
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
+            build: The name of the deployed code, such as a commit. Each run records it, so that
+                Fusee can tell a deploy from nondeterminism. The default is
+                `FUSEE_BUILD`, and then a digest of the application's source.
             check_inputs: Hold a run whose code passes a recorded input at another position, as a
                 loop over a set does. With False, Fusee only logs a warning. The default is True.
             strict: Make an error of every diagnostic that can mean a wrong result. An error holds
@@ -273,6 +278,7 @@ class Engine(OpenableEngine):
             journal_operations=journal_operations,
             journal_bytes=journal_bytes,
             stream_bytes=stream_bytes,
+            build=build,
             check_inputs=check_inputs,
             strict=strict,
             diagnostics=diagnostics,
@@ -293,8 +299,9 @@ class Engine(OpenableEngine):
             worker=worker,
             accept_unknown_workflows=accept_unknown_workflows,
         )
-        environment, opening = Environment(), OpenProgress()
         registry = Registry(() if workflows is UNSET else workflows, limits, queues, interceptors)
+        digest = None if settings.build else source_build(one.fn for one in registry)
+        environment, opening = Environment(build=digest), OpenProgress()
         cipher = resolve_cipher(key, settings)
         if is_server_url(settings):
             # Imported here because the other modes need none of it.

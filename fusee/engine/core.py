@@ -31,6 +31,7 @@ from fusee.engine.turn_split import CHUNK_BYTES_MAX, split_turn
 from fusee.journal.links import ChildLimits, Links
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
+from fusee.record.kinds import BuildChanged
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -215,6 +216,8 @@ class Core:
 
     __slots__ = (
         "background",
+        "build",
+        "build_record",
         "checks_inputs",
         "child_limits",
         "closing",
@@ -273,7 +276,11 @@ class Core:
         permits: PermitTable[StepTask] | None = None,
         defers_encryption: bool = False,
         checks_inputs: bool = True,
+        build: str | None = None,
     ) -> None:
+        self.build = build
+        """The build of the application whose code this engine runs, or None if it is unknown."""
+        self.build_record = BuildChanged(build or "")
         self.journal_limits = journal_limits
         self.checks_inputs = checks_inputs
         self.diagnostics = diagnostics or Tracker(DEFAULT_POLICY, log.now_us)

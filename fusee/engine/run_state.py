@@ -318,6 +318,7 @@ class RunState:
         "end",
         "finishing",
         "groups",
+        "has_new_build",
         "head",
         "heartbeats",
         "held",
@@ -392,6 +393,8 @@ class RunState:
         self.viewing = False
         self.skips_inputs = True
         """False if each replay must compare all inputs (J-16)."""
+        self.has_new_build = False
+        """Whether the journal does not name the build of the loaded code yet (J-18)."""
         self.finishing = False
         self.inbox: list[OpResult | str] | deque[OpResult | str] = []
         """What waits for a turn, oldest first. It becomes a deque once items pile up (SP-7)."""

@@ -76,6 +76,7 @@ if TYPE_CHECKING:
 
 SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
+_BUILDS = FormatLevel.BUILDS
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 GRACE_US = 30_000_000
 """How long a run whose code has ended waits for steps with effects that it did not await."""
@@ -111,6 +112,7 @@ def load(core: Core, run: RunState) -> None:
     history = None
     signals = Signals()
     first_turn_us = started.at_us
+    run.has_new_build = core.build is not None
     if run.control is not None and run.control.plain_groups == len(run.groups):
         first_turn_us = max(first_turn_us, run.control.state.admitted_us)  # Nothing else to read.
     elif len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
@@ -127,6 +129,7 @@ def load(core: Core, run: RunState) -> None:
             if not run.viewing and not control.may_load(core, run):
                 return
         first_turn_us = history.first_turn_us
+        run.has_new_build = history.last_build != core.build
         _restore(run, signals, history)
         if history.has_update_requests and run.is_open:
             index_of(core, run)  # It finds the requests that are not validated yet.
@@ -340,6 +343,8 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     records = machine.out
     if records:
         machine.out = []
+        if run.has_new_build and core.log.format_level >= _BUILDS:
+            run.has_new_build, records = False, [core.build_record, *records]
         marks = machine.marks
         if machine.uses_outbox:
             if run.control is not None and core.queues is not None:
@@ -492,6 +497,8 @@ def close(core: Core, run: RunState, program: Program) -> None:
             return
     records = program.machine.out
     program.machine.out = []
+    if run.has_new_build and core.log.format_level >= _BUILDS:
+        run.has_new_build, records = False, [core.build_record, *records]
     marks = program.machine.marks
     if program.items is not None:  # They follow the turn's records, and precede the run's end.
         if records:

@@ -7,8 +7,10 @@ next (J-4).
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
-from typing import TYPE_CHECKING
+from operator import attrgetter
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -22,6 +24,7 @@ from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,
     AuditPage,
+    BuildChanged,
     CallStored,
     ChildEnded,
     ChildrenInherited,
@@ -89,6 +92,17 @@ class DamagedJournal(Exception):
     """The records of a run contradict each other: a bug of an earlier build, never of user code."""
 
 
+class BuildSpan(NamedTuple):
+    """A build that has run the code, and how far the run had come when that build took over."""
+
+    build: str | None
+    """None if the build is unknown."""
+    position: int
+    """The position of the run's next call."""
+    delivery_count: int
+    """How many outcomes the code had received."""
+
+
 class History(msgspec.Struct):
     """The recorded past of one run."""
 
@@ -131,6 +145,29 @@ class History(msgspec.Struct):
     """The payload of each `ValueRead`, by position."""
     reviews: dict[object, int] = {}
     """By codec, how many outcomes in a row the replay has reviewed without a correction."""
+    builds: list[BuildSpan] = []
+    """In order. What precedes the first of them was recorded by an unknown build (J-18)."""
+
+    @property
+    def last_build(self) -> str | None:
+        """The build that has recorded the last turn, or None if it is unknown."""
+        return self.builds[-1].build if self.builds else None
+
+    def build_at(self, position: int) -> str | None:
+        """Return the build that has recorded the call at a position, or None if it is unknown."""
+        index = bisect_right(self.builds, position, key=attrgetter("position"))
+        return self.builds[index - 1].build if index else None
+
+    def build_of_turn(self) -> str | None:
+        """Return the build that has recorded the turn which is being replayed, or None.
+
+        That build has received the turn's outcome, which an earlier build may have called for.
+        """
+        received = self.delivery_count - len(self.deliveries)
+        if not received:
+            return self.build_at(1)
+        index = bisect_right(self.builds, received - 1, key=attrgetter("delivery_count"))
+        return self.builds[index - 1].build if index else None
 
     @property
     def has_turns(self) -> bool:
@@ -241,6 +278,9 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             if completed is None:
                 raise DamagedJournal(f"{record!r} delivers an outcome that is not recorded")
             history.deliveries.append(msgspec.structs.replace(completed, at_us=record.at_us))
+        case BuildChanged():
+            place = history.position_last + 1, len(history.deliveries)
+            history.builds.append(BuildSpan(record.build or None, *place))
         case AttemptFailed():
             history.attempts[record.position] = record
         case StepDropped():

@@ -21,6 +21,7 @@ from fusee.record.kinds import (
     OP_TRAITS,
     Action,
     AttemptFailed,
+    BuildChanged,
     ChildEnded,
     ChildrenInherited,
     ChildReopened,
@@ -279,7 +280,7 @@ class Prefix:
             if record.position not in self._outcomes:
                 return None
             return record if is_before_cut else replace(record, delivered=False)
-        if not isinstance(record, _OF_CODE):
+        if not isinstance(record, _OF_CODE | BuildChanged):
             return record if self._keeps_arrival(record) else None
         if is_before_cut:
             return record

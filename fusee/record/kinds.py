@@ -405,6 +405,18 @@ class ValueRead(Record, frozen=True, tag=77):
     at_us: int
 
 
+class BuildChanged(Record, frozen=True, tag=90):
+    """This build of the application runs the code from here on. From format level 7 on (K-4).
+
+    It begins the first turn that the build records (J-18). `build` is empty if it is unknown.
+    """
+
+    build: str
+
+    at_us: ClassVar[int] = 0
+    """The other records of its turn have the time."""
+
+
 class Finishing(Record, frozen=True, tag=48):
     """The run has reached another `Stage`. Replay skips this record. From format level 5 on."""
 
@@ -1076,6 +1088,7 @@ AnyRecord = (
     | UpdatesKnown
     | Patched
     | ValueRead
+    | BuildChanged
     | Finishing
     | StepDropped
     | StepWriter

@@ -363,6 +363,11 @@ class EngineConfig(_Table):
     stream_bytes: int = _setting(
         types.size(1, STREAM_BYTES_MAX), "The most that the streams of one run hold.", STREAM_BYTES
     )
+    build: str | None = _setting(
+        types.BUILD,
+        "The name of the deployed code, such as a commit; by default a digest, if one is certain.",
+        None,
+    )
     check_inputs: bool = _setting(
         types.BOOLEAN, "Hold a run whose code passes a recorded input at another position.", True
     )

@@ -203,6 +203,7 @@ class Runtime:
             child_limits=ChildLimits(self.config.open_children, self.config.child_depth),
             defers_encryption=self.config.defer_encryption,
             checks_inputs=self.config.check_inputs,
+            build=self.config.build or environment.build,
         )
         self.core.table.codec.cipher = self.cipher
         self.scheduler = RunScheduler(self.core, RunningLoop)

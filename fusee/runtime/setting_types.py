@@ -13,6 +13,7 @@ import msgspec
 from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.diagnostics.entry import Action
 from fusee.base.durations import seconds
+from fusee.base.limits import BUILD_BYTES_MAX
 from fusee.base.patterns import lazy_pattern
 from fusee.runtime.path_mistakes import check_not_mistaken
 
@@ -153,6 +154,14 @@ def _check_url(value: object) -> None:
     _require(bool(is_url), 'a URL without a query, such as "https://shop.example.com/fusee"')
 
 
+def _check_build(value: object) -> None:
+    is_name = isinstance(value, str) and value.isprintable() and value == value.strip()
+    _require(
+        is_name and 0 < len(str(value).encode()) <= BUILD_BYTES_MAX,
+        f'a name in quotes, such as "1.4.2" or a commit, of at most {BUILD_BYTES_MAX} bytes',
+    )
+
+
 def _check_path(value: object) -> None:
     _require(isinstance(value, str | os.PathLike), "a path")
     _require(value != "", "the path is empty")
@@ -236,6 +245,7 @@ BOOLEAN = SettingType(
 TEXT = SettingType(
     "text", {"type": "string"}, lambda value: _require(isinstance(value, str), "text, in quotes")
 )
+BUILD = SettingType("text", {"type": "string"}, _check_build)
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
 STORE_URL = SettingType("URL or path", {"type": "string"}, _check_store_url, is_path=True)
 HTTP_URL = SettingType("URL", {"type": "string"}, _check_http_url)

@@ -28,6 +28,7 @@ from fusee.record.items import decode_values
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AttemptFailed,
+    BuildChanged,
     ChildScheduled,
     Closed,
     Completed,
@@ -194,7 +195,7 @@ class Facts:
         if isinstance(record, Debounced | Queued | SlotLent):
             self._precedes_code(run, record)
         elif not self._is_from_outbox(run, record) and not isinstance(
-            record, SignalReceived | Controlled | Resumed | Stalled
+            record, SignalReceived | Controlled | Resumed | Stalled | BuildChanged
         ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record)

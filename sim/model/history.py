@@ -156,6 +156,8 @@ class _Translator:
                 yield events.Crashed(*head, record.crashes)
             case kinds.Stalled():
                 pass  # Simulated engines blame no run, so this changes nothing.
+            case kinds.BuildChanged():
+                pass  # Every build has the same code.
             case kinds.Patched():
                 yield events.Patched(*head, record.patch_id)
             case kinds.SignalReceived():

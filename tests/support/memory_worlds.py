@@ -227,13 +227,18 @@ async def opened(
     async_steps: int = 1000,
     blocked_after: float | None = None,
     environment: Environment | None = None,
+    **settings: Any,
 ) -> AsyncIterator[World]:
     """Open an engine on what a log holds; its clock begins where the log ends."""
     if clock is None:
         times_us = [getattr(record, "at_us", 0) for _, record in records_in(log)]  # Not items.
         clock = ManualClock(max([MORNING_US, *times_us]))
     config = EngineConfig(
-        drain=drain, sync_threads=sync_threads, async_steps=async_steps, blocked_after=blocked_after
+        drain=drain,
+        sync_threads=sync_threads,
+        async_steps=async_steps,
+        blocked_after=blocked_after,
+        **settings,
     )
     copy = [list(ticket) for ticket in log]
     async with open_world(clock, storage, copy, Registry(workflows), config, environment) as world:
