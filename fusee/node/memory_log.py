@@ -9,9 +9,14 @@ from collections import deque
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from fusee.base.checksum import NO_HASH
+from fusee.node.local_node import LocalNode
+from fusee.vr.local import lone_state, on_recovered, on_view_persisted
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.base.clock import Clock
     from fusee.engine.run_index import RunIndex
     from fusee.log.batch import Batch
 
@@ -57,3 +62,11 @@ class MemoryLog:
         unapplied = self._unapplied
         while unapplied and unapplied[0].op <= applied_op:
             unapplied.popleft()
+
+
+def memory_node(group_id: bytes, clock: Clock, store: RunIndex | None = None) -> LocalNode:
+    """Return the primary of a new group of one, on a `MemoryLog`."""
+    state = lone_state(group_id, view=0, head_op=0, head_hash=NO_HASH, ts_us=0)
+    on_recovered(state)
+    on_view_persisted(state)
+    return LocalNode(state, MemoryLog(store), clock)

@@ -27,6 +27,7 @@ from fusee.engine.lifecycle import unload, unwind_some
 from fusee.engine.run_state import RunState
 from fusee.engine.scheduler import RunScheduler
 from fusee.executor.attempt import log_cut_off
+from fusee.executor.finding_router import FindingRouter
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
 from fusee.io.host.wakeup import Wake, wake_loop
@@ -40,13 +41,12 @@ from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.config import policy_of
-from fusee.runtime.finding_router import FindingRouter
-from fusee.runtime.loader import Loader
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
 from fusee.runtime.service_list import ServiceList
 from fusee.runtime.tick_scheduler import TickScheduler
 from fusee.runtime.time_slicer import TimeSlicer
+from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.sdk.run_log import log_lines
 

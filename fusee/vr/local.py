@@ -142,3 +142,23 @@ def on_written(state: LocalState, op: OpNumber) -> bool:
     assert decided <= state.head_op, "a quorum acked an op that was never proposed"
     state.commit_op = decided
     return True
+
+
+def lone_state(
+    group_id: bytes, *, view: int, head_op: int, head_hash: bytes, ts_us: int
+) -> LocalState:
+    """Return the state of a group of one whose log has been read."""
+    return LocalState(
+        group_id=group_id,
+        slot=0,
+        member_count=1,
+        epoch=Epoch(0),
+        view=View(view),
+        log_view=View(view),
+        status=ReplicaStatus.RECOVERING,
+        head_op=OpNumber(head_op),
+        head_hash=BatchHash(head_hash),
+        head_ts_us=ts_us,
+        commit_op=OpNumber(head_op),
+        durable={0: OpNumber(head_op)},
+    )

@@ -15,7 +15,8 @@ from fusee import BackupConfig, Context, Engine, workflow
 from fusee.api.requests import ShowRequest
 from fusee.base.durations import instant
 from fusee.offline.runs import read_runs
-from fusee.testing.replay.worker import Replay
+from fusee.replay.runs import Replay
+from fusee.sdk.registry import Registry
 from tests.archive.helpers import archive_at, archived, beside, document, fusee, report_when
 from tests.archive.test_correct_time import CORRECT, live_a_year_ahead, now, opened, twice
 from tests.support.aio import in_loop
@@ -103,7 +104,7 @@ def test_a_mismatch_in_a_replay_of_a_directory_shows_the_real_time():
     began = asyncio.run(correct_and_start())
     runs = read_runs(DATA)
     with closing(runs.store):
-        replayed = Replay([changed], runs.table).all("after")
+        replayed = Replay(Registry([changed]), runs.table).all("after")
 
     assert_real(replayed.different["after/1"], began, 1)
 

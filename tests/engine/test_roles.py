@@ -31,10 +31,10 @@ from fusee.engine.turns import closed
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import CLOSES, decode_section, encode_section
 from fusee.record.kinds import Closed, Scheduled, Started, Status
+from fusee.replay.runs import NoSteps
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
-from fusee.testing.replay.worker import NoSteps
 from sim.checkers.rebuilt_state import compare
 from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness

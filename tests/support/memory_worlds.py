@@ -30,11 +30,11 @@ from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
 from fusee.record.group import Group, decode_records, decode_section, encode_section
 from fusee.record.kinds import AnyRecord, Completed, Delivered
-from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend, _state
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-from fusee.vr.local import LocalState, on_recovered, on_view_persisted
+from fusee.vr.local import LocalState, lone_state, on_recovered, on_view_persisted
 
 T = TypeVar("T")
 Log = list[list[bytes]]
@@ -142,7 +142,7 @@ class World:
         self.node: RecordingNode
 
     def assemble(self, clock: Clock, wake: Wake) -> StandaloneBackend:
-        state: LocalState = _state(
+        state: LocalState = lone_state(
             bytes(16), view=0, head_op=0, head_hash=NO_HASH, ts_us=self.clock.now_us
         )
         on_recovered(state)

@@ -22,10 +22,11 @@ from fusee.host.time_skipping import margin_us
 from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
 from fusee.record.kinds import Status
+from fusee.replay.runs import Replay, ReplayOptions
 from fusee.runtime.config import policy_of
+from fusee.sdk.registry import Registry
 from fusee.testing import report
 from fusee.testing.faults import Faults
-from fusee.testing.replay.worker import Replay
 from fusee.testing.simulator import SIZES, IdleWatcher
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import Settings
@@ -261,7 +262,8 @@ class Machine:
             return []
         table = RunTable(1)
         table.codec = runs[0].codec
-        replay = Replay(self._workflows, table, policy=policy_of(self.world.config))
+        options = ReplayOptions(policy=policy_of(self.world.config))
+        replay = Replay(Registry(self._workflows), table, options)
         draws, self._pipe.draws, self._is_checking = self._pipe.draws, None, True
         results = self._pipe.results
         ended = {run.key for run in runs if run.closed_status in _WITH_RESULT} & results.keys()

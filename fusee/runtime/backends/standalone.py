@@ -18,10 +18,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
-from fusee.base.ids import BatchHash, Epoch, OpNumber, View
+from fusee.base.ids import OpNumber
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import RESTORED
@@ -44,7 +43,7 @@ from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreL
 from fusee.runtime.store_sync.startup import OpenedStore, open_with_store
 from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.validation import open_database
-from fusee.vr.local import LocalState, ReplicaStatus, on_recovered, on_view_persisted
+from fusee.vr.local import LocalState, lone_state, on_recovered, on_view_persisted
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
@@ -254,14 +253,11 @@ class LogMaintenanceService(Service):
 def open_memory_backend(clock: Clock, wake: Wake) -> StandaloneBackend:
     """Return a backend that keeps everything in memory, and whose writes complete at once."""
     group_id = os.urandom(16)
-    state = _state(group_id, view=0, head_op=0, head_hash=NO_HASH, ts_us=0)
-    on_recovered(state)
-    on_view_persisted(state)
-    from fusee.node.memory_log import MemoryLog  # A late import (LI-1).
+    from fusee.node.memory_log import memory_node  # A late import (LI-1).
 
     place = MemoryLocation()
     stored = OpenedStore(open_database(place, group_id, base_op=0), place)
-    node = LocalNode(state, MemoryLog(stored.index), clock)
+    node = memory_node(group_id, clock, stored.index)
     return StandaloneBackend(node, stored.recovery.table, SEAL_SLOW_S, (), stored)
 
 
@@ -425,7 +421,7 @@ def _clock_reports(ts_us: int, clock: Clock, table: RunTable) -> tuple[str, ...]
 def _lead_new_view(log: StandaloneLog, ts_us: int, format_level: int) -> LocalState:
     """Persist the next view and a format level, and return the state of that view's primary."""
     superblock = log.superblock
-    state = _state(
+    state = lone_state(
         superblock.group_id,
         view=superblock.view,
         head_op=log.head_op,
@@ -445,20 +441,3 @@ def _lead_new_view(log: StandaloneLog, ts_us: int, format_level: int) -> LocalSt
     )
     on_view_persisted(state)
     return state
-
-
-def _state(group_id: bytes, *, view: int, head_op: int, head_hash: bytes, ts_us: int) -> LocalState:
-    return LocalState(
-        group_id=group_id,
-        slot=0,
-        member_count=1,
-        epoch=Epoch(0),
-        view=View(view),
-        log_view=View(view),
-        status=ReplicaStatus.RECOVERING,
-        head_op=OpNumber(head_op),
-        head_hash=BatchHash(head_hash),
-        head_ts_us=ts_us,
-        commit_op=OpNumber(head_op),
-        durable={0: OpNumber(head_op)},
-    )

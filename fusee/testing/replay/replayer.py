@@ -16,11 +16,12 @@ import msgspec
 from fusee.base.diagnostics.entry import Action
 from fusee.base.errors import KeyMissing, RunNotFound
 from fusee.io.encryption.keys import KeySource, load_keys
+from fusee.replay.runs import ReplayResult
 from fusee.runtime.config import EngineConfig, check_config, policy_of
 from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow, Workflows
-from fusee.testing.replay.worker import ReplayResult, Task, replay_directory, workflow_at
+from fusee.testing.replay.worker import Task, replay_directory, workflow_at
 
 _SHOWN_MAX = 20
 

@@ -1,60 +1,29 @@
 """Replay the runs of a directory. `Replayer` starts this module as a subprocess for each hash seed.
 
-The engine's own code replays the runs, on an in-memory log. No step runs, no timer fires, and the
-directory is not changed.
+The directory is not changed.
 """
 
 from __future__ import annotations
 
 import importlib
-import os
 import pickle
-import platform
 import sys
-from collections.abc import Sequence
 from pathlib import Path
-from random import Random
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.base.diagnostics.entry import Finding, Line
-from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, entry_of, stop_text
-from fusee.base.diagnostics.tracker import Tracker
-from fusee.base.logging import claiming, emit
-from fusee.engine.commands.clock import load_corrections
-from fusee.engine.commands.query import view_of
-from fusee.engine.core import Core
-from fusee.engine.encryption import KEY_MISSING
-from fusee.engine.lifecycle import unload
-from fusee.engine.ops.continue_as_new import read_signals
-from fusee.engine.reports.list_types import NO_CODE
-from fusee.engine.run_state import FinishedRun, Hold, RunState
-from fusee.engine.scheduler import RunScheduler
+from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy
 from fusee.io.encryption.keys import cipher_of
-from fusee.io.host.clock import SystemClock
-from fusee.journal.texts import changed_inputs_finding
-from fusee.loop.asyncgens import AsyncgenHooks
-from fusee.loop.current_loop import RunningLoop
-from fusee.loop.install import install_run_semantics
 from fusee.offline.runs import OfflineDirectory
-from fusee.record.kinds import Stage, Status
-from fusee.runtime.backends.standalone import open_memory_backend
-from fusee.runtime.finding_router import FindingRouter
-from fusee.runtime.loader import Loader
+from fusee.replay.runs import Replay, ReplayOptions, ReplayResult
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Iterable
 
-    from fusee.engine.program import Program
-    from fusee.engine.run_table import RunTable
-    from fusee.engine.step_task import StepTask
-    from fusee.journal.machine import Machine
     from fusee.sdk.interceptors import Interceptor
-
-_ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CANCELLED, Status.CONTINUED)
 
 
 class Task(msgspec.Struct, frozen=True):
@@ -69,193 +38,6 @@ class Task(msgspec.Struct, frozen=True):
     policy: Policy = DEFAULT_POLICY
 
 
-class ReplayResult(msgspec.Struct):
-    """The subprocess's output."""
-
-    same: int = 0
-    different: dict[str, str] = {}
-    """The difference, by run key."""
-    without_code: list[str] = []
-    """Runs of workflows that were not given."""
-    missing_key: str = ""
-    """The ID of an encryption key that a run needs, and that was not given."""
-    changed_inputs: dict[str, str] = {}
-    """By run key, how the inputs of a run in `same` differ."""
-    warnings: list[Finding] = []
-    """The other diagnostics of the replays that are no errors."""
-
-    def log_warnings(self, policy: Policy) -> None:
-        """Log the `warnings`, by the rule that an engine has."""
-        tracker = Tracker(policy, SystemClock().wall_us)
-        for finding in self.warnings:
-            emit(tracker.note(finding))
-
-
-class NoSteps:
-    """A step executor for replays, which starts no step."""
-
-    has_overruns = False
-
-    def start(self, task: StepTask) -> None:
-        """Start nothing."""
-
-    def cancel(self, task: StepTask) -> None:
-        """Do nothing, because no step was started."""
-
-    def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
-        """Return no task, because none waits."""
-        return []
-
-    def watch_freed_slot(self, run_key: str, queue: str) -> None:
-        """Do nothing, because no step was started."""
-
-    def cut_off(self) -> None:
-        """Do nothing, because no step was started."""
-
-
-class Replay:
-    """Replays the runs of one table."""
-
-    def __init__(
-        self,
-        workflows: Iterable[Workflow[Any, Any]],
-        table: RunTable,
-        interceptors: Iterable[Interceptor] = (),
-        policy: Policy = DEFAULT_POLICY,
-    ) -> None:
-        self._policy = policy
-        self._findings: list[Finding] = []
-        """Those of the run that is being replayed."""
-        self._program: Program | None = None
-        self._load = Loader(
-            Registry(workflows, interceptors=interceptors),
-            lambda: self._core,
-            os.urandom,
-            platform.python_version(),
-        ).load
-        backend = open_memory_backend(SystemClock(), _ignore_wake)
-        self._core = Core(
-            backend.node,
-            table=table,
-            steps=NoSteps(),
-            load_program=self._loaded,
-            random=Random(0),
-            say=self._collect,
-        )
-        load_corrections(self._core)
-        self._scheduler = RunScheduler(self._core, RunningLoop)
-
-    def _collect(self, lines: Sequence[Line]) -> None:
-        """Keep what the replay finds. What the code does beyond its journal does not count."""
-        findings = (line for line in lines if isinstance(line, Finding) and line.text)
-        self._findings += (one for one in findings if entry_of(one.code).is_of_replay)
-
-    def _loaded(self, run: RunState, machine: Machine) -> Program | Hold:
-        loaded = self._load(run, machine)
-        self._program = None if isinstance(loaded, Hold) else loaded
-        return loaded
-
-    def all(self, workflow_id: str | None = None) -> ReplayResult:
-        """Replay every run, open or finished, or every run of one ID."""
-        table = self._core.table
-        if workflow_id is None:
-            runs = list(table.all())
-        else:
-            ordinals = range(1, table.last_ordinal(workflow_id) + 1)
-            runs = [run for n in ordinals if (run := table.find(workflow_id, n)) is not None]
-        return self._with_hooks(runs)
-
-    def copies(self, runs: Iterable[RunState]) -> ReplayResult:
-        """Replay the runs of another table, without changing them."""
-        return self._with_hooks([view_of(self._core, run) for run in runs])
-
-    def _with_hooks(self, runs: list[RunState | FinishedRun]) -> ReplayResult:
-        install_run_semantics()
-        hooks = AsyncgenHooks()
-        hooks.ensure()
-        try:
-            with claiming(FindingRouter(self._core).claim):
-                return self._each(runs)
-        finally:
-            hooks.restore()
-
-    def _each(self, runs: list[RunState | FinishedRun]) -> ReplayResult:
-        result = ReplayResult()
-        for found in runs:
-            reason, text = self._one(found)
-            key = f"{found.workflow_id}/{found.ordinal}"
-            if reason == NO_CODE:
-                result.without_code.append(key)
-            elif reason.startswith(KEY_MISSING):
-                result.missing_key = reason.partition(":")[2]
-            elif text:
-                result.different[key] = text
-            else:
-                self._judge_findings(key, result)
-        return result
-
-    def _judge_findings(self, key: str, result: ReplayResult) -> None:
-        """Count a run that matches its journal as different if one of its findings is an error."""
-        changed = None if self._program is None else self._program.machine.changed_inputs
-        inputs = None if changed is None else changed_inputs_finding(changed)
-        others = [one for one in self._findings if inputs is None or one.code != inputs.code]
-        for finding in filter(None, (inputs, *others)):
-            if self._policy.stops(finding.code):
-                result.different[key] = stop_text(finding)
-                return
-        result.same += 1
-        result.warnings += others
-        if inputs is not None:
-            result.changed_inputs[key] = inputs.text
-
-    def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:
-        """Replay one run. Return the reason and message if it differs, else two empty strings."""
-        core, self._program, self._findings = self._core, None, []
-        run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
-        run.viewing = True  # Replay it even if it is paused, and ignore its deadline.
-        run.skips_inputs = False
-        # The code of an open run may have failed already, while its last steps are running.
-        is_running = run is found and read_signals(run)[2] == Stage.RUNNING
-        must_not_fail = is_running or run.closed_status in (Status.COMPLETED, Status.CONTINUED)
-        core.queue(run)
-        while core.ready:
-            self._scheduler.run_turns(1)
-            if run.program is not None and run.program.machine.history is None:
-                break  # The journal is exhausted; further turns would be new work.
-        if run.held is not None:
-            return run.held.reason, run.held.text
-        text = self._goes_on(run) or (self._failure(run) if must_not_fail else "")
-        unload(core, run)
-        core.ready.clear()
-        run.queued = False
-        return "", text
-
-    def _failure(self, run: RunState) -> str:
-        """Return a message if this code has failed after the run's last recorded operation."""
-        program = self._program
-        if program is None or program.ending is None or program.ending.status != Status.FAILED:
-            return ""
-        if not program.machine.position:
-            return ""  # The run may never have begun, so the old code might fail too.
-        return (
-            f"run {run.key} did not fail after operation {program.machine.position} of its journal,"
-            f" but the code {program.ending.text}"
-        )
-
-    def _goes_on(self, run: RunState) -> str:
-        """Return a message if the recorded run had ended where this code continues."""
-        if run.closed_status not in _ENDED_BY_CODE or self._program is None:
-            return ""
-        if self._program.ending is not None:
-            return ""
-        ended = Status(run.closed_status).name.lower()
-        return (
-            f"run {run.key} {ended} after operation {self._program.machine.position} of its "
-            "journal, but the code continues: an operation was added at the end; register "
-            "the old code under its version"
-        )
-
-
 def replay_directory(
     directory: Path,
     workflows: Iterable[Workflow[Any, Any]],
@@ -265,8 +47,9 @@ def replay_directory(
     policy: Policy = DEFAULT_POLICY,
 ) -> ReplayResult:
     """Replay the runs of a data directory in this process."""
+    registry, options = Registry(workflows, interceptors=interceptors), ReplayOptions(policy=policy)
     return OfflineDirectory(directory, cipher_of(keys) if keys else None).ask(
-        lambda found: Replay(workflows, found.table, interceptors, policy).all(workflow_id)
+        lambda found: Replay(registry, found.table, options).all(workflow_id)
     )
 
 
@@ -279,10 +62,6 @@ def workflow_at(module: str, qualname: str) -> Workflow[Any, Any]:
         ):
             return found
     raise LookupError(f"module {module} has no workflow {qualname}")
-
-
-def _ignore_wake(_: object) -> None:
-    """Ignore a wake-up from a thread."""
 
 
 def main() -> None:

@@ -10,7 +10,8 @@ import fusee
 from fusee import Context, Engine, workflow
 from fusee.base.measurements import Measurements
 from fusee.engine.meter import Meter
-from fusee.testing.replay.worker import Replay
+from fusee.replay.runs import Replay
+from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened, table_of
 
@@ -65,7 +66,9 @@ async def test_the_replayer_checks_paused_cancelled_and_overdue_runs():
         await runs[2].terminate()
         await world.settle()
 
-    same, different = (Replay([code], table_of(world.log)).all() for code in (flow, changed))
+    same, different = (
+        Replay(Registry([code]), table_of(world.log)).all() for code in (flow, changed)
+    )
 
     assert (same.same, same.different) == (4, {})
     assert sorted(different.different) == ["a/1", "b/1", "c/1", "d/1"]

@@ -9,7 +9,7 @@ import pytest
 
 from fusee import Context, Engine, Every, RunHeld, workflow
 from fusee.engine.run_state import Hold
-from fusee.runtime.loader import Loader
+from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.testing.world.world import World
 from tests.admin.scrapes import scrape

@@ -1,0 +1,1 @@
+"""Replay recorded runs against the current workflow code, with no step, write or output."""
