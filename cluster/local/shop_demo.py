@@ -32,7 +32,7 @@ from cluster.local.demo import (
 from cluster.local.group import LOOK_S, Group, Replica, leaders, payment_service
 from cluster.local.layout import plain_places
 from cluster.local.links import Links
-from cluster.local.load import Customers
+from cluster.local.load import Customers, endless_orders
 from cluster.local.web import Unreachable, ask
 from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
 from examples.checkout.payment_client import URL_VARIABLE
@@ -136,6 +136,15 @@ async def await_orders(customers: Customers) -> None:
         await asyncio.sleep(LOOK_S)
 
 
+async def check_changed_order(shop: Replica) -> None:
+    """Send the first order again with another quantity, which the shop must refuse."""
+    order = next(endless_orders())
+    for qty, expected in ((order.qty, 202), (order.qty + 1, 409)):
+        status, answer = await ask(shop.place.web, "POST", "/orders", vars(order) | {"qty": qty})
+        if status != expected:
+            raise DemoBroken(f"{order.id} with qty {qty} got {status}, not {expected}: {answer}")
+
+
 async def kill_alone(shop: Replica, customers: Customers, target: str) -> str:
     """Kill a standalone shop and start it again. Return what happened."""
     waiting = customers.ledger.waiting
@@ -181,6 +190,8 @@ async def run_shops(directory: Path, names: Sequence[str], given: argparse.Names
         for shop in shops:
             host = await host_of(shop)
             story.tell(f"{shop.place.name} has pid {shop.process.pid}, and its host {host}")
+        if not is_group:
+            await check_changed_order(shops[0])
         group, customers = Group(shops, Links({}), log), BoundedCustomers(places, given.rate)
         async with customers.ordering(given.rate):
             for target in TARGETS * given.rounds:

@@ -27,7 +27,12 @@ func serve() error {
 	defer stop()
 	shop := Shop{Payments{cmp.Or(os.Getenv("CHECKOUT_PAYMENTS_URL"), "http://127.0.0.1:8100")}}
 	// Without Dir, the engine reads fusee.toml and the FUSEE_* variables.
-	engine, err := fusee.Open(ctx, fusee.Config{Strict: true, Workflows: []fusee.Definition{Checkout.Define(shop.Checkout)}})
+	engine, err := fusee.Open(ctx, fusee.Config{
+		Workflows: []fusee.Definition{Checkout.Define(shop.Checkout)},
+		Strict:    true,
+		// The shop answers such an order with 409.
+		Diagnostics: map[string]fusee.Action{"start-input-differs": fusee.ActionIgnore},
+	})
 	if err != nil {
 		return err
 	}

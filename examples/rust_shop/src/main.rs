@@ -6,7 +6,7 @@ mod payments;
 mod routes;
 
 use checkout::{CHECKOUT, checkout};
-use fusee::{Config, Engine};
+use fusee::{Action, Config, Engine};
 use payments::Payments;
 use std::error::Error;
 use std::time::Duration;
@@ -18,7 +18,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let payments = Payments::new(variable("CHECKOUT_PAYMENTS_URL", "http://127.0.0.1:8100"));
     // Without a directory, the engine reads fusee.toml and the FUSEE_* variables.
-    let config = Config::with_state(payments).strict(true).workflow(CHECKOUT.define(checkout));
+    let config = Config::with_state(payments)
+        .strict(true)
+        .diagnostic("start-input-differs", Action::Ignore) // The shop answers such an order with 409.
+        .workflow(CHECKOUT.define(checkout));
     let engine = Engine::open(config).await?;
 
     let port: u16 = variable("PORT", "8000").parse()?;

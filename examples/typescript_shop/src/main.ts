@@ -5,7 +5,11 @@ import { createApp } from "./app.js";
 import { checkout } from "./checkout.js";
 
 // Without `dir`, the engine reads fusee.toml and the FUSEE_* variables.
-const engine = await Engine.open({ workflows: [checkout], strict: true });
+const engine = await Engine.open({
+  workflows: [checkout],
+  strict: true,
+  diagnostics: { "start-input-differs": "ignore" }, // The shop answers such an order with 409.
+});
 const app = createApp(engine);
 await app.listen({ host: process.env.HOST ?? "127.0.0.1", port: Number(process.env.PORT ?? 8000) });
 

@@ -15,7 +15,8 @@ ENTRIES = (
     Diagnostic(
         "start-input-differs",
         "A start has found an existing run with another input. The new input is ignored.",
-        "Give different work different workflow IDs, or send the new data as a signal.",
+        "Give different work different workflow IDs, or send the new data as a signal. If your code"
+        " reads `input_differs` of the start's answer, ignore this code.",
         stops="call",
         is_strict=True,
     ),

@@ -1,5 +1,6 @@
 package shop;
 
+import fusee.DiagnosticAction;
 import fusee.Engine;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
@@ -25,6 +26,7 @@ public class ShopApplication {
     Engine engine(Checkout checkout) {
         return Engine.builder()
                 .strict(true)
+                .diagnostic("start-input-differs", DiagnosticAction.IGNORE) // The shop answers such an order with 409.
                 .workflow(Checkout.WORKFLOW, checkout::run)
                 .build();
     }
