@@ -236,9 +236,10 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         may_outlive = call.close_policy != ClosePolicy.TERMINATE
         if is_abandoned:
             slots = ()  # It can wait until its ancestors have ended (QU-7).
-    is_abandoned &= core.log.format_level >= FormatLevel.ABANDONED_CHILDREN
-    is_abandoned = is_abandoned and _may_wait(core, call)
-    if call.start_us or call.deadline_us or call.memo or slots or is_abandoned:
+    # Only a debounce reads the mark, and only while the child has not begun.
+    can_mark = core.log.format_level >= FormatLevel.ABANDONED_CHILDREN
+    is_marked = is_abandoned and can_mark and _may_wait(core, call)
+    if call.start_us or call.deadline_us or call.memo or slots or is_marked:
         timeout_us = call.deadline_us and call.deadline_us - max(call.start_us, call.at_us)
         options.append(
             Configured(
@@ -250,7 +251,7 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
                 timeout_us,
                 slots,
                 may_outlive=may_outlive,
-                is_abandoned=is_abandoned,
+                is_abandoned=is_marked,
             )
         )
     if call.queue is not None:
