@@ -112,6 +112,18 @@ func TestStrictHoldsARunUntilItsCodeIsRelaxed(t *testing.T) {
 	is(t, errorOf(fusee.Open(t.Context(), config)), fusee.ErrConfig)
 }
 
+func TestTheSettingSilencesAnUnusedStub(t *testing.T) {
+	t.Parallel()
+	config, found := newConfig(), &spy{TB: t}
+	config.Diagnostics = map[string]fusee.Action{"unused-stub": fusee.ActionIgnore}
+	t.Cleanup(func() {
+		if len(found.lines) > 0 {
+			t.Errorf("the test's log has %q", found.lines)
+		}
+	})
+	fuseetest.Stub(fuseetest.Open(found, config), "spare", echo[int])
+}
+
 func TestTheTestEngineTakesActionsAndReportsAnUnusedStub(t *testing.T) {
 	t.Parallel()
 	config, found := newConfig(), &spy{TB: t}

@@ -45,7 +45,8 @@ type session struct {
 	tick     chan struct{} // It is closed at the watchdog's next tick, and nil if none is due.
 
 	opened, done   chan struct{}
-	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
+	actions        map[string]string // The setting `diagnostics`, from opened on.
+	hasDiagnostics bool              // The host has that feature. One of 0.4.0 does not.
 	hasClosed      bool
 	err            error // Why the host has died. Others may read it after done.
 }
@@ -124,6 +125,10 @@ func (s *session) receive(m *wire.HostMessage) {
 	case "hello":
 		s.greet(m)
 	case "opened":
+		s.actions = m.Actions
+		if s.test != nil {
+			s.test.Actions = m.Actions
+		}
 		close(s.opened)
 	case "closed":
 		s.hasClosed = true
@@ -201,11 +206,21 @@ func (s *session) close(drain string) error {
 		select {
 		case <-ended:
 		case <-time.After(closeGrace):
-			s.logger.Warn("fusee: a step that ignores its context, or blocked workflow code, outlives the engine"+
-				" [step-outlives-engine]", "code", "step-outlives-engine")
+			s.logAlone("step-outlives-engine", "a step that ignores its context, or blocked workflow code, outlives the engine")
 		}
 	})
 	return s.err
+}
+
+// logAlone logs a diagnostic that the host cannot take.
+func (s *session) logAlone(code, text string) {
+	switch text = "fusee: " + text + " [" + code + "]"; Action(s.actions[code]) {
+	case ActionIgnore:
+	case ActionError:
+		s.logger.Error(text, "code", code)
+	default:
+		s.logger.Warn(text, "code", code)
+	}
 }
 
 // awaitExit waits for the end of a closing host. It kills one that neither drains a step nor exits.

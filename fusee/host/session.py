@@ -257,7 +257,7 @@ class Session:
             await asyncio.wait((entering,))
         if not entering.cancelled():
             entering.result()
-            self._pipe.send(outgoing.Opened())
+            self._pipe.send(outgoing.Opened(dict(engine.config.diagnostics or {})))
             if self._clock is not None:
                 self._start(self._clock.skip_while_awaited(engine.runtime))
         while not self._close.done():

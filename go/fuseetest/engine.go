@@ -122,7 +122,8 @@ func (e *Engine) begin(t testing.TB) {
 			t.Errorf("fuseetest: %s", text)
 		}
 		for name := range e.stubs {
-			if !slices.ContainsFunc(report.Calls, func(call wire.StepCall) bool { return call.Name == name }) {
+			isUsed := slices.ContainsFunc(report.Calls, func(call wire.StepCall) bool { return call.Name == name })
+			if !isUsed && e.host.Actions["unused-stub"] != string(fusee.ActionIgnore) {
 				t.Logf("fuseetest: no step has used the stub %q [%s]", name, "unused-stub")
 			}
 		}

@@ -24,11 +24,6 @@ pub(crate) fn log(level: Level, code: Option<&str>, text: Arguments) {
     });
 }
 
-/// Logs a diagnostic that no host can take.
-pub(crate) fn warn(code: &str, text: &str) {
-    log(Level::Warn, Some(code), format_args!("{text} [{code}]"));
-}
-
 /// Adds a hook in front of the program's own, because only a hook learns the line of a panic.
 pub(crate) fn note_panic_sites() {
     static ONCE: Once = Once::new();

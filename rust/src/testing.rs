@@ -18,7 +18,7 @@
 //! # }
 //! ```
 
-use crate::diagnostics::{catch_async, lock, warn};
+use crate::diagnostics::{catch_async, lock};
 use crate::fields::{Field, Fields, Json};
 use crate::incoming::{HostMessage, SimulationReport, StepCall};
 use crate::options::groups;
@@ -159,7 +159,7 @@ impl<S> TestEngine<S> {
     async fn verify(&self, outcome: Result<Result<()>, Failure>) {
         let (report, stubs) = (self.report(REPLAYS).await, take(&mut *lock(&self.stubs)));
         for name in stubs.by_name.keys().filter(|name| report.calls.iter().all(|call| call.name != **name)) {
-            warn("unused-stub", &format!("no step has used the stub {name:?}"));
+            self.engine.owner.0.warn("unused-stub", &format!("no step has used the stub {name:?}"));
         }
         let own = outcome.map_err(Error).flatten().err();
         let own = own.map(|error| format!("{error:?}\nat {}", error.stack().unwrap_or("an unknown line")));

@@ -35,8 +35,9 @@ export function print({ level, text, code }: Omit<LogMessage, "type">): void {
 }
 
 /** Prints a diagnostic for which there is no host. */
-export function printAlone(code: string, text: string): void {
-  print({ level: "warning", text: `${text} [${code}]`, code });
+export function printAlone(code: string, text: string, action = "warn"): void {
+  if (action === "ignore") return;
+  print({ level: action === "error" ? "error" : "warning", text: `${text} [${code}]`, code });
 }
 
 /** Reports a diagnostic that belongs to no particular engine to the newest one. */

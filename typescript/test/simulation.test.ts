@@ -163,6 +163,20 @@ test("a bad option is refused", async () => {
   }
 });
 
+test("the setting decides what an unused stub logs", async (t) => {
+  const warned = t.mock.method(console, "warn", () => {}).mock;
+  const errors = t.mock.method(console, "error", () => {}).mock;
+  for (const action of ["ignore", "error"] as const) {
+    await simulate({ workflows: [], diagnostics: { "unused-stub": action } }, (sim) => {
+      sim.stub(action, () => 0);
+    });
+  }
+  assert.deepEqual(
+    [warned, errors].map(({ calls }) => calls.map((call) => call.arguments[0])),
+    [[], ["fusee: no step has called the stub error; check its name [unused-stub]"]],
+  );
+});
+
 test("a stub replaces only the function, and its heartbeats count in virtual time", async (t) => {
   const { mock } = t.mock.method(console, "warn", () => {});
   const schema = z.number().transform((euros) => euros * 100);

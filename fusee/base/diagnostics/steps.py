@@ -154,8 +154,7 @@ ENTRIES = (
     Diagnostic(
         "unused-stub",
         "A test has a stub that no step has called.",
-        "Check the stub's name. Outside Python, the test tool logs this itself, and no setting"
-        " applies.",
+        "Check the stub's name.",
         per="step",
     ),
     Diagnostic(

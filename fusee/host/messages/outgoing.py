@@ -26,6 +26,9 @@ class Hello(Message, tag="hello"):
 class Opened(Message, tag="opened"):
     """The engine is open."""
 
+    actions: dict[str, str] = {}
+    """The setting `diagnostics`, for the warnings that the program must log without the host."""
+
 
 class Closed(Message, tag="closed"):
     """The engine is closed, and the host exits."""

@@ -77,7 +77,7 @@ class _Session:
         """The same for the last one that has an answer."""
 
     def run(self) -> None:
-        self._pipe.release(outgoing.Opened())
+        self._pipe.release(outgoing.Opened(dict(self._config.diagnostics or {})))
         while True:
             with self._machine.world.logged():
                 while self._end is None:

@@ -28,4 +28,5 @@ type Test struct {
 	// The engine sets these.
 	Ask      func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
 	Replayed *wire.HostMessage
+	Actions  map[string]string // The setting `diagnostics`.
 }

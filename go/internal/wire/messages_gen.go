@@ -15,6 +15,7 @@ type HostMessage struct {
 	Protocol       int               `json:"protocol,omitzero"`
 	Version        string            `json:"version,omitzero"`
 	Features       []string          `json:"features,omitzero"`
+	Actions        map[string]string `json:"actions,omitzero"`
 	Error          *Error            `json:"error,omitzero"`
 	Same           int               `json:"same,omitzero"`
 	WithoutCode    []string          `json:"without_code,omitzero"`

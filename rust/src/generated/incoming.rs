@@ -10,6 +10,7 @@ pub struct HostMessage {
     pub protocol: u64,
     pub version: String,
     pub features: Vec<String>,
+    pub actions: BTreeMap<String, String>,
     pub error: Option<Box<Error>>,
     pub same: u64,
     pub without_code: Vec<String>,

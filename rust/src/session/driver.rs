@@ -2,7 +2,7 @@
 
 use super::host::{BUFFER_BYTES, Output};
 use super::{Notice, Phase, Session, stopped};
-use crate::diagnostics::{catch, lock, log, warn};
+use crate::diagnostics::{catch, lock, log};
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage};
 use crate::step::Attempt;
@@ -89,7 +89,7 @@ impl<'a> Driver<'a> {
         let session = self.session;
         match &*message.r#type {
             "hello" => self.greet(&message).unwrap_or_else(|error| session.fail(error)),
-            "opened" => _ = session.phase.send_replace(Phase::Open),
+            "opened" => _ = (session.actions.set(message.actions), session.phase.send_replace(Phase::Open)),
             "closed" => self.end = Some(Ok(())),
             "replayed" => (self.end, _) = (Some(Ok(())), session.replayed.set(message)),
             "fatal" => self.end = message.error.map(|error| Err(Failure::recorded(&error))),
@@ -139,7 +139,7 @@ impl<'a> Driver<'a> {
             let aborts = cfg!(panic = "abort").then(|| vec![Fields::one("code", code).with("text", text)]);
             open = open.features(vec!["diagnostics"]).diagnostics(aborts);
         } else if cfg!(panic = "abort") {
-            warn(code, text);
+            self.session.warn(code, text);
         }
         self.session.host.queue(&open)
     }

@@ -84,6 +84,8 @@ pub(crate) struct Session {
     pub replayed: OnceLock<HostMessage>,
     /// Whether the host has the feature `diagnostics`. One of 0.4.0 does not.
     diagnostics: OnceLock<bool>,
+    /// The setting `diagnostics`, once the engine is open.
+    actions: OnceLock<BTreeMap<String, String>>,
     began: Instant,
     notices: Mutex<Notices>,
     calls: Mutex<Calls>,
@@ -134,6 +136,7 @@ impl Session {
             attempts: Mutex::default(),
             replayed: OnceLock::new(),
             diagnostics: OnceLock::new(),
+            actions: OnceLock::new(),
             began: Instant::now(),
             notices: Mutex::default(),
             calls: Mutex::default(),
@@ -225,6 +228,16 @@ impl Session {
 
     pub fn has_diagnostics(&self) -> bool {
         self.diagnostics.get() == Some(&true)
+    }
+
+    /// Logs a diagnostic that the host cannot take.
+    pub fn warn(&self, code: &str, text: &str) {
+        let level = match self.actions.get().and_then(|actions| actions.get(code)).map(String::as_str) {
+            Some("ignore") => return,
+            Some("error") => log::Level::Error,
+            _ => log::Level::Warn,
+        };
+        crate::diagnostics::log(level, Some(code), format_args!("{text} [{code}]"));
     }
 
     pub fn is_simulated(&self) -> bool {

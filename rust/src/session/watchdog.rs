@@ -2,7 +2,7 @@
 
 use super::{Phase, Session, stopped};
 use crate::Info;
-use crate::diagnostics::{lock, warn};
+use crate::diagnostics::lock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -65,7 +65,7 @@ impl Watchdog {
                 if !keys.is_empty() {
                     let advice =
                         "If they block, tokio waits for them at the end of `main`; call `std::process::exit`";
-                    warn(
+                    session.warn(
                         "step-outlives-engine",
                         &format!("the steps {keys:?} still run {GRACE:?} after the engine's end. {advice}"),
                     );
@@ -89,7 +89,7 @@ impl Watchdog {
                 let (Info { id, ordinal, workflow, .. }, limit) = (&*run, self.turn_timeout);
                 let advice = "If it does not return soon, the engine stops";
                 // The host waits for this turn, and the thread that would read its log is the one that blocks.
-                warn(
+                session.warn(
                     "slow-turn",
                     &format!("run {id}/{ordinal} of {workflow} has blocked all runs for {limit:?}. {advice}"),
                 );

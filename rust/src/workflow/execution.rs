@@ -4,7 +4,7 @@ use super::messages::Messages;
 use super::polls::{Plan, Polls, Rank};
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
-use crate::diagnostics::{catch, log, warn};
+use crate::diagnostics::{catch, log};
 use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage, Recorded};
@@ -155,7 +155,7 @@ impl Execution {
             return Ok(warnings.chain(commands).collect());
         }
         for (code, text) in warnings.iter().filter(|(code, _)| !self.is_quiet() || *code == "likely-rename") {
-            warn(code, &format!("run {}/{}: {text}", self.info.id, self.info.ordinal));
+            self.session.warn(code, &format!("run {}/{}: {text}", self.info.id, self.info.ordinal));
         }
         Ok(commands)
     }

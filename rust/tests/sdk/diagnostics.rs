@@ -78,6 +78,16 @@ async fn strict_holds_a_run_until_its_code_is_relaxed() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_setting_silences_an_unused_stub() {
+    testing::run(config().diagnostic("unused-stub", Action::Ignore), async |engine| {
+        engine.stub("spare", echo::<u8>);
+        Ok(())
+    })
+    .await;
+    assert_eq!(log_lines(|line| line.contains("\"spare\" [unused-stub]")).len(), 0);
+}
+
+#[tokio::test]
 async fn the_test_engine_takes_actions_and_reports_an_unused_stub() {
     let test = testing::run(config().diagnostic("unfinished-tasks", Action::Error), async |engine| {
         engine.stub("misspelt", echo::<u8>);

@@ -68,6 +68,8 @@ export interface HelloMessage {
 /** The engine is open. */
 export interface OpenedMessage {
   type: "opened";
+  /** The setting `diagnostics`, for the warnings that the program must log without the host. */
+  actions?: Record<string, string>;
 }
 
 /** The engine is closed, and the host exits. */

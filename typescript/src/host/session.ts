@@ -86,6 +86,7 @@ export class Session {
   #openTurn: Promise<void> | undefined;
   #fatal: Error | undefined;
   #hasEnded = false;
+  #actions: Record<string, string> = {};
 
   /** Starts a host. `open` has the fields of that message, except for the workflows. */
   constructor(
@@ -131,7 +132,12 @@ export class Session {
   /** Reports a diagnostic outside a turn. */
   diagnose(code: string, text: string, subject?: string): void {
     if (this.hasDiagnostics) this.host.send({ type: "diagnostic", code, text, subject });
-    else printAlone(code, text);
+    else this.printAlone(code, text);
+  }
+
+  /** Prints a diagnostic that the host cannot take, as the setting `diagnostics` says. */
+  printAlone(code: string, text: string): void {
+    printAlone(code, text, this.#actions[code]);
   }
 
   close(drain?: string): void {
@@ -199,8 +205,11 @@ export class Session {
         }
         break;
       case "opened":
+        this.#actions = message.actions ?? {};
+        this.ready.resolve(undefined);
+        break;
       case "replayed":
-        this.ready.resolve(message.type === "replayed" ? message : undefined);
+        this.ready.resolve(message);
         break;
       case "fatal":
         this.#fatal = errorOfApi(message.error);

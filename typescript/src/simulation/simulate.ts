@@ -1,7 +1,6 @@
 /** Runs a test with one seed after another, on one host. */
 
 import type { AnyWorkflow } from "../definitions.js";
-import { printAlone } from "../diagnostics.js";
 import { ENGINE_OPTIONS, type EngineOptions, openSession } from "../engine.js";
 import type { SimulationReport } from "../host/protocol.js";
 import type { Session } from "../host/session.js";
@@ -76,7 +75,7 @@ export async function simulate(
   } finally {
     for (const name of notes.named) {
       if (!notes.called.has(name))
-        printAlone("unused-stub", `no step has called the stub ${name}; check its name`);
+        session.printAlone("unused-stub", `no step has called the stub ${name}; check its name`);
     }
     session.host.send({ type: "close" });
     await session.stopped.promise.catch(() => {}); // A call has reported the host's death.

@@ -18,6 +18,7 @@ final class Wire {
         @JsonProperty("protocol") long protocol;
         @JsonProperty("version") String version;
         @JsonProperty("features") List<String> features = List.of();
+        @JsonProperty("actions") Map<String, String> actions = Map.of();
         @JsonProperty("error") Failure error;
         @JsonProperty("same") long same;
         @JsonProperty("without_code") List<String> withoutCode = List.of();

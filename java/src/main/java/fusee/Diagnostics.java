@@ -1,11 +1,15 @@
 package fusee;
 
 import java.lang.System.Logger.Level;
+import java.util.Map;
 
 /** Passes the SDK's warnings to the host, which decides what each code does, counts it and logs it once. */
 final class Diagnostics {
     /** It is null for a client over HTTP. */
     volatile Session session;
+
+    /** The setting {@code diagnostics}, for the warnings that the host cannot take. */
+    volatile Map<String, String> actions = Map.of();
 
     private final System.Logger logger;
 
@@ -39,6 +43,9 @@ final class Diagnostics {
     }
 
     void log(String code, String text) {
-        logger.log(Level.WARNING, text + " [" + code + "]");
+        String action = actions.getOrDefault(code, "warn");
+        if (!action.equals("ignore")) {
+            logger.log(action.equals("error") ? Level.ERROR : Level.WARNING, text + " [" + code + "]");
+        }
     }
 }

@@ -146,7 +146,10 @@ final class Session {
     private void receive(Wire.HostMessage message) {
         switch (message.type) {
             case "hello" -> greet(message);
-            case "opened" -> opened.complete(null);
+            case "opened" -> {
+                setup.diagnostics().actions = message.actions;
+                opened.complete(null);
+            }
             case "closed" -> hasClosed = true;
             case "replayed" -> replayed = message;
             case "fatal" -> {

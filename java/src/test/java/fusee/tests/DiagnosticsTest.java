@@ -86,11 +86,18 @@ class DiagnosticsTest extends Scripts {
 
     @Test
     void theActionOfACodeOutranksStrictAlsoInATestEngine() {
-        var ignoring = builder().strict(true).diagnostic("unawaited-failure", DiagnosticAction.IGNORE);
+        var ignoring = builder()
+                .strict(true)
+                .diagnostic("unawaited-failure", DiagnosticAction.IGNORE)
+                .diagnostic("unused-stub", DiagnosticAction.IGNORE);
         try (var engine = TestEngine.open(ignoring)) {
+            engine.stub("spare", Void.class, none -> 1);
             Run<String> run = start(engine, DiagnosticsTest::forgetsAFailure);
             assertEquals("done []", run.result() + " " + logOf(run));
         }
+        assertEquals(
+                List.of(),
+                LOG.stream().filter(line -> line.contains("\"spare\"")).toList());
         var misspelt = builder().diagnostic("no-such-code", DiagnosticAction.WARN);
         contains(assertThrows(ConfigException.class, misspelt::open), "no-such-code");
     }
