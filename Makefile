@@ -357,9 +357,12 @@ test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, an
 test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
-	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
 
-.PHONY: test-released-sdks
+test-typescript-slow: $(DEV) $(SHOP)/dist/main.js ## run the TypeScript SDK's conformance in every mode, with generated programs and planted bugs, and test the demo and the upgrades
+	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:slow
+	@$(BIN)/python -m pytest -q -n 2 tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
+
+.PHONY: test-typescript-slow test-released-sdks
 test-released-sdks: $(DEV) $(NODE_MODULES) ## run the conformance suite with the four SDKs of the last release on this host; needs Node, Go, Maven and Rust
 	@$(BIN)/python -m pytest -q -n 2 tests/compat/sdk_checks.py
 

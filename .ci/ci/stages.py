@@ -33,7 +33,7 @@ ALWAYS = (
     Stage("test", 11.0, "make test"),
     Stage("compat", 3.0, "make test-compat"),
     Stage("fixed-seeds", 3.1, "make sim-quick"),
-    Stage("typescript", 4.6, "make test-typescript"),
+    Stage("typescript", 2.8, "make test-typescript"),
     Stage("go", 3.0, "make test-go"),
     Stage("java", 2.7, "make test-java"),
     Stage("rust", 2.0, "make test-rust"),
@@ -83,6 +83,7 @@ ROTATING = (
         "make test-typescript-frameworks",
         "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
     ),
+    Stage("typescript-slow", 3.0, "make test-typescript-slow", f"typescript {_HOSTED}"),
     Stage("go-slow", 3.0, "make test-go-slow", f"go examples/go_shop {_HOSTED}"),
     Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
     Stage(

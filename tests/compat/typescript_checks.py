@@ -1,7 +1,7 @@
 """The TypeScript SDK of a release works with this host, and this SDK with that release's host.
 
 The programs are the release's own tests in both cases, because they use only what both sides have.
-Only `make test-typescript` runs this file, because it needs Node and `typescript/node_modules`.
+Only `make test-typescript-slow` runs this file, because it needs Node and the SDK's compiler.
 """
 
 import re
@@ -53,7 +53,7 @@ def output_of(command, environment=None):
 def install(folder, sdk, programs, environment):
     """Compile a copy of an SDK, and then the programs against its declared types."""
     modules = SDK / "node_modules"
-    assert modules.is_dir(), "run `make test-typescript`, which installs the compiler"
+    assert modules.is_dir(), "run `make test-typescript-slow`, which installs the compiler"
     (folder / "node_modules").symlink_to(modules)
     shutil.copytree(sdk / "src", folder / "src")
     shutil.copytree(programs, folder / "test", ignore=lambda _, names: set(names) - PROGRAMS)
