@@ -39,7 +39,7 @@ def resolve_config(
     if isinstance(given.get("backup"), str | os.PathLike):
         given["backup"] = BackupConfig(url=given["backup"])
     if isinstance(source, EngineConfig) or (source is None and "dir" in given):
-        config = _with_build_variable(replace(source or EngineConfig(), **given))
+        config = with_build_variable(replace(source or EngineConfig(), **given))
         check_config(config)
         if is_server_url(config):
             return _for_worker(config, cluster, given), None
@@ -49,7 +49,7 @@ def resolve_config(
     from fusee.runtime.config_loader import load_config
 
     loaded = load_config(source)
-    config = _with_build_variable(replace(loaded.config, **given))
+    config = with_build_variable(replace(loaded.config, **given))
     check_config(config)
     loaded.report(config)
     if is_server_url(config):
@@ -58,7 +58,8 @@ def resolve_config(
     return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
 
 
-def _with_build_variable(config: EngineConfig) -> EngineConfig:
+def with_build_variable(config: EngineConfig) -> EngineConfig:
+    """Return a configuration with the build of `FUSEE_BUILD`, unless it has one already."""
     setting = SETTINGS["build"]
     build = os.environ.get(setting.variable, "").strip()
     if config.build is not None or not build:

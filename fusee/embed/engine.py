@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import os
-from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, MutableMapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
@@ -157,6 +157,7 @@ class Engine(OpenableEngine):
         stream_bytes: int | UnsetType = UNSET,
         build: str | UnsetType | None = UNSET,
         check_inputs: bool | UnsetType = UNSET,
+        accept_inputs_for: Sequence[str] | UnsetType = UNSET,
         strict: bool | UnsetType = UNSET,
         diagnostics: Mapping[str, Action] | UnsetType | None = UNSET,
         open_children: int | UnsetType = UNSET,
@@ -213,6 +214,8 @@ class Engine(OpenableEngine):
                 `FUSEE_BUILD`, and then a digest of the application's source.
             check_inputs: Hold a run whose code passes a recorded input at another position, as a
                 loop over a set does. With False, Fusee only logs a warning. The default is True.
+            accept_inputs_for: The builds whose deploy has moved inputs on purpose. A replay does
+                not compare the inputs that a run had recorded before such a build took it over.
             strict: Make an error of every diagnostic that can mean a wrong result. An error holds
                 its run, or refuses its call or the opening (docs/diagnostics.md). The default is
                 False.
@@ -280,6 +283,7 @@ class Engine(OpenableEngine):
             stream_bytes=stream_bytes,
             build=build,
             check_inputs=check_inputs,
+            accept_inputs_for=accept_inputs_for,
             strict=strict,
             diagnostics=diagnostics,
             open_children=open_children,

@@ -215,6 +215,7 @@ class Core:
     """The engine's state. One per process and directory, owned by one thread."""
 
     __slots__ = (
+        "accepted_builds",
         "background",
         "build",
         "build_record",
@@ -277,7 +278,10 @@ class Core:
         defers_encryption: bool = False,
         checks_inputs: bool = True,
         build: str | None = None,
+        accepted_builds: Sequence[str] = (),
     ) -> None:
+        self.accepted_builds = accepted_builds
+        """The setting `accept_inputs_for`."""
         self.build = build
         """The build of the application whose code this engine runs, or None if it is unknown."""
         self.build_record = BuildChanged(build or "")
@@ -510,11 +514,14 @@ class Core:
         *,
         subject: object = "",
         ticket: Ticket | None = None,
+        is_strict: bool = False,
     ) -> None:
         """Report a diagnostic once a ticket is committed: by default the run's last, or none."""
         finding = Finding(code, text, subject)
         if run is not None:
-            finding = Finding(code, text, subject, run.key, run.facts().workflow)
+            finding = Finding(
+                code, text, subject, run.key, run.facts().workflow, is_strict=is_strict
+            )
             ticket = run.last_ticket if ticket is None else ticket
         if ticket is None:
             self.say([finding])

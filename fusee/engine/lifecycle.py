@@ -170,4 +170,5 @@ def _log_hold(core: Core, run: RunState, held: Hold) -> None:
     kind, _, detail = held.reason.partition(":")
     code = detail if kind == "diagnostic" else "run-held"
     text = f"run {run.key} is held ({held.reason}): {details}"
-    core.diagnose(code, text, run, subject=(run.key, run.last_ticket, core.log.recent_us))
+    subject = run.key, run.last_ticket, core.log.recent_us
+    core.diagnose(code, text, run, subject=subject, is_strict=kind == "diagnostic")

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
     from fusee.journal.machine import Machine
     from fusee.journal.texts import CodeAction
+    from fusee.record.codec.signature import CallSignature
     from fusee.record.kinds import OpKind, Outcome, Started, Status
 
 
@@ -260,6 +261,10 @@ class Program(Protocol):
 
     def awaited_children(self) -> list[int]:
         """Return the positions of children, if the code can go on only when one of them ends."""
+        ...
+
+    def signature_at(self, position: int) -> CallSignature | None:
+        """Return the signature of the step or child that a replayed turn has called, if known."""
         ...
 
     def unfinished_tasks(self) -> str:

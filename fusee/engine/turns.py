@@ -51,7 +51,7 @@ from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.skipped_inputs import choose_skipped
 from fusee.journal.stalls import is_proven, open_stalls
-from fusee.journal.texts import RunFacts, changed_inputs_finding
+from fusee.journal.texts import RunFacts
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.failure.encode import raise_site
 from fusee.record.group import CLOSES, ONE_RECORD
@@ -108,6 +108,7 @@ def load(core: Core, run: RunState) -> None:
         started.fusee,
         started.format_level,
         core.corrections,
+        core.build,
     )
     history = None
     signals = Signals()
@@ -130,6 +131,8 @@ def load(core: Core, run: RunState) -> None:
                 return
         first_turn_us = history.first_turn_us
         run.has_new_build = history.last_build != core.build
+        if core.accepted_builds:
+            history.accept_inputs(core.accepted_builds, core.build)
         _restore(run, signals, history)
         if history.has_update_requests and run.is_open:
             index_of(core, run)  # It finds the requests that are not validated yet.
@@ -400,6 +403,8 @@ def _check_replay(core: Core, run: RunState, program: Program, history: History)
     machine = program.machine
     upcoming = history.deliveries[0] if history.deliveries else None
     machine.at_rest(program.rest, upcoming)
+    if machine.changed_inputs is not None:
+        machine.changed_inputs.end_turn(program.signature_at)
     if machine.mismatch is not None:
         hold_for(core, run, machine.mismatch)
     elif upcoming is not None:
@@ -417,7 +422,9 @@ def _check_replay(core: Core, run: RunState, program: Program, history: History)
 
 
 def _report_inputs(run: RunState, program: Program, changed: ChangedInputs) -> None:
-    if (finding := changed_inputs_finding(changed)) is not None:
+    from fusee.journal.input_findings import input_findings  # A late import (LI-1).
+
+    for finding in input_findings(changed):
         program.take_finding(replace(finding, text=f"run {run.key}: {finding.text}"))
 
 

@@ -155,6 +155,7 @@ def _replay(
     directory: Path, workflows: list[Workflow[Any, Any]], config: EngineConfig
 ) -> outgoing.Replayed:
     from fusee.offline.directory import check_directory  # Only tests replay.
+    from fusee.replay.runs import ReplayOptions
     from fusee.testing.replay.worker import replay_directory
 
     check_directory(directory)
@@ -162,7 +163,8 @@ def _replay(
     keys = read_key_file(key_file) if key_file else []
     PROCESS.policy = policy_of(config)
     attach(PROCESS)
-    found = replay_directory(directory, workflows, keys, policy=PROCESS.policy)
+    options = ReplayOptions(policy=PROCESS.policy, build=config.build)
+    found = replay_directory(directory, workflows, keys, options=options)
     if key_id := found.missing_key:
         advice = "set encryption_key_file, or export the runs with --decrypt"
         raise KeyMissing(f"{directory} has runs encrypted with key {key_id}; {advice}", key_id)

@@ -8,19 +8,29 @@ after it has recorded both, and passes "v2" at every position of its next replay
 
 A move between finished calls with equal outcomes is only a *reordering*: the code gets the same
 results, and every call has been made once.
+
+What a difference means depends on who has recorded the call. Another build may differ on purpose,
+but the same build must repeat itself (J-14).
 """
 
 from __future__ import annotations
 
 import re
+from enum import IntEnum
 from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from fusee.base.checksum import hash128
+from fusee.journal.history import build_at
+from fusee.record.codec.changed_fields import differ_only_in_defaults
+from fusee.record.codec.exact import differ_only_in_order
 from fusee.record.kinds import OpKind
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from fusee.journal.history import History
+    from fusee.record.codec.signature import CallSignature
 
 _KINDS: Final[dict[int, OpKind]] = {
     OpKind.STEP: OpKind.STEP,
@@ -47,12 +57,44 @@ def callee_of(op: OpKind, name: str, target: str) -> Callee | None:
     return Callee(kind, name.removesuffix(f" as {target}") if kind is OpKind.CHILD else name)
 
 
+class Relation(IntEnum):
+    """How the build that has recorded a call relates to the one that replays it."""
+
+    SAME = 0
+    UNKNOWN = 1
+    OTHER = 2
+
+
+class Recorder(NamedTuple):
+    """The build that has recorded a call, as the build `current` sees it."""
+
+    relation: Relation
+    build: str | None
+    current: str | None
+
+    @property
+    def is_other_build(self) -> bool:
+        """Whether a deploy lies between the two. Other code may also be another version."""
+        return self.relation is Relation.OTHER and self.build != self.current
+
+
+class Change(NamedTuple):
+    """A replayed call whose input differs from the recorded one, and has not moved there."""
+
+    callee: Callee
+    position: int
+    recorder: Recorder
+    has_only_defaults: bool = False
+    """Another build has only added or removed fields with defaults."""
+
+
 class Move(NamedTuple):
     """An input that the journal has at one position, and that the code passes at another."""
 
     callee: Callee
     recorded_at: int
     passed_at: int
+    recorder: Recorder
 
 
 class _Positions:
@@ -77,57 +119,87 @@ class _Positions:
 class ChangedInputs:
     """The calls of one replay that passed another input than the recorded one.
 
-    It has at most three entries for each position, so the limit of a journal bounds it.
+    It has at most five entries for each position, so the limit of a journal bounds it.
     """
 
     __slots__ = (
+        "_build",
+        "_builds",
+        "_changes",
         "_only_passed",
         "_only_recorded",
+        "_other_version_at",
         "_outcomes",
-        "count",
-        "first",
+        "_unclassified",
         "move",
         "reordering",
     )
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: History, build: str | None = None) -> None:
         """`history` must still have the outcomes of all calls that will be added."""
         finished = chain(
             history.deliveries, history.immediate.values(), history.undelivered.values()
         )
         self._outcomes = {one.position: (one.outcome, one.payload) for one in finished}
+        self._build, self._builds = build, history.builds
+        self._other_version_at = 0 if history.reset is None else history.reset.other_version_at
         self._only_recorded = _Positions()
         self._only_passed = _Positions()
-        self.count = 0
-        """How many changes the log should mention."""
-        self.first: tuple[Callee, int] | None = None
-        """The callee and the position of the first of those."""
+        self._changes: dict[int, Change] = {}
+        self._unclassified: list[tuple[int, bytes, bytes]] = []
+        """The position and both inputs of each change by another build in the present turn."""
         self.move: Move | None = None
         """The first move between two recorded positions that is more than a reordering."""
         self.reordering: Move | None = None
+        """The first of the reorderings that a deploy explains least."""
+
+    def changes(self) -> Iterable[Change]:
+        """Return the changes that the log should mention, in the order of their calls."""
+        return self._changes.values()
 
     def add(
         self, callee: Callee, position: int, recorded: bytes, passed: bytes, *, is_expected: bool
     ) -> None:
         """Note a replayed call whose input differs from the recorded one."""
+        if differ_only_in_order(recorded, passed):
+            return  # Rust, for example, writes the keys of a hash map in a random order.
         if not is_expected:
-            self.count += 1
-            self.first = self.first or (callee, position)
+            change = self._changes[position] = Change(callee, position, self._recorder(position))
+            if change.recorder.relation is Relation.OTHER:
+                self._unclassified.append((position, recorded, passed))
         if (recorded_at := self._only_recorded.take(callee, passed)) is not None:
-            self._add_move(Move(callee, recorded_at, position))
+            self._add_move(callee, recorded_at, position)
         else:
             self._only_passed.add(callee, passed, position)
         if (passed_at := self._only_passed.take(callee, recorded)) is not None:
-            self._add_move(Move(callee, position, passed_at))
+            self._add_move(callee, position, passed_at)
         else:
             self._only_recorded.add(callee, recorded, position)
 
-    def _add_move(self, move: Move) -> None:
-        outcome = self._outcomes.get(move.recorded_at)
-        if outcome is not None and outcome == self._outcomes.get(move.passed_at):
-            self.reordering = self.reordering or move
-        else:
+    def _recorder(self, position: int) -> Recorder:
+        build = build_at(self._builds, position)
+        if build is None or self._build is None:
+            return Recorder(Relation.UNKNOWN, build, self._build)
+        is_same = build == self._build and position >= self._other_version_at
+        return Recorder(Relation.SAME if is_same else Relation.OTHER, build, self._build)
+
+    def _add_move(self, callee: Callee, recorded_at: int, passed_at: int) -> None:
+        recorder = max(self._recorder(recorded_at), self._recorder(passed_at), key=_relation)
+        move = Move(callee, recorded_at, passed_at, recorder)
+        self._changes.pop(passed_at, None)
+        outcome = self._outcomes.get(recorded_at)
+        if outcome is None or outcome != self._outcomes.get(passed_at):
             self.move = self.move or move
+        elif self.reordering is None or recorder.relation < self.reordering.recorder.relation:
+            self.reordering = move
+
+    def end_turn(self, signature_at: Callable[[int], CallSignature | None]) -> None:
+        """Compare the fields of the turn's changed inputs, while their calls are still pending."""
+        unclassified, self._unclassified = self._unclassified, []
+        for position, recorded, passed in unclassified:
+            change = self._changes.get(position)
+            if change and differ_only_in_defaults(recorded, passed, signature_at(position)):
+                self._changes[position] = change._replace(has_only_defaults=True)
 
     def end_replay(self) -> None:
         """Release the recorded outcomes. Only `repetition` is called from now on."""
@@ -136,4 +208,10 @@ class ChangedInputs:
     def repetition(self, callee: Callee, position: int, passed: bytes) -> Move | None:
         """Return the move if a new call has a recorded input that the replay has left out."""
         recorded_at = self._only_recorded.take(callee, passed)
-        return None if recorded_at is None else Move(callee, recorded_at, position)
+        if recorded_at is None:
+            return None
+        return Move(callee, recorded_at, position, self._recorder(recorded_at))
+
+
+def _relation(recorder: Recorder) -> Relation:
+    return recorder.relation

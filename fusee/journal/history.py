@@ -79,7 +79,7 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Container, Iterable, Sequence
 
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
@@ -101,6 +101,12 @@ class BuildSpan(NamedTuple):
     """The position of the run's next call."""
     delivery_count: int
     """How many outcomes the code had received."""
+
+
+def build_at(builds: Sequence[BuildSpan], position: int) -> str | None:
+    """Return the build that has recorded the call at a position, or None if it is unknown."""
+    index = bisect_right(builds, position, key=attrgetter("position"))
+    return builds[index - 1].build if index else None
 
 
 class History(msgspec.Struct):
@@ -155,8 +161,16 @@ class History(msgspec.Struct):
 
     def build_at(self, position: int) -> str | None:
         """Return the build that has recorded the call at a position, or None if it is unknown."""
-        index = bisect_right(self.builds, position, key=attrgetter("position"))
-        return self.builds[index - 1].build if index else None
+        return build_at(self.builds, position)
+
+    def accept_inputs(self, accepted: Container[str], current: str | None) -> None:
+        """Stop comparing the calls that an accepted build has taken over from others (J-15)."""
+        spans = self.builds
+        if current != self.last_build:
+            spans = [*spans, BuildSpan(current, self.position_last + 1, self.delivery_count)]
+        for span in spans:
+            if span.build is not None and span.build in accepted:
+                self.accepted_to = max(self.accepted_to, span.position - 1)
 
     def build_of_turn(self) -> str | None:
         """Return the build that has recorded the turn which is being replayed, or None.

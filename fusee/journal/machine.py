@@ -228,7 +228,9 @@ class Machine:
             return False
         if op == _STEP and self._needs_full_replay(name, data):
             return True
-        changed = self.changed_inputs = self.changed_inputs or ChangedInputs(history)
+        changed = self.changed_inputs = self.changed_inputs or ChangedInputs(
+            history, self.facts.build
+        )
         # Code often derives an input from its own ID, which a fork has changed (RE-9).
         is_forked = history.reset is not None and position < history.reset.forked_at
         changed.add(callee, position, recorded, data, is_expected=is_forked)

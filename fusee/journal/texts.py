@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
-from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import NonDeterminism
 from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -21,13 +20,13 @@ from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
 
 if TYPE_CHECKING:
-    from fusee.journal.changed_inputs import ChangedInputs, Move
+    from fusee.journal.changed_inputs import Move, Recorder
     from fusee.journal.history import History
     from fusee.record.kinds import Completed, Immediate, Scheduled
 
 Verb = Literal["called", "cancelled", "continues", "has made", "is", "raised", "returned", "waits"]
 _GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'
-_MOVE_CAUSES = (
+MOVE_CAUSES = (
     "a loop over a set or a map, whose order differs in each process; the clock, a random number"
     " or a global in workflow code; or a deploy that has reordered the calls"
 )
@@ -50,6 +49,8 @@ class RunFacts(msgspec.Struct, frozen=True, gc=False):
     """See `Started.format_level`."""
     corrections: ClockCorrections = NO_CORRECTIONS
     """Messages show real times by these corrections (TM-4)."""
+    build: str | None = None
+    """The build of the loaded code, or None if it is unknown."""
 
     @property
     def label(self) -> str:
@@ -168,13 +169,20 @@ def moved_input(facts: RunFacts, move: Move, source: str, *, is_new: bool) -> Mo
     """Return the error for a moved input. `is_new` says that the call is beyond the journal."""
     position, what = max(move.recorded_at, move.passed_at), operation_text(*move.callee)
     harm = "repeat that call under a new key" if is_new else "get the result of another call"
+    causes, accept = f"usual causes: {MOVE_CAUSES}", "use `fusee runs retry ID --accept-inputs`"
+    if move.recorder.is_other_build:
+        causes = (
+            f"deploy: {deploy_text(move.recorder)}. The new code may have reordered or skipped"
+            " calls, or may pass a new value that equals the old value of another call"
+        )
+        accept += f", or for all runs add {facts.build!r} to the setting `accept_inputs_for`"
     return MovedInput(
-        f"{_move_text(move)}\n"
+        f"{move_text(move)}\n"
         f"  run {facts.label}, position {position}{f', at {source}' if source else ''}\n"
         f"  held: the code would {harm}\n"
-        f"  usual causes: {_MOVE_CAUSES}\n"
+        f"  {causes}\n"
         "  hint: deploy code that makes the recorded calls in their recorded order; if the"
-        " difference is intended, use `fusee runs retry ID --accept-inputs`",
+        f" difference is intended, {accept}",
         position,
         what,
         what,
@@ -182,39 +190,15 @@ def moved_input(facts: RunFacts, move: Move, source: str, *, is_new: bool) -> Mo
     )
 
 
-def changed_inputs_text(changed: ChangedInputs | None) -> str:
-    """Describe the changed inputs of a replay that has not held its run; "" if there are none."""
-    if changed is not None and changed.move is not None:
-        return (
-            f"{_move_text(changed.move)}, so the code gets the result of another call. The usual"
-            f" causes are {_MOVE_CAUSES}"
-        )
-    if changed is not None and changed.reordering is not None:
-        return (
-            f"{_move_text(changed.reordering)}. Both calls have finished with equal outcomes, so"
-            f" the run goes on. The usual causes are {_MOVE_CAUSES}"
-        )
-    if changed is None or changed.first is None:
-        return ""
-    callee, position = changed.first
-    more = f" (the first of {changed.count:,} such calls)" if changed.count > 1 else ""
-    return (
-        f"on replay, the code passes {operation_text(*callee)} at position {position} another input"
-        f" than the recorded one{more}. The recorded input and result count. Unless a deploy has"
-        " changed that input, look for a set, the clock, a random number or a global in workflow"
-        " code"
-    )
+def deploy_text(recorder: Recorder) -> str:
+    """Name the other code that has recorded a call, and the code that replays it."""
+    if recorder.build == recorder.current:
+        return "a reset has copied the call from another version of the workflow"
+    return f"build {recorder.build!r} has recorded the call, and this is build {recorder.current!r}"
 
 
-def changed_inputs_finding(changed: ChangedInputs) -> Finding | None:
-    """Return the diagnostic for the changed inputs of a replay that has not held its run."""
-    text = changed_inputs_text(changed)
-    if changed.move is None and changed.reordering is not None:
-        return Finding("reordered-calls", text)
-    return Finding("moved-input" if changed.move else "changed-input", text) if text else None
-
-
-def _move_text(move: Move) -> str:
+def move_text(move: Move) -> str:
+    """Return the first line of each message about a move."""
     return (
         f"the journal recorded an input of {operation_text(*move.callee)} at position"
         f" {move.recorded_at} but the code passes it at position {move.passed_at}"

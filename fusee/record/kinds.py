@@ -530,6 +530,9 @@ class Reset(Record, frozen=True, tag=35):
     """The last copied position whose input an operator has accepted. From level 6 on (K-4)."""
     keeps_items: bool = False
     """Copied records may have items, which stay in earlier runs (IT-11). From level 6 on (K-4)."""
+    other_version_at: int = 0
+    """Another version of the workflow called the operations before this position. From level 7 on.
+    """
 
 
 class Configured(Record, frozen=True, tag=12):

@@ -28,9 +28,9 @@ from fusee.engine.scheduler import RunScheduler
 from fusee.executor.finding_router import FindingRouter
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
+from fusee.journal.input_findings import input_findings
 from fusee.journal.links import ChildLimits
 from fusee.journal.machine import USUAL_LIMITS, JournalLimits
-from fusee.journal.texts import changed_inputs_finding
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
@@ -58,6 +58,8 @@ class ReplayOptions(msgspec.Struct, frozen=True, kw_only=True):
     journal_limits: JournalLimits = USUAL_LIMITS
     child_limits: ChildLimits | None = None
     checks_inputs: bool = True
+    build: str | None = None
+    accepted_builds: Sequence[str] = ()
     public_url: str | None = None
 
 
@@ -137,6 +139,8 @@ class Replay:
             journal_limits=options.journal_limits,
             child_limits=options.child_limits,
             checks_inputs=options.checks_inputs,
+            build=options.build,
+            accepted_builds=options.accepted_builds,
         )
         load_corrections(self._core)
         self._scheduler = RunScheduler(self._core, RunningLoop)
@@ -193,16 +197,17 @@ class Replay:
     def _judge_findings(self, key: str, result: ReplayResult) -> None:
         """Count a run that matches its journal as different if one of its findings is an error."""
         changed = None if self._program is None else self._program.machine.changed_inputs
-        inputs = None if changed is None else changed_inputs_finding(changed)
-        others = [one for one in self._findings if inputs is None or one.code != inputs.code]
-        for finding in filter(None, (inputs, *others)):
-            if self._policy.stops(finding.code):
+        inputs = [] if changed is None else input_findings(changed)
+        codes = {one.code for one in inputs}
+        others = [one for one in self._findings if one.code not in codes]
+        for finding in (*inputs, *others):
+            if self._policy.stops(finding.code, is_strict=finding.is_strict):
                 result.different[key] = stop_text(finding)
                 return
         result.same += 1
         result.warnings += others
-        if inputs is not None:
-            result.changed_inputs[key] = inputs.text
+        if texts := [one.text for one in inputs if one.code != "changed-fields"]:
+            result.changed_inputs[key] = texts[0]
 
     def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:
         """Replay one run. Return the reason and message if it differs, else two empty strings."""

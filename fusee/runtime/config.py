@@ -371,6 +371,9 @@ class EngineConfig(_Table):
     check_inputs: bool = _setting(
         types.BOOLEAN, "Hold a run whose code passes a recorded input at another position.", True
     )
+    accept_inputs_for: Sequence[str] = _setting(
+        types.TEXTS, "The builds that may move or change the inputs that earlier ones recorded.", ()
+    )
     strict: bool = _setting(
         types.BOOLEAN, "Make an error of every diagnostic that can mean a wrong result.", False
     )
@@ -410,10 +413,13 @@ class EngineConfig(_Table):
     """The settings of an engine whose `dir` is the URL of a server."""
 
 
+_INPUT_CHECKS = "moved-input", "reordered-calls", "renamed-parameter"
+
+
 def policy_of(config: EngineConfig) -> Policy:
     """Return what the settings make of each diagnostic."""
     # Without `check_inputs`, the user has asked for warnings about these instead of holds.
-    unchecked = () if config.check_inputs else ("moved-input", "renamed-parameter")
+    unchecked = () if config.check_inputs else _INPUT_CHECKS
     actions: dict[str, Action] = dict.fromkeys(unchecked, "warn")
     return Policy(config.strict, {**actions, **(config.diagnostics or {})})
 

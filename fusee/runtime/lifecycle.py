@@ -204,6 +204,7 @@ class Runtime:
             defers_encryption=self.config.defer_encryption,
             checks_inputs=self.config.check_inputs,
             build=self.config.build or environment.build,
+            accepted_builds=self.config.accept_inputs_for,
         )
         self.core.table.codec.cipher = self.cipher
         self.scheduler = RunScheduler(self.core, RunningLoop)

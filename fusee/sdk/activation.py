@@ -49,6 +49,7 @@ from fusee.record.kinds import (
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
     Action,
+    ChildScheduled,
     Completed,
     OpKind,
     Outcome,
@@ -86,6 +87,7 @@ if TYPE_CHECKING:
     from fusee.journal.machine import ImmediateT, Machine
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.codec.payload import Codec
+    from fusee.record.codec.signature import CallSignature
     from fusee.record.kinds import Started, TurnWritten
     from fusee.sdk.interceptors import InterceptorChain, RunBlock
     from fusee.sdk.messages import Signal
@@ -526,6 +528,17 @@ class Activation:
             has_handlers=self.updates is not None or self.signal_handlers is not None,
         )
 
+    def signature_at(self, position: int) -> CallSignature | None:
+        """See `Program.signature_at`."""
+        op, history = self.pending.get(position), self.machine.history
+        if isinstance(op, StepOp):
+            return op.spec.signature
+        call = None if history is None else history.scheduled[position]
+        if not isinstance(call, ChildScheduled):
+            return None
+        child = self.services.find_workflow(call.workflow, call.version, None)
+        return None if child is None else child.signature
+
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
         others = (task for task in self.loop.tasks if not (task.done() or task is self._main))
@@ -554,7 +567,8 @@ class Activation:
         if self.loop.evicting or (machine.replaying and not is_of_replay):
             return
         finding = replace(finding, run_key=run.key, workflow=machine.facts.workflow)
-        if machine.policy.stops(finding.code) and run.is_open and not self.is_in_query:
+        is_error = machine.policy.stops(finding.code, is_strict=finding.is_strict)
+        if is_error and run.is_open and not self.is_in_query:
             machine.mismatch = machine.mismatch or DiagnosticHold(finding)
         elif is_of_replay or self.is_in_query:  # The run may leave memory without a turn.
             self.services.report(run, finding)

@@ -37,6 +37,8 @@ def diagnostics_page() -> str:
 def _entry_text(entry: Diagnostic) -> str:
     is_raised = entry.is_strict and entry.default != "error"
     action = f"`{entry.default}`, and `error` under `strict`" if is_raised else f"`{entry.default}`"
+    if entry.strict_if:
+        action += f", and `error` under `strict` if {entry.strict_if}"
     return (
         f"### {entry.code}\n\n{entry.cause}\n\n- **Remedy:** {entry.remedy}\n"
         f"- **Action:** {action}. An error {_AS_AN_ERROR[entry.stops]}.\n"

@@ -8,10 +8,12 @@ ENTRIES: tuple[Diagnostic, ...] = (
     Diagnostic(
         "reordered-calls",
         "On replay, the code passes recorded inputs in another order. Those calls have all finished"
-        " with equal outcomes, so the code gets the same results.",
+        " with equal outcomes, so the code gets the same results. If another build has recorded"
+        " them, the line is only information.",
         "Nothing, if a deploy has reordered the calls. Otherwise give them a fixed order, for"
         " example with `sorted`, because a run that is halfway through them would be held.",
         stops="run",
+        strict_if="the same build has recorded the calls",
         is_of_replay=True,
         per="run",
         last_line="The log leaves out further such runs this hour; `fusee replay` lists all",

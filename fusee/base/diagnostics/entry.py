@@ -10,6 +10,7 @@ Action = Literal["ignore", "warn", "error"]
 Code = Annotated[str, msgspec.Meta(pattern="^[a-z][a-z0-9-]{0,63}$")]
 Stops = Literal["run", "call", "opening", "nothing"]
 
+INFO: Final = 20
 WARNING: Final = 30
 ERROR: Final = 40
 """The levels of `logging`, which the pure layers do not import."""
@@ -41,6 +42,8 @@ class Diagnostic(msgspec.Struct, frozen=True):
     """With `per`: the most lines in one hour."""
     last_line: str = "The log leaves out further such lines this hour"
     """What follows the last of those lines."""
+    strict_if: str = ""
+    """For the manual: the condition under which a finding of it has `Finding.is_strict`."""
     is_of_replay: bool = False
     """Whether a replay finds it. Any other is ignored while code repeats a recorded turn."""
 
@@ -56,13 +59,15 @@ class Finding(msgspec.Struct, frozen=True):
     run_key: str = ""
     workflow: str = ""
     level: int = WARNING
-    """The log level, unless the diagnostic is an error."""
+    """The log level, unless the diagnostic is an error. Below `WARNING`, it is not counted."""
     args: tuple[object, ...] = ()
     """With these, `text` is a template for the `%` operator, which the log's handlers apply."""
     quota: str = ""
     """Findings with different values count apart towards `Diagnostic.lines_max`."""
     logger: str = "fusee.workflow"
     """The name of the logger that gets its line."""
+    is_strict: bool = False
+    """This occurrence can mean a wrong result, although others of its code cannot."""
 
     @property
     def message(self) -> str:

@@ -24,16 +24,18 @@ class Policy(msgspec.Struct, frozen=True):
     actions: Mapping[str, Action] = {}
     """The user's choices by code. They outrank `is_strict`."""
 
-    def action(self, code: str) -> Action:
-        """Return what a diagnostic does."""
+    def action(self, code: str, *, is_strict: bool = False) -> Action:
+        """Return what a diagnostic does. `is_strict` is that of its finding."""
         entry = entry_of(code)
         return self.actions.get(code) or (
-            "error" if self.is_strict and entry.is_strict else entry.default
+            "error" if self.is_strict and (is_strict or entry.is_strict) else entry.default
         )
 
-    def stops(self, code: str) -> bool:
+    def stops(self, code: str, *, is_strict: bool = False) -> bool:
         """Return whether a diagnostic must hold its run, or refuse its call or the opening."""
-        return self.action(code) == "error" and entry_of(code).stops != "nothing"
+        return (
+            self.action(code, is_strict=is_strict) == "error" and entry_of(code).stops != "nothing"
+        )
 
 
 DEFAULT_POLICY: Final = Policy()

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from fusee.base.diagnostics.entry import ERROR, Code, Diagnostic, Finding
+from fusee.base.diagnostics.entry import ERROR, WARNING, Code, Diagnostic, Finding
 from fusee.base.diagnostics.policy import Policy, entry_of
 from fusee.base.durations import HOUR_US, LATEST_US
 
@@ -113,14 +113,14 @@ class Tracker:
     def note(self, finding: Finding, policy: Policy | None = None) -> Finding | None:
         """Count a finding, and return its line for the log, or None if it gets none."""
         code, now_us = finding.code, self._wall_us()
-        action = (policy or self.policy).action(code)
+        action = (policy or self.policy).action(code, is_strict=finding.is_strict)
         if action == "ignore":
             return None
         if action == "error":
             finding = replace(finding, level=ERROR)
         if code not in self._tallies and len(self._tallies) >= CODES_MAX:
             return finding
-        if finding.text:
+        if finding.text and finding.level >= WARNING:
             new = Tally(code, 1, now_us, (finding.run_key,) if finding.run_key else ())
             _add(self._tallies, new)
             if finding.run_key:

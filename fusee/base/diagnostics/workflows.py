@@ -225,12 +225,33 @@ ENTRIES = (
 
 REPLAYS = (
     Diagnostic(
-        "changed-input",
-        "On replay, the code passes another input to a call than the journal has. The call keeps"
-        " its recorded outcome.",
-        "Nothing, if a deploy changed the input on purpose. Otherwise take the value from a step"
-        " or from the context.",
+        "changed-by-deploy",
+        "On replay, the code passes another input to a call than an earlier build has recorded."
+        " The call keeps its recorded input and outcome.",
+        "Nothing, if the deploy was meant to change that input. Check that open runs may go on"
+        " with the old value in their recorded calls, and the new one in their later calls.",
         stops="run",
+        is_of_replay=True,
+        per="step and build",
+    ),
+    Diagnostic(
+        "changed-fields",
+        "A deploy has only added or removed fields with defaults in the input of a recorded call."
+        " The line is information, and not a warning.",
+        "Nothing.",
+        stops="run",
+        is_of_replay=True,
+        per="step and build",
+    ),
+    Diagnostic(
+        "changed-input",
+        "On replay, the code passes another input to a call than the journal has. The same build"
+        " has recorded the call, or one of the two builds is unknown. The call keeps its recorded"
+        " input and outcome.",
+        "Take the value from a step or from the context, also if it is configuration. If a deploy"
+        " has changed the input on purpose, give each deploy its own `build`.",
+        stops="run",
+        strict_if="the same build has recorded the call",
         is_of_replay=True,
         per="run",
         last_line="The log leaves out further such runs this hour; `fusee replay` lists all",

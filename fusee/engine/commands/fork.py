@@ -109,6 +109,7 @@ def fork(
 
     plan, copy = planned.at(core.log.now_us(), request_id, actor)
     old = history.started  # With the input of a debounced start.
+    plan = reset.with_version(core, plan, old.version, version)
     # The fork keeps the format level and the Python version that its replay depends on.
     started = replace(
         old, at_us=plan.at_us, version=version or old.version, request_id=request_id, parent=None

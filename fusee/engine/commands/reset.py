@@ -61,10 +61,15 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.turn_split import Part
     from fusee.journal.history import History
-    from fusee.record.kinds import Actor, StartMeaning
+    from fusee.record.kinds import Actor, Reset, StartMeaning
 
 _NAMED_MAX = 10
 """How many operations the message of `ResetNotConfirmed` names."""
+
+_INPUT_HOLDS = (
+    *("moved-input", "diagnostic:moved-input", "diagnostic:reordered-calls"),
+    *("diagnostic:changed-input", "diagnostic:changed-by-deploy", "diagnostic:changed-fields"),
+)
 
 
 def reset(
@@ -340,7 +345,7 @@ def _release(
 ) -> Ticket:
     """Load a held run again. The record also clears its count of crashes."""
     assert run.held is not None
-    accepts_inputs &= run.held.reason == "moved-input"  # The operator must have seen the move.
+    accepts_inputs &= run.held.reason in _INPUT_HOLDS  # The operator must have seen the difference.
     start = start if run.held.reason == "diagnostic:start-taken-as-new" else ""
     core.table.end_hold(run)
     run.blocked_turns = 0
@@ -354,6 +359,13 @@ def _release(
 
 
 # ---------------------------------------------------------------- the next run
+
+
+def with_version(core: Core, plan: Reset, old: str, new: str | None) -> Reset:
+    """Note in a plan that other code will replay its copy, although the build may be the same."""
+    if new in (None, old) or core.log.format_level < FormatLevel.BUILDS:
+        return plan
+    return replace(plan, other_version_at=plan.position)
 
 
 def _start_successor(
@@ -385,7 +397,7 @@ def _start_successor(
     plan, copy = planned.at(core.log.now_us(), request_id, actor)
     old = read_control([records]).replaced(source.facts())
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
-    plan = replace(plan, notifies_parent=notifies)
+    plan = replace(with_version(core, plan, old.version, version), notifies_parent=notifies)
     if core.log.format_level >= FormatLevel.OUTLASTING_STREAMS:
         plan = replace(plan, keeps_items=planned.keeps_items)
 

@@ -160,6 +160,7 @@ class Source:
             replayed.first_turn_us,
             keys,
             forked_at=0 if earlier is None else min(earlier.forked_at, position),
+            other_version_at=0 if earlier is None else min(earlier.other_version_at, position),
             accepted_to=position - 1 if is_accepted else min(replayed.accepted_to, position - 1),
         )
         if not choice.fork_ordinal:

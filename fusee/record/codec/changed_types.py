@@ -30,7 +30,9 @@ _UNFIT: Any = object()
 _Members = dict[str, Any]
 
 
-class _Field(NamedTuple):
+class StoredField(NamedTuple):
+    """A field of a class, as its JSON has it."""
+
     name: str
     keys: tuple[str, ...]
     """The keys from which the class reads the field."""
@@ -65,7 +67,7 @@ class Adaptation:
         """The adapted payload, or None if nothing needs an edit."""
 
     def _adapt(self, hint: Any, raw: Any, place: _Place) -> Any:
-        if class_of(raw) not in (list, dict) or (hint := _unwrapped(hint)) is Any:
+        if class_of(raw) not in (list, dict) or (hint := unwrapped(hint)) is Any:
             return raw
         plain, details = split_details(raw)
         if details is not None:
@@ -78,7 +80,7 @@ class Adaptation:
             return self._adapt(self._member(get_args(hint), raw), raw, place)
         if not isinstance(get_origin(hint) or hint, type) or converter_for(cls):
             return raw
-        if fields := _fields_of(hint):
+        if fields := stored_fields(hint):
             return self._instance(cls, fields, raw, place)
         return self._container(cls, get_args(hint), raw, place)
 
@@ -97,9 +99,9 @@ class Adaptation:
 
     def _member(self, union: tuple[Any, ...], raw: Any) -> Any:
         """Return the only member of a union that may have written some JSON, or else Any."""
-        members = [one for one in map(_unwrapped, union) if _may_have_written(one, raw)]
+        members = [one for one in map(unwrapped, union) if _may_have_written(one, raw)]
         if len(members) > 1 and class_of(raw) is dict:
-            members = [one for one in members if _has_required(_fields_of(one), raw)]
+            members = [one for one in members if _has_required(stored_fields(one), raw)]
             if len(members) > 1 and _shadows(members[0], members[1], raw):
                 self.ambiguities.append(
                     f"a stored {hints.label(members[1])} also fits {hints.label(members[0])}, and"
@@ -107,7 +109,7 @@ class Adaptation:
                 )
         return members[0] if len(members) == 1 else Any
 
-    def _instance(self, cls: Any, fields: tuple[_Field, ...], raw: Any, place: _Place) -> Any:
+    def _instance(self, cls: Any, fields: tuple[StoredField, ...], raw: Any, place: _Place) -> Any:
         if hints.is_pydantic(cls):
             place = place._replace(in_model=True)
             if cls.__pydantic_root_model__:
@@ -119,12 +121,14 @@ class Adaptation:
         start = int(_struct_option(cls, "tag") is not None)
         return raw[:start] + self._by_position(cls, fields, raw[start:], place)
 
-    def _by_key(self, cls: Any, fields: tuple[_Field, ...], raw: _Members, place: _Place) -> Any:
+    def _by_key(
+        self, cls: Any, fields: tuple[StoredField, ...], raw: _Members, place: _Place
+    ) -> Any:
         # A model's config may give aliases to the fields of the other classes inside it.
         knows_keys = hints.is_pydantic(cls) or not place.in_model
         members, unknown = dict(raw), dict(raw)
         unknown.pop(_struct_option(cls, "tag_field"), None)
-        missing: dict[str, _Field] = {}
+        missing: dict[str, StoredField] = {}
         for field in fields:
             keys = (field.name,) if place.by_name else field.keys
             if (key := next((key for key in keys if key in raw), None)) is None:
@@ -151,7 +155,7 @@ class Adaptation:
         return members
 
     def _by_position(
-        self, cls: Any, fields: tuple[_Field, ...], items: list[Any], place: _Place
+        self, cls: Any, fields: tuple[StoredField, ...], items: list[Any], place: _Place
     ) -> list[Any]:
         if len(items) != len(fields):
             text = (
@@ -170,7 +174,7 @@ class Adaptation:
         return self._items((field.annotation for field in fields), items, place)
 
 
-def _dropped(cls: type, key: str, field: _Field) -> str:
+def _dropped(cls: type, key: str, field: StoredField) -> str:
     return (
         f"the stored field {key!r:.80} is dropped, and {cls.__qualname__}.{field.name} gets its"
         " default; if a deploy has renamed the field, keep the old name until such runs have ended"
@@ -195,7 +199,7 @@ def _without_tag(hint: Any, raw: Any) -> Any:
 # ---------------------------------------------------------------- positions
 
 
-def _aligned(fields: tuple[_Field, ...], items: list[Any]) -> list[Any] | None:
+def _aligned(fields: tuple[StoredField, ...], items: list[Any]) -> list[Any] | None:
     """Return the items in today's positions, or None unless their types allow only one answer."""
 
     def fits(field: int, item: int) -> bool:
@@ -242,19 +246,19 @@ def _may_have_written(hint: Any, raw: Any) -> bool:
         return tag is None or raw[:1] == [tag]
     return raw.get(_struct_option(cls, "tag_field")) == tag and not any(
         _lifted(field.annotation, raw[field.keys[0]]) is _UNFIT
-        for field in _fields_of(hint)
+        for field in stored_fields(hint)
         if field.keys[0] in raw and get_origin(field.annotation) is Literal
     )
 
 
-def _has_required(fields: tuple[_Field, ...], raw: _Members) -> bool:
+def _has_required(fields: tuple[StoredField, ...], raw: _Members) -> bool:
     stored = set(map(_spelling, raw))
     return all(field.spellings & stored for field in fields if field.required)
 
 
 def _shadows(first: Any, second: Any, raw: _Members) -> bool:
     """Return whether JSON has just the fields of one class, and an earlier class has them too."""
-    ours, theirs = ({f.keys[0]: f.annotation for f in _fields_of(c)} for c in (first, second))
+    ours, theirs = ({f.keys[0]: f.annotation for f in stored_fields(c)} for c in (first, second))
     return bool(raw) and theirs.keys() == raw.keys() and theirs.items() <= ours.items()
 
 
@@ -274,7 +278,8 @@ def _is_positional(cls: Any) -> bool:
     return hints.is_named_tuple(cls) or bool(_struct_option(cls, "array_like"))
 
 
-def _unwrapped(hint: Any) -> Any:
+def unwrapped(hint: Any) -> Any:
+    """Return the type inside aliases and qualifiers, or Any if it does not describe the JSON."""
     while (inner := hints.unwrap(hint)) is not hint:
         hint = Any if _has_function(hints.metadata_of(hint)) else inner
     return hint
@@ -285,7 +290,7 @@ def _has_function(metadata: Iterable[Any]) -> bool:
     return any(hasattr(one, "func") for one in metadata)
 
 
-def _fields_of(hint: Any) -> tuple[_Field, ...]:
+def stored_fields(hint: Any) -> tuple[StoredField, ...]:
     """Return the fields of a class, or none if they do not describe its JSON."""
     try:
         return _cached_fields(hint)
@@ -294,7 +299,7 @@ def _fields_of(hint: Any) -> tuple[_Field, ...]:
 
 
 @lru_cache(maxsize=256)
-def _cached_fields(hint: Any) -> tuple[_Field, ...]:
+def _cached_fields(hint: Any) -> tuple[StoredField, ...]:
     cls = get_origin(hint) or hint
     if hints.is_pydantic(cls):
         return _model_fields(cls)
@@ -302,7 +307,9 @@ def _cached_fields(hint: Any) -> tuple[_Field, ...]:
     if not (hasattr(cls, "__struct_config__") or any(is_kind(cls) for is_kind in kinds)):
         return ()
     return tuple(
-        _Field(f.name, (f.key,), _spellings(f.name, f.key), f.annotation, f.required, f.default)
+        StoredField(
+            f.name, (f.key,), _spellings(f.name, f.key), f.annotation, f.required, f.default
+        )
         for f in hints.fields_of(hint)
     )
 
@@ -311,14 +318,14 @@ def _spellings(*names: str | None) -> frozenset[str]:
     return frozenset(_spelling(name) for name in names if name)
 
 
-def _model_fields(cls: Any) -> tuple[_Field, ...]:
+def _model_fields(cls: Any) -> tuple[StoredField, ...]:
     config, decorators = cls.model_config, cls.__pydantic_decorators__
     validators = (*decorators.model_validators.values(), *decorators.root_validators.values())
     if decorators.model_serializers or any(one.info.mode != "after" for one in validators):
         return ()  # The model may convert old data itself.
     functions = (*decorators.field_validators.values(), *decorators.field_serializers.values())
     converted = {name for one in functions if one.info.mode != "after" for name in one.info.fields}
-    fields: list[_Field] = []
+    fields: list[StoredField] = []
     for name, field in cls.model_fields.items():
         alias = field.validation_alias or name
         aliases: list[Any] = getattr(alias, "choices", [alias])
@@ -330,5 +337,5 @@ def _model_fields(cls: Any) -> tuple[_Field, ...]:
         is_converted = converted & {name, "*"} or _has_function(field.metadata)
         hint = Any if is_converted else field.annotation
         spellings = _spellings(name, *aliases, field.serialization_alias)
-        fields.append(_Field(name, keys, spellings, hint, field.is_required(), field.default))
+        fields.append(StoredField(name, keys, spellings, hint, field.is_required(), field.default))
     return tuple(fields)

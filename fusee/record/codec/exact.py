@@ -122,6 +122,14 @@ def is_same_json(one: bytes, other: bytes) -> bool:
         return False
 
 
+def differ_only_in_order(one: bytes, other: bytes) -> bool:
+    """Return whether two payloads are equal but for the order of the keys of their objects."""
+    try:
+        return len(one) == len(other) and _sorted(one) == _sorted(other)
+    except (ValueError, RecursionError):
+        return False
+
+
 def rounded(payload: bytes | msgspec.Raw) -> bytes:
     """Return JSON as Python writes it after reading it, with only the digits of a float."""
     return msgspec.json.encode(msgspec.json.decode(payload))

@@ -15,8 +15,10 @@ import msgspec
 
 from fusee.base.diagnostics.entry import Action
 from fusee.base.errors import KeyMissing, RunNotFound
+from fusee.embed.arguments import with_build_variable
 from fusee.io.encryption.keys import KeySource, load_keys
-from fusee.replay.runs import ReplayResult
+from fusee.io.host.build_digest import source_build
+from fusee.replay.runs import ReplayOptions, ReplayResult
 from fusee.runtime.config import EngineConfig, check_config, policy_of
 from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
@@ -100,7 +102,7 @@ class Replayer:
         strict: bool = False,
         diagnostics: Mapping[str, Action] | None = None,
     ) -> None:
-        config = EngineConfig(strict=strict, diagnostics=diagnostics)
+        config = with_build_variable(EngineConfig(strict=strict, diagnostics=diagnostics))
         check_config(config)
         self._policy = policy_of(config)
         if type(hash_seeds) is not int or hash_seeds < 1:
@@ -114,6 +116,8 @@ class Replayer:
         self._hash_seeds = hash_seeds
         self._keys = [] if key is None else load_keys(key)
         self._workflows = list(registry)
+        build = config.build or source_build(workflow.fn for workflow in registry)
+        self._options = ReplayOptions(policy=self._policy, build=build)
         self._places = [_place_of(workflow) for workflow in registry]
 
     def replay_dir(self, directory: str | os.PathLike[str]) -> Replays:
@@ -137,7 +141,12 @@ class Replayer:
         check_directory(path)
         import_path = [os.path.abspath(p) for p in sys.path]
         task = Task(
-            str(path.absolute()), self._places, import_path, self._keys, self._pickled, self._policy
+            str(path.absolute()),
+            self._places,
+            import_path,
+            self._keys,
+            self._pickled,
+            self._options,
         )
         found = [_replay(task, hash_seed) for hash_seed in range(1, self._hash_seeds + 1)]
         different: dict[str, str] = {}
@@ -176,7 +185,7 @@ class Replayer:
         path = Path(directory)
         check_directory(path)
         found = replay_directory(
-            path, self._workflows, self._keys, workflow_id, self._interceptors, self._policy
+            path, self._workflows, self._keys, workflow_id, self._interceptors, self._options
         )
         _check_key(found, str(path))
         if not (found.same or found.different or found.without_code):

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy
 from fusee.io.encryption.keys import cipher_of
 from fusee.offline.runs import OfflineDirectory
 from fusee.replay.runs import Replay, ReplayOptions, ReplayResult
@@ -35,7 +34,7 @@ class Task(msgspec.Struct, frozen=True):
     keys: list[bytes] = []
     interceptors: bytes = b""
     """A pickled list, or nothing."""
-    policy: Policy = DEFAULT_POLICY
+    options: ReplayOptions = ReplayOptions()
 
 
 def replay_directory(
@@ -44,10 +43,10 @@ def replay_directory(
     keys: list[bytes],
     workflow_id: str | None = None,
     interceptors: Iterable[Interceptor] = (),
-    policy: Policy = DEFAULT_POLICY,
+    options: ReplayOptions | None = None,
 ) -> ReplayResult:
     """Replay the runs of a data directory in this process."""
-    registry, options = Registry(workflows, interceptors=interceptors), ReplayOptions(policy=policy)
+    registry = Registry(workflows, interceptors=interceptors)
     return OfflineDirectory(directory, cipher_of(keys) if keys else None).ask(
         lambda found: Replay(registry, found.table, options).all(workflow_id)
     )
@@ -71,7 +70,7 @@ def main() -> None:
     workflows = [workflow_at(module, name) for module, name in task.workflows]
     interceptors = pickle.loads(task.interceptors) if task.interceptors else ()
     replayed = replay_directory(
-        Path(task.directory), workflows, task.keys, None, interceptors, task.policy
+        Path(task.directory), workflows, task.keys, None, interceptors, task.options
     )
     answer = msgspec.json.encode(replayed)
     # Put the result on the last line, after anything that imported modules have printed.

@@ -1,0 +1,85 @@
+"""The diagnostics for a replay that has passed other inputs than the recorded ones (J-14)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.diagnostics.entry import INFO, Finding
+from fusee.journal.changed_inputs import Relation
+from fusee.journal.texts import MOVE_CAUSES, deploy_text, move_text, operation_text
+from fusee.record.kinds import OpKind
+
+if TYPE_CHECKING:
+    from fusee.journal.changed_inputs import Change, ChangedInputs, Move
+
+_NONDETERMINISM = "a set, the clock, a random number or a global in workflow code"
+_CONFIGURATION = "configuration or a library that differs between the processes"
+
+
+def input_findings(changed: ChangedInputs) -> list[Finding]:
+    """Return the diagnostics of a replay that no move has held, the gravest first."""
+    if changed.move is not None:
+        text = f"{move_text(changed.move)}, so the code gets the result of another call"
+        return [Finding("moved-input", f"{text}. {_causes(changed.move)}")]
+    groups: dict[object, list[Change]] = {}
+    for change in changed.changes():
+        groups.setdefault(_group_of(change), []).append(change)
+    findings = [_of_changes(changes) for changes in groups.values()]
+    if changed.reordering is not None:
+        findings.insert(0, _of_reordering(changed.reordering))
+    return sorted(findings, key=lambda finding: (not finding.is_strict, -finding.level))
+
+
+def _causes(move: Move) -> str:
+    if move.recorder.relation is Relation.OTHER:
+        return f"The cause may be a deploy: {deploy_text(move.recorder)}"
+    if move.recorder.relation is Relation.SAME:
+        return _same_build_text(move.recorder.build)
+    return f"The usual causes are {MOVE_CAUSES}"
+
+
+def _same_build_text(build: str | None) -> str:
+    return (
+        f"The same build, {build!r}, has recorded that, so no deploy explains it. Look for"
+        f" nondeterminism, such as {_NONDETERMINISM}, and for {_CONFIGURATION}"
+    )
+
+
+def _of_reordering(move: Move) -> Finding:
+    text = (
+        f"{move_text(move)}. Both calls have finished with equal outcomes, so the code gets the"
+        f" same results. {_causes(move)}"
+    )
+    if move.recorder.relation is Relation.OTHER:
+        return Finding("reordered-calls", text, level=INFO, quota="deploy")
+    return Finding("reordered-calls", text, is_strict=move.recorder.relation is Relation.SAME)
+
+
+def _group_of(change: Change) -> object:
+    """Return what the changes of one finding have in common."""
+    recorder, (op, name) = change.recorder, change.callee
+    if recorder.relation is not Relation.OTHER:
+        return recorder.relation
+    name = name.partition(" to ")[0] if op is OpKind.SEND else name  # Receivers are many.
+    return f"{operation_text(op, name)} {recorder.build} {change.has_only_defaults}"
+
+
+def _of_changes(changes: list[Change]) -> Finding:
+    first = changes[0]
+    recorder, call = first.recorder, f"{operation_text(*first.callee)} at position {first.position}"
+    more = f" (the first of {len(changes):,} such calls)" if len(changes) > 1 else ""
+    text = (
+        f"on replay, the code passes {call} another input than the recorded one{more}. The recorded"
+        " input and result count"
+    )
+    if recorder.relation is Relation.UNKNOWN:
+        advice = f"Unless a deploy has changed that input, look for {_NONDETERMINISM}"
+        return Finding("changed-input", f"{text}. {advice}")
+    if recorder.relation is Relation.SAME:
+        advice = _same_build_text(recorder.build)
+        return Finding("changed-input", f"{text}. {advice}", recorder.build, is_strict=True)
+    subject, deploy = _group_of(first), deploy_text(recorder)
+    if first.has_only_defaults:
+        text = f"fields with defaults were added to or removed from the input of {call}: {deploy}"
+        return Finding("changed-fields", text, subject, level=INFO)
+    return Finding("changed-by-deploy", f"{text}. A deploy lies between the two: {deploy}", subject)
