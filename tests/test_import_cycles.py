@@ -27,6 +27,7 @@ SDK_BACK_REFERENCES = {
         "ops.completion",
         "ops.conditions",
         "ops.later_calls",
+        "ops.map_items",
         "ops.patches",
         "ops.repeated_updates",
         "ops.signal_handlers",

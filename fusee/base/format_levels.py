@@ -179,6 +179,14 @@ class FormatLevel(IntEnum):
     """A child that has not begun records that its parent has abandoned it."""
     LENT_SLOTS = 7
     """In a deadlock, a run can lend the slot of its queue to a descendant."""
+    CHANGED_TIME_READS = 7
+    """A replay skips a removed read of the time, and gives an added one the time of its turn."""
+    MAP_LIMITS = 7
+    """A run records how many items of a map may be in progress."""
+    ADDED_RESULTS = 7
+    """A step that has returned nothing replays as None, whatever it is declared to return."""
+    SEEN_ERRORS = 7
+    """A run records the classes as which its code first saw an error."""
     DECIDED_STARTS = 7
     """An operator's retry can say whether the start of a run repeats one from before a restore."""
     BUILDS = 7

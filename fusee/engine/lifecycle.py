@@ -21,6 +21,7 @@ from fusee.journal.history import DamagedJournal
 from fusee.journal.machine import Mismatch, SlowTurn
 from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.journal.texts import MovedInput, woken_from_outside
+from fusee.journal.time_reads import OtherTimesNeeded
 from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
@@ -115,6 +116,7 @@ def hold_for(core: Core, run: RunState, error: Mismatch) -> None:
     """Hold a run because of an error in its code or its journal, unless a replay must decide."""
     if isinstance(error, FullReplayNeeded):
         run.skips_inputs = False
+        run.time_hints = error.hints if isinstance(error, OtherTimesNeeded) else None
         reload(core, run)
         return
     if isinstance(error, SlowTurn):

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
     from fusee.journal.links import Links
+    from fusee.journal.time_reads import TimeHints
     from fusee.record.items import StreamTotals
     from fusee.record.kinds import (
         AttemptFailed,
@@ -341,6 +342,7 @@ class RunState:
         "start_meaning",
         "started",
         "streams",
+        "time_hints",
         "timers",
         "turns_at_last_scan",
         "updates",
@@ -395,6 +397,8 @@ class RunState:
         """False if each replay must compare all inputs (J-16)."""
         self.has_new_build = False
         """Whether the journal does not name the build of the loaded code yet (J-18)."""
+        self.time_hints: TimeHints | None = None
+        """What an abandoned replay has found out for the next one (J-22)."""
         self.finishing = False
         self.inbox: list[OpResult | str] | deque[OpResult | str] = []
         """What waits for a turn, oldest first. It becomes a deque once items pile up (SP-7)."""

@@ -153,6 +153,8 @@ def load(core: Core, run: RunState) -> None:
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
     machine.policy = core.policy
+    if run.time_hints is not None:
+        machine.time_reads.hints, run.time_hints = run.time_hints, None
     _begin(core, run, machine)
 
 

@@ -13,8 +13,9 @@ from uuid import UUID
 
 from fusee.base.durations import instant_us
 from fusee.base.format_levels import FormatLevel
-from fusee.host.messages.commands import Now, Random
+from fusee.host.messages.commands import Random
 from fusee.host.messages.events import Recorded, ScheduledStart
+from fusee.journal.time_reads import positions_around
 from fusee.record.kinds import SCHEDULED_BUFFERED, Drawn, OpKind, Scheduled
 from fusee.sdk.ops.patches import is_past_journal
 
@@ -30,8 +31,8 @@ _UNUSED_BITS = 64 - _RANDOM_BITS
 
 
 def recorded_draws(history: History | None) -> Recorded:
-    """Return the times, random numbers and UUIDs of a journal, each in the order of their calls."""
-    draws = Recorded()
+    """Return the draws of a journal, each kind in the order of its calls, and its maps' limits."""
+    draws = Recorded() if history is None else Recorded(map_limits=history.map_limits)
     for record in () if history is None else history.scheduled.values():
         if isinstance(record, Drawn):
             number = int.from_bytes(record.value, "big")
@@ -53,13 +54,8 @@ def scheduled_start(context: Context) -> ScheduledStart | None:
     return ScheduledStart(start.name, instant_us(start.scheduled_at), offset_s, start.is_manual)
 
 
-def record_draw(activation: Activation, command: Now | Random | Uuid) -> None:
+def record_draw(activation: Activation, command: Random | Uuid) -> None:
     """Record a value that the code has drawn, or compare the call with the journal."""
-    if isinstance(command, Now):
-        # The turn may have been sent before a correction, and then has the previous offset.
-        behind_us = max(0, activation.services.now_us() - command.value)
-        activation.draws.record_time(command.value, min(activation.draws.offset_us(), behind_us))
-        return
     if isinstance(command, Random):
         number = int(command.value * 2**_RANDOM_BITS)
         if number != command.value * 2**_RANDOM_BITS:
@@ -70,7 +66,7 @@ def record_draw(activation: Activation, command: Now | Random | Uuid) -> None:
         if str(UUID(bytes=data, version=4)) != command.value:
             raise ValueError("a UUID must have version 4, and be in lower case")
     machine = activation.machine
-    activation.immediate(Drawn(machine.next_position, kind, machine.now_us, data))
+    activation.immediate(Drawn(machine.next_call, kind, machine.now_us, data))
 
 
 class TurnPatches:
@@ -91,7 +87,7 @@ class TurnPatches:
         machine = activation.machine
         history = machine.history
         if history is not None and (self._ahead or self._reached):
-            position = machine.next_position
+            position = positions_around(history, machine.next_position)[0]
             turn = history.delivery_count - len(history.deliveries) + _buffered_next(history)
             while self._ahead and self._ahead[0][0] <= turn:
                 self._reached.append(self._ahead.popleft())

@@ -32,6 +32,7 @@ from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws, scheduled_start
 from fusee.host.schema_effects import SchemaEffects
 from fusee.host.slow_turns import SlowTurns
+from fusee.host.times import ProgramTimes
 from fusee.host.values import (
     ABSENT,
     arguments_of,
@@ -48,6 +49,7 @@ from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Completed, OpKind, Status
 from fusee.sdk.activation import PARKED
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
+from fusee.sdk.ops.map_items import record_limit
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -153,6 +155,7 @@ class HostedRun:
             context, activation, self._closures, runs.workflow_named, self._check
         )
         self._patches = TurnPatches(activation.machine.history)
+        self._times = ProgramTimes(activation)
         self._effects = SchemaEffects(activation, has_schema=has_schema)
         self._pending: dict[int, Op[Any]] = {}
         self._ids: dict[int, int] = {}
@@ -168,7 +171,7 @@ class HostedRun:
         # The engine clears `skips_inputs` when it repeats a replay, which then takes no short cuts.
         self._may_batch = (
             runs.has_batches
-            and (run.skips_inputs or runs.is_test)
+            and (run.skips_inputs or (runs.is_test and not self._times.is_guessing))
             and not (runs.unbatched and run.key in runs.unbatched)
         )
         is_long = history is not None and history.position_last > _SITES_MAX
@@ -196,6 +199,7 @@ class HostedRun:
         del self._runs.loaded[self._number], self._runs.by_program[self.activation]
         self._pipe.offered.pop(self._number, None)
         self.activation.machine.locate = str
+        self._times.close()
         evict = outgoing.Evict(self._number)
         if self.activation.run_state.in_flight:
             send = self._pipe.loop.call_soon_threadsafe
@@ -217,7 +221,7 @@ class HostedRun:
             info.version,
             self.activation.format_level,
             dict(self._context.headers),
-            recorded_draws(self.activation.machine.history),
+            self._times.corrected(recorded_draws(self.activation.machine.history)),
             schedule=scheduled_start(self._context),
         )
         if given is not ABSENT:
@@ -442,7 +446,7 @@ class HostedRun:
         return outgoing.Turn(
             self._number,
             event,
-            self._now_us(),
+            (self._times.is_guessing and self._times.guess()) or self._now_us(),
             is_replay,
             patches,
             machine.has_enough,
@@ -466,6 +470,8 @@ class HostedRun:
         """Send the run's next turn now, if it is certain."""
         if self._ahead is not None or self._batch is not None or self._has_handlers:
             return
+        if self._times.is_guessing:
+            return  # The time of that turn is not known yet.
         if self._offer is not None and (self._offer.place or not self._offer.counts):
             return  # The program has taken that turn early, or still may.
         result = next_step_result(self.activation, self._runs.codecs.value)
@@ -583,8 +589,12 @@ class HostedRun:
                     op.cancel(command.reason or None)
             case commands.Handled() if command.handler != _MAIN:
                 self._note_end(command.handler, command)
-            case commands.Now() | commands.Random() | commands.Uuid():
+            case commands.Now():
+                self._times.read(command.value)
+            case commands.Random() | commands.Uuid():
                 record_draw(self.activation, command)
+            case commands.MapLimit():
+                record_limit(self.activation, command.key, command.size)
             case commands.Patched():
                 self._patch(command)
             case commands.OnSignal() | commands.OnQuery() | commands.OnUpdate():

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from fusee.base.format_levels import FormatLevel
 from fusee.journal.control import ControlRecord, ControlState
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -40,6 +41,7 @@ from fusee.record.kinds import (
     Controlled,
     Debounced,
     Delivered,
+    ErrorSeen,
     Finishing,
     Heartbeat,
     Hung,
@@ -47,6 +49,7 @@ from fusee.record.kinds import (
     ItemsWritten,
     LeasesChanged,
     LimitsChanged,
+    MapLimited,
     MessageScheduled,
     NamespaceChosen,
     OpKind,
@@ -84,6 +87,7 @@ if TYPE_CHECKING:
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
 _ADDRESSED = frozenset((OpKind.CHILD, OpKind.SEND, OpKind.CANCEL, OpKind.MESSAGE))
+_NOW, _CHANGED_TIME_READS = OpKind.NOW, FormatLevel.CHANGED_TIME_READS
 _UPDATE, _WAIT, _SIGNAL = OpKind.UPDATE, OpKind.WAIT, Outcome.SIGNAL
 """Looking up an enum member takes 0.1 µs on Python 3.11."""
 
@@ -149,6 +153,11 @@ class History(msgspec.Struct):
     """The last such record, after how many outcomes the code had received by then."""
     values: dict[int, bytes] = {}
     """The payload of each `ValueRead`, by position."""
+    reads: dict[int, int] = {}
+    """By position, how many outcomes the code had received at each read of the time (J-21)."""
+    map_limits: dict[str, int] = {}
+    """The size of each `MapLimited`, by its key."""
+    errors_seen: dict[int, ErrorSeen] = {}
     reviews: dict[object, int] = {}
     """By codec, how many outcomes in a row the replay has reviewed without a correction."""
     builds: list[BuildSpan] = []
@@ -324,6 +333,10 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.patches.setdefault((record.position, record.patch_id), len(history.deliveries))
         case ValueRead():
             history.values[record.position] = record.payload
+        case MapLimited():
+            history.map_limits[record.key] = record.size
+        case ErrorSeen():
+            history.errors_seen[record.position] = record
         case Reset():
             history.reset, history.accepted_to = record, record.accepted_to
             history.has_links |= record.notifies_parent
@@ -350,6 +363,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             raise DamagedJournal("a turn holds the items of a stream")
         case _:  # An `Immediate`.
             _add_operation(history, record)
+            if record.op == _NOW and history.started.format_level >= _CHANGED_TIME_READS:
+                history.reads[record.position] = len(history.deliveries)
 
 
 def add_writer(writers: dict[int, StepWriter], record: StepWriter) -> None:

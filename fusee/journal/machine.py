@@ -43,6 +43,7 @@ from fusee.journal.texts import (
     mismatch_at_rest,
     moved_input,
 )
+from fusee.journal.time_reads import TimeReads
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     SCHEDULED_SKIPPABLE,
@@ -97,6 +98,7 @@ class Machine:
         "_has_large_input",
         "_operations_max",
         "_operations_warn",
+        "_time_reads",
         "changed_inputs",
         "checks_inputs",
         "facts",
@@ -139,6 +141,7 @@ class Machine:
         self.checks_inputs = checks_inputs
         """Whether a moved input holds the run."""
         self.skipped: SkippedInputs | None = None
+        self._time_reads: TimeReads | None = None
         self.refused_at = 0
         """The position that the last step whose arguments were refused would have had."""
         self.facts = facts
@@ -169,6 +172,22 @@ class Machine:
         return self.position + 1
 
     @property
+    def next_call(self) -> int:
+        """The same for a call that is no read of the time: a replay skips the reads before it."""
+        position = self.position + 1
+        if self.history is not None:
+            while position in self.history.reads:
+                position += 1
+        return position
+
+    @property
+    def time_reads(self) -> TimeReads:
+        """The run's reads of the time. Most runs make none, so this is made on first use."""
+        if self._time_reads is None:
+            self._time_reads = TimeReads()
+        return self._time_reads
+
+    @property
     def has_enough(self) -> bool:
         """Whether the run should continue as a new one."""
         return self.position >= OPERATIONS_ENOUGH or self.size_bytes >= JOURNAL_BYTES_ENOUGH
@@ -183,6 +202,9 @@ class Machine:
         """Number an operation; return its position, or None when it contradicts the journal."""
         position = self.position + 1
         history = self.history
+        if history is not None and position in history.reads:
+            self.time_reads.skip_before_call(self, history)
+            position = self.position + 1
         if history is None or (
             self._matches(position, op, name) and position > history.position_last
         ):
@@ -275,7 +297,7 @@ class Machine:
     def skipped_input(self, name: str) -> bytes | None:
         """Return the recorded input of the next step, if the replay skips its large arguments."""
         assert self.skipped is not None
-        record = self.skipped.records.get(self.next_position)
+        record = self.skipped.records.get(self.next_call)
         return self._replay_input(record) if record is not None and record.name == name else None
 
     def _replay_input(self, recorded: Scheduled) -> bytes | None:
@@ -351,12 +373,18 @@ class Machine:
         return False
 
     def record_immediate(self, record: ImmediateT) -> ImmediateT | None:
-        """Record an operation that completes at its call. `record` must have `next_position`.
+        """Record an operation that completes at its call.
+
+        `record` must have `next_position` if it is a read of the time, and otherwise `next_call`.
 
         Returns the record that counts: during replay the recorded one, whatever today's code passes
         (J-2). Returns None, and sets `mismatch`, if the journal differs or is full.
         """
         position, history = record.position, self.history
+        if history is not None and position > self.position + 1:
+            self.time_reads.skip_before_call(self, history)
+            if self.mismatch is not None:
+                return None
         assert position == self.next_position, "operations are numbered in the order of their calls"
         if history is not None and not self._matches(position, OpKind(record.op), record.name):
             return None
@@ -429,14 +457,16 @@ class Machine:
         """
         history = self.history
         assert history is not None
-        if self.mismatch is not None:
-            return
-        uncalled = self.position < history.position_last
+        if self.position + 1 in history.reads:
+            self.time_reads.skip_at_rest(self, history, upcoming)
+        uncalled = self.mismatch is None and self.position < history.position_last
         if uncalled and (upcoming is None or upcoming.position > self.position):
-            following = history.scheduled[self.position + 1]
-            if following.op == OpKind.UPDATE or is_handled_signal(following):
-                return  # The engine begins these, not the code (UP-1, SG-10).
-            self.mismatch = mismatch_at_rest(self.facts, history, self.position + 1, rest())
+            following = history.scheduled[self.next_call]
+            # The engine begins updates and handled signals, not the code (UP-1, SG-10).
+            if following.op != OpKind.UPDATE and not is_handled_signal(following):
+                self.mismatch = mismatch_at_rest(self.facts, history, following.position, rest())
+        if self._time_reads is not None and self._time_reads.check_turn is not None:
+            self._time_reads.check_turn()
 
     def unexpected(self, position: int) -> None:
         """Set `mismatch`: the journal has an outcome for an operation that the code cancelled."""

@@ -31,9 +31,11 @@ from fusee.record.kinds import (
     CompletionStarted,
     Controlled,
     Delivered,
+    ErrorSeen,
     Heartbeat,
     Immediate,
     LinkRecord,
+    MapLimited,
     MessageScheduled,
     OpKind,
     Outcome,
@@ -57,7 +59,8 @@ if TYPE_CHECKING:
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import AnyRecord
 
-_OF_CODE = Scheduled | Immediate | Delivered | Patched | StatusText | TurnWritten | ValueRead
+_DECISIONS = Patched | ValueRead | MapLimited | ErrorSeen
+_OF_CODE = Scheduled | Immediate | Delivered | StatusText | TurnWritten | _DECISIONS
 _CALLS_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _ENDS_OUTSIDE = (*_CALLS_FUNCTION, OpKind.CHILD, OpKind.SEND, OpKind.CANCEL)
 """The kinds whose outcome is decided outside the run. After the cut, a result of one is kept. A

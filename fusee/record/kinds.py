@@ -417,6 +417,30 @@ class BuildChanged(Record, frozen=True, tag=90):
     """The other records of its turn have the time."""
 
 
+class MapLimited(Record, frozen=True, tag=95):
+    """A map has at most `size` items in progress from now on (J-23). From format level 7 on.
+
+    `key` names the map, and counts its decisions whether to begin another item.
+    """
+
+    key: str
+    size: int
+    at_us: int
+
+
+class ErrorSeen(Record, frozen=True, tag=96):
+    """The classes as which the code first saw an operation's error (J-25). From level 7 on.
+
+    `classes` is a JSON object. For each name, it says whether the program had that class from its
+    start. `build` is empty if it is unknown.
+    """
+
+    position: int
+    classes: bytes
+    build: str
+    at_us: int
+
+
 class Finishing(Record, frozen=True, tag=48):
     """The run has reached another `Stage`. Replay skips this record. From format level 5 on."""
 
@@ -1092,6 +1116,8 @@ AnyRecord = (
     | Patched
     | ValueRead
     | BuildChanged
+    | MapLimited
+    | ErrorSeen
     | Finishing
     | StepDropped
     | StepWriter

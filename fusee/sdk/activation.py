@@ -789,7 +789,7 @@ class Activation:
         if machine.uses_outbox:
             return True  # It must not overtake an earlier message (OB-2).
         history = machine.history
-        recorded = None if history is None else history.scheduled.get(machine.next_position)
+        recorded = None if history is None else history.scheduled.get(machine.next_call)
         return self.services.is_worker() if recorded is None else recorded.op == OpKind.SEND
 
     def call_continue(

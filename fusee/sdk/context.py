@@ -6,6 +6,7 @@ import asyncio
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
@@ -42,6 +43,7 @@ from fusee.sdk.ops.children import (
     send_cancel,
 )
 from fusee.sdk.ops.completion import Completion, call_completion
+from fusee.sdk.ops.map_items import map_items
 from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.ops.signal_handlers import SignalDecorator
 from fusee.sdk.ops.updates import UpdateDecorator
@@ -329,7 +331,8 @@ class Context:
         Args:
             fn: A step function or a workflow that takes one item.
             items: The items, in an order that is the same on every replay.
-            max_parallel: The most steps or children that are in progress at a time.
+            max_parallel: The most steps or children that are in progress at a time. A deploy may
+                change it, and open runs then use the new limit for their remaining items.
             id: For a workflow, returns the ID of an item's child. The default ID consists of this
                 run's ID, its ordinal and the call's position, as in `batch-7:1:42`.
 
@@ -348,7 +351,7 @@ class Context:
                 )
             if id is not None:
                 raise TypeError(f"id= names children, and {fn!r} is no workflow; leave it out")
-            return await _map_items(lambda item: self.step(fn, item), items, max_parallel)
+            return await map_items(self._activation, partial(self.step, fn), items, max_parallel)
 
         if id is not None and not callable(id):
             raise TypeError("id= takes a function that returns the ID of an item's child")
@@ -358,7 +361,7 @@ class Context:
             child_id = default_child_id(self._activation) if id is None else id(item)
             return call_child(self._activation, fn, child_id, ((item,), {}), self._child_options)
 
-        return await _map_items(start, items, max_parallel)
+        return await map_items(self._activation, start, items, max_parallel)
 
     # ------------------------------------------------------------ time
 
@@ -401,7 +404,11 @@ class Context:
         return check_name(name, what="name of a sleep") if name else self._options.name or ""
 
     def now(self) -> datetime:
-        """Return the current time in UTC. It is recorded, and never goes back within a run."""
+        """Return the current time in UTC. It is recorded, and never goes back within a run.
+
+        A deploy may add or remove this call. If a run has already passed an added call, that call
+        returns about the time at which the run passed it.
+        """
         return instant(self._activation.draws.now_us())
 
     # ------------------------------------------------------------ randomness
@@ -834,47 +841,6 @@ class ExternalRun:
             UpgradeRequired: If the run started below format level 4, and the group is below 5.
         """
         return send_cancel(self._activation, self.id, reason)
-
-
-async def _map_items(call: Callable[[T], Op[R]], items: Iterable[T], max_parallel: int) -> list[R]:
-    """Return the result of `call` for each item, in the order of the items.
-
-    The first error cancels the operations in progress and is raised. Each outcome costs constant
-    time, whereas `asyncio.wait` in a loop would visit every pending operation for each of them.
-    """
-    if type(max_parallel) is not int or max_parallel < 1:
-        raise ValueError(f"max_parallel={max_parallel!r}: pass a whole number of at least 1")
-    if isinstance(items, set | frozenset):
-        raise TypeError(
-            "ctx.map needs items in a fixed order, and the order of a set changes between"
-            " processes; pass sorted(items)"
-        )
-    if isinstance(items, str | bytes):
-        raise TypeError(
-            "ctx.map would call the function for each character of this string; pass a list"
-        )
-    results: list[Any] = []
-    running: dict[int, Op[R]] = {}
-    finished: asyncio.Queue[int] = asyncio.Queue()
-
-    async def take_one() -> None:
-        index = await finished.get()
-        results[index] = running.pop(index).result()
-
-    try:
-        for index, item in enumerate(items):
-            if len(running) == max_parallel:
-                await take_one()
-            results.append(None)
-            op = running[index] = call(item)
-            op.add_done_callback(lambda _, index=index: finished.put_nowait(index))  # type: ignore[misc]
-        while running:
-            await take_one()
-    except (Exception, asyncio.CancelledError):
-        for op in running.values():
-            op.cancel()
-        raise
-    return results
 
 
 def _record_status_text(machine: Machine, text: str, group_level: int) -> None:

@@ -10,7 +10,7 @@ from contextvars import copy_context
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
-from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
+from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.engine.step_task import OnCancel
 from fusee.journal.texts import operation_text
@@ -219,6 +219,9 @@ class Op(OperationFuture[T]):
         try:
             value = self.codec.decode(arrival.payload)
         except DecodeError:
+            is_none = not arrival.payload and self.kind is STEP
+            if is_none and self.owner.format_level >= FormatLevel.ADDED_RESULTS:
+                return False, None  # A deploy has given the step a result (J-24).
             if arrival.outcome is not Outcome.SIGNAL:
                 return False, self.codec.decode_stored(arrival.payload)
             # Plain JSON from an operator may have met a constraint that depends on the clock.

@@ -39,6 +39,7 @@ from fusee.record.kinds import (
     Described,
     ItemsWritten,
     LinkRecord,
+    MapLimited,
     MessageScheduled,
     NextStart,
     Outcome,
@@ -273,7 +274,7 @@ class Facts:
         """Note the time of a record, and check that the run's time has not gone back."""
         assert not isinstance(record, ItemsWritten), "`_writes` takes those"
         at_us, reset = record.at_us, self.resets.get(run)
-        if isinstance(record, Started | Scheduled | Delivered | Patched) or (
+        if isinstance(record, Started | Scheduled | Delivered | Patched | MapLimited) or (
             isinstance(record, Completed) and record.delivered
         ):
             if self._turn_us.get(run) == at_us:

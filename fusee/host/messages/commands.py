@@ -131,6 +131,13 @@ class Uuid(Command, tag="uuid"):
     value: str
 
 
+class MapLimit(Command, tag="map_limit"):
+    """Records how many items of a map may be in progress from now on."""
+
+    key: Annotated[str, Meta(max_length=64)]
+    size: Annotated[int, Meta(ge=1, le=1 << 32)]
+
+
 class Patched(Command, tag="patched"):
     """Records the answer about a patch."""
 
@@ -248,5 +255,5 @@ End = Return | Fail | Cancelled | Continue
 AnyCommand = (
     (Step | Sleep | Wait | AwaitCompletion | StartChild | ChildStarted | Send | CancelRun)
     | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log | Diagnose)
-    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | Handled | Answer | End)
+    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | MapLimit | Handled | Answer | End)
 )

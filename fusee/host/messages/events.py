@@ -12,6 +12,8 @@ class Recorded(msgspec.Struct, omit_defaults=True):
     now: list[Time] = []
     random: list[float] = []
     uuid: list[str] = []
+    map_limits: dict[str, int] = {}
+    """The `size` of each command `map_limit`, by its `key`."""
 
 
 class ScheduledStart(msgspec.Struct, omit_defaults=True):

@@ -32,6 +32,7 @@ ENCRYPTED = frozenset(
         "Debounced.headers",
         "Debounced.input",
         "Drawn.value",
+        "ErrorSeen.classes",
         "Heartbeat.details",
         "ItemsWritten.values",
         "MessageScheduled.input",

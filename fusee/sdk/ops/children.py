@@ -265,7 +265,7 @@ def _new_record(machine: Machine, position: int) -> Scheduled | None:
 def _recorded_call(machine: Machine) -> ChildScheduled | None:
     """Return the journal's record at the next position if it is the call of a child."""
     history = machine.history
-    record = None if history is None else history.scheduled.get(machine.next_position)
+    record = None if history is None else history.scheduled.get(machine.next_call)
     return record if isinstance(record, ChildScheduled) else None
 
 
@@ -274,7 +274,7 @@ def default_child_id(activation: Activation) -> str:
     machine = activation.machine
     recorded = _recorded_call(machine)
     origin = machine.facts.ordinal if recorded is None else recorded.origin
-    return f"{machine.facts.workflow_id}:{origin}:{machine.next_position}"
+    return f"{machine.facts.workflow_id}:{origin}:{machine.next_call}"
 
 
 def call_child(

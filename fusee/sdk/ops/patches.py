@@ -13,6 +13,7 @@ from fusee.base.diagnostics.entry import Finding
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import PATCHES_MAX
 from fusee.journal.texts import missing_patch
+from fusee.journal.time_reads import positions_around
 from fusee.loop.evict import Evicted
 from fusee.record.kinds import Patched
 from fusee.sdk.source import call_places, place_text
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from types import CodeType
 
+    from fusee.journal.history import History
     from fusee.sdk.activation import Activation
 
 _OWN_PREFIX = "fusee."
@@ -42,16 +44,26 @@ def is_past_journal(activation: Activation) -> bool:
     return updates is None or not any(position in history.immediate for position in updates.running)
 
 
+def _has_marker(history: History, position: int, patch_id: str) -> bool:
+    """Return whether the journal has a marker here, or beside the adjacent reads (J-21)."""
+    if history.has_patch(position, patch_id):
+        return True
+    around = positions_around(history, position) if history.reads and history.patches else ()
+    return any(history.has_patch(other, patch_id) for other in around)
+
+
 class Patches:
     """The patches that the code of one run has asked about."""
 
-    __slots__ = ("_activation", "_group_level", "_marked", "_old_places")
+    __slots__ = ("_activation", "_group_level", "_kept_old", "_marked", "_old_places")
 
     def __init__(self, activation: Activation, group_level: Callable[[], int]) -> None:
         self._activation: Activation | None = activation
         self._group_level = group_level
         self._marked: dict[str, int] = {}
         """By patch ID, the position of the last marker that the code has passed; 0 for none."""
+        self._kept_old: frozenset[str] = frozenset()
+        """The IDs that keep their old branch for the rest of the last recorded turn."""
         self._old_places: dict[str, tuple[tuple[CodeType, int], ...]] = {}
         """By patch ID, the stack of the first call that got False, until one gets True."""
 
@@ -74,8 +86,8 @@ class Patches:
         position, history = machine.next_position, machine.history
         if self._marked.setdefault(patch_id, 0) == position:
             return True
-        if history is None or not history.has_patch(position, patch_id):
-            if not is_past_journal(activation):
+        if history is None or not _has_marker(history, position, patch_id):
+            if history is not None and self._keeps_old_branch(activation, history, patch_id):
                 return self._take_old_branch(patch_id)
             if patch_id.startswith(_OWN_PREFIX) and self._group_level() < FormatLevel.AGENT_PATCHES:
                 return False
@@ -92,6 +104,15 @@ class Patches:
                 self._warn_of_second_place(activation, patch_id)
         self._old_places.pop(patch_id, None)
         self._marked[patch_id] = position
+        return True
+
+    def _keeps_old_branch(self, activation: Activation, history: History, patch_id: str) -> bool:
+        if is_past_journal(activation):
+            return patch_id in self._kept_old
+        machine = activation.machine
+        if not history.deliveries and machine.position < history.position_last < machine.next_call:
+            # Only reads of the time follow, so a marker after them would count for this call too.
+            self._kept_old |= {patch_id}
         return True
 
     def _take_old_branch(self, patch_id: str) -> bool:

@@ -155,7 +155,7 @@ class RunAttributes:
             return
         attributes = check_count(changed(self.attributes, changes))
         machine = self._run.machine
-        record = kinds.Described(machine.next_position, machine.now_us, changes)
+        record = kinds.Described(machine.next_call, machine.now_us, changes)
         if machine.record_immediate(record) is None:
             raise Evicted
         self.attributes = attributes

@@ -175,7 +175,7 @@ class SignalHandlers:
         history = machine.history
         if history is None:
             return None
-        call = history.scheduled.get(machine.next_position)
+        call = history.scheduled.get(machine.next_call)
         if not isinstance(call, Scheduled) or not call.flags & SCHEDULED_BUFFERED:
             return None
         if call.name not in self.by_name or history.deliveries[0].position != call.position:

@@ -7,6 +7,7 @@ from random import Random
 from typing import Any, Protocol
 
 from fusee.base.errors import CodeError
+from fusee.base.format_levels import FormatLevel
 from fusee.journal.machine import Machine
 from fusee.record.kinds import Drawn, OpKind
 
@@ -68,7 +69,7 @@ class RunRandom(Random):
 class ValueSource:
     """The source of `ctx.now`, `ctx.random`, `ctx.rng` and `ctx.uuid4` for one run."""
 
-    __slots__ = ("_clock", "_entropy", "_has_warned", "_offset_us", "_read_us", "_rng", "_run")
+    __slots__ = ("_clock", "_entropy", "_has_warned", "_reads", "_rng", "_run")
 
     def __init__(
         self, run: ValueRecorder, entropy: Callable[[int], bytes], clock: GroupTime
@@ -76,8 +77,7 @@ class ValueSource:
         self._run: ValueRecorder | None = run
         self._entropy = entropy
         self._clock = clock
-        self._read_us = self._offset_us = 0
-        """The last time that the code has read, and by how much group time was ahead of it."""
+        self._reads = run.machine.time_reads
         self._has_warned = False
         self._rng: RunRandom | None = None
 
@@ -88,7 +88,7 @@ class ValueSource:
     def _draw(self, op: OpKind, fresh: bytes) -> bytes:
         assert self._run is not None, "a run that left memory has no context to draw from"
         machine = self._run.machine
-        drawn = self._run.immediate(Drawn(machine.next_position, op, machine.now_us, fresh))
+        drawn = self._run.immediate(Drawn(machine.next_call, op, machine.now_us, fresh))
         return fresh if drawn is None else drawn.value
 
     def offset_us(self) -> int:
@@ -96,40 +96,54 @@ class ValueSource:
 
         A run that has read a time which a correction has put into the future keeps its old offset.
         """
-        offset_us = self._clock.offset_us()
-        if offset_us != self._offset_us and self._clock.now_us() - offset_us < self._read_us:
+        offset_us, reads = self._clock.offset_us(), self._reads
+        if offset_us != reads.offset_us and self._clock.now_us() - offset_us < reads.read_us:
             if not self._has_warned and self._run is not None:
                 self._has_warned = True
-                self._run.warn_of_old_clock(offset_us - self._offset_us)
-            return self._offset_us
+                self._run.warn_of_old_clock(offset_us - reads.offset_us)
+            return reads.offset_us
         return offset_us
 
     def now_us(self) -> int:
         """Return the time on this run's clock, which never goes back."""
         offset_us = self.offset_us()
-        return self.record_time(max(self._group_us() - offset_us, self._read_us), offset_us)
+        return self.read_time(max(self._group_us() - offset_us, self._reads.read_us), offset_us)
 
     def real_now_us(self) -> int:
         """Return the real time, even if that is before a time that this run has read."""
         offset_us = self._clock.offset_us()
-        return self.record_time(self._group_us() - offset_us, offset_us)
+        return self._record_time(self._group_us() - offset_us, offset_us)
 
     def _group_us(self) -> int:
         assert self._run is not None, "a run that left memory has no context to draw from"
         return max(self._clock.now_us(), self._run.machine.now_us)
 
-    def record_time(self, time_us: int, offset_us: int) -> int:
-        """Record a time and its distance from group time. A replay returns the recorded time."""
+    def read_time(self, time_us: int, offset_us: int) -> int:
+        """Record a time and its distance from group time. A replay returns a recorded time."""
+        assert self._run is not None, "a run that left memory has no context to draw from"
+        machine, reads = self._run.machine, self._reads
+        history = machine.history
+        if (
+            history is not None
+            and not reads.is_recorded(machine, history)
+            and machine.facts.format_level >= FormatLevel.CHANGED_TIME_READS
+            and self._run.check_may_record("now()")
+            and (added := reads.upcoming(machine, history)) is not None
+        ):
+            time_us, offset_us = added
+            if not reads.add(machine, history, added):
+                return time_us
+        return self._record_time(time_us, offset_us)
+
+    def _record_time(self, time_us: int, offset_us: int) -> int:
         assert self._run is not None, "a run that left memory has no context to draw from"
         machine = self._run.machine
         value = time_us.to_bytes(8, "big") + (offset_us.to_bytes(8, "big") if offset_us else b"")
         drawn = self._run.immediate(Drawn(machine.next_position, OpKind.NOW, machine.now_us, value))
         if drawn is None:
             return time_us
-        self._read_us = int.from_bytes(drawn.value[:8], "big")
-        self._offset_us = int.from_bytes(drawn.value[8:], "big")
-        machine.now_us = max(machine.now_us, self._read_us + self._offset_us)
-        return self._read_us
+        self._reads.note(machine, drawn)
+        return self._reads.read_us
 
     def random(self) -> float:
         """Return a number in [0, 1) with 53 random bits."""

@@ -987,6 +987,24 @@ func (m *UnreadCommand) SetSite(value string) {
 	m.Site = value
 }
 
+// Records how many items of a map may be in progress from now on.
+type MapLimitCommand struct {
+	Type tagOfMapLimitCommand `json:"type"`
+	Key  string               `json:"key"`
+	Size int                  `json:"size"`
+	Site string               `json:"site,omitzero"`
+}
+
+type tagOfMapLimitCommand struct{}
+
+func (tagOfMapLimitCommand) MarshalText() ([]byte, error) {
+	return []byte("map_limit"), nil
+}
+
+func (m *MapLimitCommand) SetSite(value string) {
+	m.Site = value
+}
+
 // The end of a handler.
 type HandledCommand struct {
 	Type      tagOfHandledCommand `json:"type"`
@@ -1096,9 +1114,10 @@ func (m *ContinueCommand) SetSite(value string) {
 
 // The values that a run has drawn, each kind in the order of its calls.
 type Recorded struct {
-	Now    []int64   `json:"now,omitzero"`
-	Random []float64 `json:"random,omitzero"`
-	Uuid   []string  `json:"uuid,omitzero"`
+	Now       []int64        `json:"now,omitzero"`
+	Random    []float64      `json:"random,omitzero"`
+	Uuid      []string       `json:"uuid,omitzero"`
+	MapLimits map[string]int `json:"map_limits,omitzero"`
 }
 
 // The facts about a run that a schedule has started.

@@ -126,6 +126,7 @@ pub struct Recorded {
     pub now: Vec<i64>,
     pub random: Vec<f64>,
     pub uuid: Vec<String>,
+    pub map_limits: BTreeMap<String, u64>,
 }
 
 #[derive(Default, serde::Deserialize)]

@@ -209,6 +209,11 @@ pub fn unread_command(number: impl Into<Field>) -> Fields {
     Fields::tagged("unread").with("number", number)
 }
 
+/// Records how many items of a map may be in progress from now on.
+pub fn map_limit_command(key: impl Into<Field>, size: impl Into<Field>) -> Fields {
+    Fields::tagged("map_limit").with("key", key).with("size", size)
+}
+
 /// The end of a handler.
 pub fn handled_command(handler: impl Into<Field>) -> Fields {
     Fields::tagged("handled").with("handler", handler)

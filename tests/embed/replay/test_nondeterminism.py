@@ -98,7 +98,7 @@ async def calls_too_much_at_first(ctx: Context) -> None:
 
 
 async def draws(ctx: Context) -> None:
-    ctx.now()
+    ctx.uuid4()
 
 
 SITUATIONS = [
@@ -108,7 +108,7 @@ SITUATIONS = [
     (raises, "sleep 'cool-off'", "raised KeyError('total')"),
     (waits_for_something_else, "sleep 'cool-off'", "is waiting"),
     (calls_too_much_at_first, "sleep 'cool-off'", "called sleep 'too much'"),
-    (draws, "step 'price'", "called now()"),
+    (draws, "step 'price'", "called uuid4()"),
 ]
 
 

@@ -538,6 +538,7 @@ export type Command =
   | OnUpdateCommand
   | DeferUpdatesCommand
   | UnreadCommand
+  | MapLimitCommand
   | HandledCommand
   | AnswerCommand
   | ReturnCommand
@@ -839,6 +840,14 @@ export interface UnreadCommand {
   site?: string;
 }
 
+/** Records how many items of a map may be in progress from now on. */
+export interface MapLimitCommand {
+  type: "map_limit";
+  key: string;
+  size: number;
+  site?: string;
+}
+
 /** The end of a handler. */
 export interface HandledCommand {
   type: "handled";
@@ -891,6 +900,8 @@ export interface Recorded {
   now?: number[];
   random?: number[];
   uuid?: string[];
+  /** The `size` of each command `map_limit`, by its `key`. */
+  map_limits?: Record<string, number>;
 }
 
 /** The facts about a run that a schedule has started. */

@@ -111,6 +111,7 @@ final class Wire {
         @JsonProperty("now") List<Long> now = List.of();
         @JsonProperty("random") List<Double> random = List.of();
         @JsonProperty("uuid") List<String> uuid = List.of();
+        @JsonProperty("map_limits") Map<String, Long> mapLimits = Map.of();
     }
 
     static final class ScheduledStart {
@@ -523,6 +524,13 @@ final class Wire {
         UnreadCommand() { put("type", "unread"); }
         UnreadCommand number(long value) { put("number", value); return this; }
         UnreadCommand site(String value) { put("site", value); return this; }
+    }
+
+    static final class MapLimitCommand extends Message {
+        MapLimitCommand() { put("type", "map_limit"); }
+        MapLimitCommand key(String value) { put("key", value); return this; }
+        MapLimitCommand size(long value) { put("size", value); return this; }
+        MapLimitCommand site(String value) { put("site", value); return this; }
     }
 
     static final class HandledCommand extends Message {
