@@ -7,14 +7,17 @@ nothing is stored.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import contextmanager
 from random import Random
 from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.clock_corrections import ClockCorrections
 from fusee.base.diagnostics.entry import Finding, Line
 from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, entry_of, stop_text
 from fusee.base.diagnostics.tracker import Tracker
+from fusee.base.errors import NonDeterminism
 from fusee.base.logging import claiming, emit
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.query import view_of
@@ -22,6 +25,7 @@ from fusee.engine.core import Core
 from fusee.engine.encryption import KEY_MISSING
 from fusee.engine.lifecycle import unload
 from fusee.engine.ops.continue_as_new import read_signals
+from fusee.engine.program import DetailedReason, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
@@ -40,13 +44,15 @@ from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Collection, Generator, Iterable
 
     from fusee.engine.program import Program
     from fusee.engine.run_table import RunTable
     from fusee.engine.step_task import StepTask
     from fusee.journal.machine import Machine
 
+DIFFERS = DetailedReason("differs")
+"""The reason for a run that no engine would hold, but that would go on otherwise than it has."""
 _NO_GROUP = bytes(16)
 _ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CANCELLED, Status.CONTINUED)
 
@@ -61,6 +67,8 @@ class ReplayOptions(msgspec.Struct, frozen=True, kw_only=True):
     build: str | None = None
     accepted_builds: Sequence[str] = ()
     public_url: str | None = None
+    corrections: ClockCorrections | None = None
+    """Those of group time, if the table does not have them."""
 
 
 class ReplayResult(msgspec.Struct):
@@ -122,6 +130,8 @@ class Replay:
         self._findings: list[Finding] = []
         """Those of the run that is being replayed."""
         self._program: Program | None = None
+        self._has_begun = False
+        """Whether its journal has a turn."""
         self._load = Loader(
             registry,
             lambda: self._core,
@@ -143,6 +153,8 @@ class Replay:
             accepted_builds=options.accepted_builds,
         )
         load_corrections(self._core)
+        if options.corrections is not None:
+            self._core.adopt_corrections(options.corrections)
         self._scheduler = RunScheduler(self._core, RunningLoop)
 
     def _collect(self, lines: Sequence[Line]) -> None:
@@ -151,7 +163,7 @@ class Replay:
         self._findings += (one for one in findings if entry_of(one.code).is_of_replay)
 
     def _loaded(self, run: RunState, machine: Machine) -> Program | Hold:
-        loaded = self._load(run, machine)
+        loaded, self._has_begun = self._load(run, machine), machine.history is not None
         self._program = None if isinstance(loaded, Hold) else loaded
         return loaded
 
@@ -163,54 +175,66 @@ class Replay:
         else:
             ordinals = range(1, table.last_ordinal(workflow_id) + 1)
             runs = [run for n in ordinals if (run := table.find(workflow_id, n)) is not None]
-        return self._with_hooks(runs)
+        return self._each(runs)
 
     def copies(self, runs: Iterable[RunState]) -> ReplayResult:
         """Replay the runs of another table, without changing them."""
-        return self._with_hooks([view_of(self._core, run) for run in runs])
+        return self._each([view_of(self._core, run) for run in runs])
 
-    def _with_hooks(self, runs: list[RunState | FinishedRun]) -> ReplayResult:
+    @contextmanager
+    def hooks(self) -> Generator[None]:
+        """Prepare the thread for workflow code. No other code may run on it within the block."""
         install_run_semantics()
         hooks = AsyncgenHooks()
         hooks.ensure()
         try:
             with claiming(FindingRouter(self._core).claim):
-                return self._each(runs)
+                yield
         finally:
             hooks.restore()
 
-    def _each(self, runs: list[RunState | FinishedRun]) -> ReplayResult:
+    def _each(self, runs: Sequence[RunState | FinishedRun]) -> ReplayResult:
         result = ReplayResult()
-        for found in runs:
-            reason, text = self._one(found)
-            key = f"{found.workflow_id}/{found.ordinal}"
-            if reason == NO_CODE:
-                result.without_code.append(key)
-            elif reason.startswith(KEY_MISSING):
-                result.missing_key = reason.partition(":")[2]
-            elif text:
-                result.different[key] = text
-            else:
-                self._judge_findings(key, result)
+        with self.hooks():
+            for found in runs:
+                self._count(f"{found.workflow_id}/{found.ordinal}", self._at_once(found), result)
         return result
 
-    def _judge_findings(self, key: str, result: ReplayResult) -> None:
-        """Count a run that matches its journal as different if one of its findings is an error."""
+    def _at_once(self, found: RunState | FinishedRun) -> Hold | None:
+        turns = self.turns_of(found)
+        try:
+            while True:
+                next(turns)
+        except StopIteration as end:
+            difference: Hold | None = end.value
+            return difference
+
+    def _count(self, key: str, difference: Hold | None, result: ReplayResult) -> None:
+        if difference is None:
+            inputs, others = self._inputs_and_others()
+            result.same += 1
+            result.warnings += others
+            if texts := [one.text for one in inputs if one.code != "changed-fields"]:
+                result.changed_inputs[key] = texts[0]
+        elif difference.reason == NO_CODE:
+            result.without_code.append(key)
+        elif difference.reason.startswith(KEY_MISSING):
+            result.missing_key = difference.reason.partition(":")[2]
+        else:
+            result.different[key] = difference.text
+
+    def _inputs_and_others(self) -> tuple[list[Finding], list[Finding]]:
+        """Return the last replay's findings about changed inputs, and its other findings."""
         changed = None if self._program is None else self._program.machine.changed_inputs
         inputs = [] if changed is None else input_findings(changed)
         codes = {one.code for one in inputs}
-        others = [one for one in self._findings if one.code not in codes]
-        for finding in (*inputs, *others):
-            if self._policy.stops(finding.code, is_strict=finding.is_strict):
-                result.different[key] = stop_text(finding)
-                return
-        result.same += 1
-        result.warnings += others
-        if texts := [one.text for one in inputs if one.code != "changed-fields"]:
-            result.changed_inputs[key] = texts[0]
+        return inputs, [one for one in self._findings if one.code not in codes]
 
-    def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:
-        """Replay one run. Return the reason and message if it differs, else two empty strings."""
+    def turns_of(self, found: RunState | FinishedRun) -> Generator[None, None, Hold | None]:
+        """Replay one run, and yield after each turn. Return how it differs, if it does.
+
+        Advance and close the generator within `hooks`.
+        """
         core, self._program, self._findings = self._core, None, []
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         run.viewing = True  # Replay it even if it is paused, and ignore its deadline.
@@ -218,25 +242,46 @@ class Replay:
         # The code of an open run may have failed already, while its last steps are running.
         is_running = run is found and read_signals(run)[2] == Stage.RUNNING
         must_not_fail = is_running or run.closed_status in (Status.COMPLETED, Status.CONTINUED)
-        core.queue(run)
-        while core.ready:
-            self._scheduler.run_turns(1)
-            if run.program is not None and run.program.machine.history is None:
-                break  # The journal is exhausted; further turns would be new work.
-        if run.held is not None:
-            return run.held.reason, run.held.text
-        text = self._goes_on(run) or (self._failure(run) if must_not_fail else "")
-        unload(core, run)
-        core.ready.clear()
-        run.queued = False
-        return "", text
+        try:
+            while self._take_turn(run):
+                yield
+            if run.held is not None:
+                return run.held
+            if text := self._goes_on(run) or (self._failure(run) if must_not_fail else ""):
+                return Hold(DIFFERS, text)
+        finally:
+            unload(core, run)
+        inputs, others = self._inputs_and_others()
+        for finding in (*inputs, *others):
+            if self._policy.stops(finding.code, is_strict=finding.is_strict):
+                return Hold(detailed("diagnostic", finding.code), stop_text(finding))
+        return None
+
+    def _take_turn(self, run: RunState) -> bool:
+        """Take a turn of this run alone, and return whether its journal has more."""
+        ready = self._core.ready
+        self._core.queue(run)
+        self._scheduler.run_turns(1)
+        is_queued = run.queued
+        while ready:  # Its messages may have woken other runs.
+            ready.pop().queued = False
+        return is_queued and (run.program is None or run.program.machine.history is not None)
+
+    @property
+    def source(self) -> str:
+        """The line at which the code of the last replay has differed or ended, if it is known."""
+        if (program := self._program) is None:
+            return ""
+        if isinstance(mismatch := program.machine.mismatch, NonDeterminism):
+            return mismatch.source
+        return "" if program.ending is None else program.ending.called.source
 
     def _failure(self, run: RunState) -> str:
         """Return a message if this code has failed after the run's last recorded operation."""
         program = self._program
         if program is None or program.ending is None or program.ending.status != Status.FAILED:
             return ""
-        if not program.machine.position:
+        if not (program.machine.position and self._has_begun):
             return ""  # The run may never have begun, so the old code might fail too.
         return (
             f"run {run.key} did not fail after operation {program.machine.position} of its journal,"
