@@ -141,6 +141,7 @@ nav:
       - docs/troubleshooting.md
       - docs/diagnostics.md
       - docs/fixing-runs.md
+      - docs/deploy-check.md
       - docs/backup.md
       - docs/upgrading.md
       - docs/monitoring.md
@@ -195,6 +196,7 @@ nav:
       - docs/internals/worker-protocol.md
       - docs/internals/archive.md
       - docs/internals/operators.md
+      - docs/internals/deploy-check.md
       - docs/internals/simulator.md
       - docs/internals/model.md
       - docs/internals/scenarios.md

@@ -23,6 +23,9 @@ SET_UP = {
     "fusee.host.session": "__init__ _create_engine _replay _serve _simulate",
     "fusee.host.workflows": "registry_of",
     "fusee.io.encryption.keys": "cipher_of",
+    "fusee.runtime.backends.standalone": "check_deploy create_services",
+    "fusee.runtime.lifecycle": "__init__",
+    "fusee.worker.controller": "__init__",
     "fusee.runtime.service_list": "__init__ start _create_archive _create_metrics",
 }
 """The functions that run only until an engine is open, or while an application mounts its pages."""

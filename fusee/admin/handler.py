@@ -59,6 +59,10 @@ class AdminTarget(Caller, Protocol):
         """Commit the newest format level of a standalone server. Raises `UpgradeRequired`."""
         ...
 
+    def accept_build(self, build: str, by: str) -> None:
+        """Note in this process's directory that an operator has accepted a build."""
+        ...
+
 
 class KeylessTarget:
     """The view of an engine that uses encryption for a command that has no key."""
@@ -81,6 +85,10 @@ class KeylessTarget:
     def finalize_upgrade(self) -> None:
         """See `AdminTarget.finalize_upgrade`."""
         self._target.finalize_upgrade()
+
+    def accept_build(self, build: str, by: str) -> None:
+        """See `AdminTarget.accept_build`."""
+        self._target.accept_build(build, by)
 
     @property
     def format_level(self) -> int:
@@ -167,6 +175,9 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
             return target.info()
         case messages.FinalizeUpgrade():
             target.finalize_upgrade()
+            return target.info()
+        case messages.AcceptBuild(build, by):
+            target.accept_build(build, by)
             return target.info()
         case messages.AskRuns(wanted):
             found = await call(requests.ListRunsRequest(*astuple(wanted)))

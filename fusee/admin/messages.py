@@ -6,11 +6,15 @@ appended, each with a default, so that a command of one release can talk to an e
 
 from collections.abc import Callable
 from enum import StrEnum
+from typing import Annotated
 
 import msgspec
+from msgspec import Meta
 
 from fusee.api.requests import By, ClientRequest, Reason
 from fusee.base.certificate_expiry import PortCertificates
+from fusee.base.deploy_verdict import DeployVerdict
+from fusee.base.limits import BUILD_BYTES_MAX
 from fusee.base.worker_report import WorkerReport
 from fusee.engine.command_types import Deleted
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
@@ -102,6 +106,13 @@ class FinalizeUpgrade(OwnerMessage, frozen=True, tag="finalize"):
     """Have a standalone server commit its newest format level. It answers with its `OwnerInfo`."""
 
 
+class AcceptBuild(OwnerMessage, frozen=True, tag="accept_build"):
+    """Have this process note that a build needs no deploy check. It answers with `OwnerInfo`."""
+
+    build: Annotated[str, Meta(min_length=1, max_length=BUILD_BYTES_MAX)]
+    by: By = ""
+
+
 class EncryptedMessage(OwnerMessage, frozen=True, tag="encrypted"):
     """Another request, or the answer to it, encrypted; see `fusee.admin.encryption`."""
 
@@ -119,6 +130,7 @@ Request = (
     | AskTree
     | SendCall
     | FinalizeUpgrade
+    | AcceptBuild
     | EncryptedMessage
 )
 
@@ -163,6 +175,7 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """Whether a write to its log has not returned for seconds."""
     has_left_calls: bool = False
     """Whether it is an engine, and a server has left stored calls in its directory."""
+    deploy_check: DeployVerdict | None = None
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

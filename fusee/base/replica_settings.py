@@ -26,6 +26,12 @@ class ReplicaSettings(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it has a key, and does not defer encryption."""
     code: str = ""
     """A digest of the names and versions of its workflows."""
+    build: str | None = None
+    """The build of its application, or None if that is unknown."""
+    checks_deploy: bool = False
+    """Whether it begins with a deploy check."""
+    acceptances: dict[str, int] = {}
+    """The builds that an operator has accepted, each with the wall time at which that ends."""
 
 
 def is_of_server(settings: ReplicaSettings) -> bool:

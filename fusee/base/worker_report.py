@@ -6,6 +6,7 @@ These structs are sent to commands of other releases. Only append fields, each w
 import msgspec
 
 from fusee.base.certificate_expiry import CertificateExpiry
+from fusee.base.deploy_verdict import DeployVerdict
 
 
 class WorkerInfo(msgspec.Struct, frozen=True):
@@ -22,6 +23,7 @@ class WorkerInfo(msgspec.Struct, frozen=True):
     is_leaving: bool
     silent_ms: int
     """The time since the server last heard from it."""
+    deploy_check: DeployVerdict | None = None
 
 
 class OlderSession(msgspec.Struct, frozen=True):

@@ -160,6 +160,8 @@ class Engine(OpenableEngine):
         accept_inputs_for: Sequence[str] | UnsetType = UNSET,
         strict: bool | UnsetType = UNSET,
         diagnostics: Mapping[str, Action] | UnsetType | None = UNSET,
+        deploy_check: bool | UnsetType = UNSET,
+        deploy_check_timeout: Duration | UnsetType = UNSET,
         open_children: int | UnsetType = UNSET,
         child_depth: int | UnsetType = UNSET,
         on_stop: OnStop | UnsetType = UNSET,
@@ -220,6 +222,10 @@ class Engine(OpenableEngine):
                 its run, or refuses its call or the opening (docs/diagnostics.md). The default is
                 False.
             diagnostics: "ignore", "warn" or "error" for each code. This outranks `strict`.
+            deploy_check: Replay the open runs before this build gets any work. If it cannot
+                continue them, a standalone engine does not open, and a replica or a worker is not
+                ready (docs/deploy-check.md). The default is False.
+            deploy_check_timeout: How long that check may take. The default is 20 s.
             open_children: How many open children a run may have. The default and maximum is 10,000.
             child_depth: How deeply children may be nested. The default is 64.
             on_stop: What happens when the engine stops, for example after a failed write. With
@@ -264,7 +270,8 @@ class Engine(OpenableEngine):
             ValueError: An argument is invalid, or one limit has two different definitions.
             ConfigError: The file, a variable or a key is invalid.
             DirectoryLocked: On entering: another engine has the directory open.
-            DirectoryRefused: On entering: the directory cannot be used; the message says why.
+            DirectoryRefused: On entering: the directory cannot be used, or the deploy check has
+                failed; the message says why.
             AcknowledgedDataLost: On entering: the log is corrupt, or committed data is missing.
             EngineError: On entering: the server refuses this release, user or certificate.
             OSError: On entering: an address cannot be bound.
@@ -286,6 +293,8 @@ class Engine(OpenableEngine):
             accept_inputs_for=accept_inputs_for,
             strict=strict,
             diagnostics=diagnostics,
+            deploy_check=deploy_check,
+            deploy_check_timeout=deploy_check_timeout,
             open_children=open_children,
             child_depth=child_depth,
             on_stop=on_stop,
@@ -386,7 +395,9 @@ class Engine(OpenableEngine):
         from fusee.runtime.shared_settings import settings_of  # Most engines have no group.
 
         if self._opening.settings is None:  # A server has set its own.
-            self._opening.settings = settings_of(self.config, self._registry, self._cipher)
+            self._opening.settings = settings_of(
+                self.config, self._registry, self._cipher, self._environment.build
+            )
         self._state.pending_open = PendingOpen(runtime, self._opening)
         await self._state.pending_open.begin(is_ready=self.config.wait == "ready")
 
@@ -696,7 +707,12 @@ def backend_opener(
     if cluster is None:
         if path == MEMORY:
             return open_memory_backend
-        return functools.partial(open_directory_backend, Path(path), keeps_level=keeps_level)
+        return functools.partial(
+            open_directory_backend,
+            Path(path),
+            keeps_level=keeps_level,
+            defers_level=config.deploy_check and not keeps_level,
+        )
     # Imported here because a standalone engine needs neither sockets nor TLS.
     from fusee.runtime.backends.replicated import open_replicated_backend
 

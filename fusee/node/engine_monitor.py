@@ -7,9 +7,12 @@ So the protocol alone would take such a replica for a good successor.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
+
+from msgspec.structs import replace
 
 from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
+from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.logging import logger
 from fusee.base.replica_settings import lacks_listener
 from fusee.engine.key_agreement import GroupKeys
@@ -19,12 +22,25 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
+    from fusee.base.replica_settings import ReplicaSettings
     from fusee.io.host.wakeup import Wake
     from fusee.node.group_node import GroupNode
     from fusee.vr.announcements import Announcement
 
 LOGGER = logger("fusee.node")
 PROBE_EVERY_NS = 1_000_000_000
+_RANK_AS_MISSING_CODE = 1_000
+"""A primary of an older release knows no deploy check, but avoids a backup that lacks code."""
+
+
+class KnownPrimary(NamedTuple):
+    """The primary of a view that has begun."""
+
+    view: int
+    is_self: bool
+    deploy_rank: int
+    settings: ReplicaSettings | None
+    commit_op: int
 
 
 class EngineMonitor:
@@ -46,6 +62,9 @@ class EngineMonitor:
         self._is_closing = False
         self._key_problem = ""
         """The last that the engine has reported."""
+        settings = node.replica.state.settings
+        if settings is not None and settings.checks_deploy:  # The node votes before it can begin.
+            self._take_verdict(DeployVerdict(DeployState.CHECKING))
 
     # ------------------------------------------------------------ the engine's thread
 
@@ -73,11 +92,56 @@ class EngineMonitor:
         """Report the code that open runs or schedules need and the engine lacks (AD-22)."""
         self._node.tracker.missing_code = missing
 
+    def note_verdict(self, verdict: DeployVerdict) -> None:
+        """Report the verdict of the engine's deploy check (DC-8)."""
+        self._wake_node(partial(self._take_verdict, verdict))
+
+    def note_accepted(self, builds: dict[str, int]) -> None:
+        """Announce the accepted builds to each member that connects from now on (DC-11)."""
+        self._wake_node(partial(self._take_accepted, builds))
+
+    def peer_settings(self) -> list[ReplicaSettings]:
+        """Return what the connected members have announced."""
+        state, connected = self._node.replica.state, self._node.tracker.connected
+        rows = (row for row in state.table.members if row.slot in connected)
+        known = filter(None, (state.announced.get(row.incarnation) for row in rows))
+        return [one.settings for one in known if one.settings is not None]
+
+    def primary(self) -> KnownPrimary | None:
+        """Return what this replica knows of its primary, or None until it has heard from one."""
+        state = self._node.replica.state
+        view, slot, members = state.view, state.primary, state.table.members
+        if not state.is_normal or slot >= len(members):
+            return None
+        if slot == state.slot:
+            rank, settings, commit_op = state.deploy_rank, state.settings, int(state.commit_op)
+        else:
+            announced = state.announced.get(members[slot].incarnation)
+            rank, commit_op = state.deploy_ranks.get(slot, -1), state.told_op
+            settings = None if announced is None else announced.settings
+        if rank < 0 or view != state.view:  # The node's thread goes on while this one reads.
+            return None
+        return KnownPrimary(view, slot == state.slot, rank, settings, commit_op)
+
     def note_closing(self) -> None:
         """Report that the engine is closing, so that no peer hands over to it."""
         self._wake_node(self._take_closing)
 
     # ------------------------------------------------------------ the node's thread
+
+    def _take_verdict(self, verdict: DeployVerdict) -> None:
+        self._node.tracker.deploy_check = verdict
+        self._node.replica.state.deploy_rank = int(verdict.rank)
+        self._count_missing_code()
+
+    def _take_accepted(self, builds: dict[str, int]) -> None:
+        state = self._node.replica.state
+        if state.settings is not None:
+            state.settings = replace(state.settings, acceptances=builds)
+
+    def _count_missing_code(self) -> None:
+        state, missing = self._node.replica.state, self._node.tracker.missing_code
+        state.missing_code_count = len(missing) + _RANK_AS_MISSING_CODE * state.deploy_rank
 
     def _take_closing(self) -> None:
         self._is_closing = True
@@ -111,7 +175,7 @@ class EngineMonitor:
             self._judge_listener()
         is_misconfigured = bool(tracker.key_problem) or tracker.lacks_listener
         state.is_unfit = tracker.is_blocked or is_misconfigured or self._is_closing
-        state.missing_code_count = len(tracker.missing_code)
+        self._count_missing_code()
         if self.on_announced is not None and state.announced != self._announced:
             self._announced = dict(state.announced)
             self._wake_engine(self.on_announced)

@@ -503,6 +503,9 @@ class GroupNode:
         if not is_primary or state.commit_op < state.barrier_op:
             return None
         assert state.head_op == state.barrier_op, "a batch was proposed before the engine led"
+        if self.handover_policy.awaits_ranks():
+            state.is_steady = False  # The next ack or tick must come here again.
+            return None
         if self.handover_policy.hands_over_at_once():
             return None
         reign = Reign(state.view)

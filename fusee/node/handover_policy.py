@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING
+
+from fusee.base.deploy_verdict import DeployRank
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
@@ -15,6 +18,11 @@ HANDOVER_INTERVAL_NS = 10_000_000_000
 """The least time between two automatic handovers, so that the primary role does not bounce."""
 HUNG_NS = 5_000_000_000
 """The disk counts as hung after blocking new batches for this long without progress (N-8)."""
+HAND_BACKS_MAX, HAND_BACKS_NS = 3, 60_000_000_000
+"""How often in that time a replica hands back for its deploy check without any interval. The bound
+ends a cycle in which its successor never gets a quorum (DC-9)."""
+RANKS_NS = 200_000_000
+"""How long such a replica waits after its election to learn whether a member has passed."""
 
 
 class HandoverPolicy:
@@ -31,6 +39,9 @@ class HandoverPolicy:
         self._tracker = tracker
         self._clock = clock
         self._handed_over_ns = -HANDOVER_INTERVAL_NS
+        self._handed_back_ns: deque[int] = deque(maxlen=HAND_BACKS_MAX)
+        self._elected = -1, 0
+        """The last view in which this replica could have begun to lead, and since when."""
         self._durable_op = state.durable_op
         self._disk_waited_ns: int | None = None
         """Since when the local disk has been stuck at `_durable_op` and has blocked new batches."""
@@ -39,19 +50,20 @@ class HandoverPolicy:
         """Return the best successor, or this replica's own slot if it has no peers.
 
         Members rank by answering, then by having a working engine, then by being able to take
-        work, then by not being drained, then by lacking the least code, then by log length. A tie
-        goes to the next in line, so that no view is skipped.
+        work, then by their deploy checks, then by not being drained, then by lacking the least
+        code, then by log length. A tie goes to the next in line, so that no view is skipped.
         """
         state = self._state
 
-        def rank(slot: int) -> tuple[tuple[bool, bool], bool, bool, bool, int, int, int]:
+        def rank(slot: int) -> tuple[int, ...]:
             ahead = (slot - state.view) % state.member_count
             # After a pause of this process all seem silent, and the connection decides.
             is_connected = slot in self._tracker.connected, self._answers(slot)
             is_fit, can_take_work = slot not in state.unfit, self._can_take_work(slot)
             is_staying, durable_op = slot not in state.drained, state.durable.get(slot, 0)
             missing = state.missing_code_counts.get(slot, 0)
-            return is_connected, is_fit, can_take_work, is_staying, -missing, durable_op, -ahead
+            ability = *is_connected, is_fit, can_take_work, -state.deploy_ranks.get(slot, 0)
+            return *ability, is_staying, -missing, durable_op, -ahead
 
         return max(state.others, key=rank, default=state.slot)
 
@@ -74,6 +86,28 @@ class HandoverPolicy:
         is_there = self._answers(slot) and slot not in self._state.unfit
         return slot if is_there and self._can_take_work(slot) else None
 
+    def _is_less_checked(self, slot: int) -> bool:
+        """Return whether a member has come less far in its deploy check than this replica."""
+        return self._state.deploy_ranks.get(slot, 0) > self._state.deploy_rank
+
+    def _has_passed_successor(self) -> bool:
+        slot = self._good_successor()
+        return slot is not None and not self._state.deploy_ranks.get(slot, 0)
+
+    def awaits_ranks(self) -> bool:
+        """Return whether this elected replica has not passed, and a member that may have is due.
+
+        The quorum that has elected it may consist of replicas with the same bad build (DC-9).
+        """
+        state = self._state
+        if not state.deploy_rank or self._has_passed_successor():
+            return False
+        now_ns = self._clock.monotonic_ns()
+        if self._elected[0] != state.view:
+            self._elected = state.view, now_ns
+        is_due = any(self._answers(one) and one not in state.deploy_ranks for one in state.others)
+        return is_due and now_ns < self._elected[1] + RANKS_NS
+
     def aim(self, slot: int | None) -> None:
         """Plan a handover to a member, or with None to the best successor (SD-4)."""
         slot = self.best() if slot is None else slot
@@ -95,17 +129,33 @@ class HandoverPolicy:
 
         A drained one does, unless its successor is unfit (GN-8). So does one whose engine could not
         lead, if another's could (GN-21), and one that nobody chose, if another has more of the code
-        that the group needs (GN-23).
+        that the group needs (GN-23). So does one that has not passed its deploy check, if another
+        has (DC-9).
         """
         state = self._state
         self._was_elected_drained = state.is_drained
-        has_fit_peer = bool(state.others) and self.best() not in state.unfit
+        best = self.best()
+        has_fit_peer = best in state.others and not (
+            best in state.unfit or self._is_less_checked(best)
+        )
         is_unwilling = (state.is_drained and has_fit_peer) or (
             self._state.is_unfit and self._good_successor() is not None
         )
         if self.target is None and (is_unwilling or self._lacks_code()) and self._may_hand_over():
-            self.target = (self.best(), self._clock.monotonic_ns())
+            self.target = (best, self._clock.monotonic_ns())
+        if self.target is None and self._hands_back():
+            self.target = (best, self._clock.monotonic_ns())
         return self.target is not None
+
+    def _hands_back(self) -> bool:
+        """Return whether a member that has passed its deploy check must lead instead."""
+        if not (self._state.deploy_rank and self._has_passed_successor()):
+            return False
+        times_ns, now_ns = self._handed_back_ns, self._clock.monotonic_ns()
+        if len(times_ns) == HAND_BACKS_MAX and now_ns < times_ns[0] + HAND_BACKS_NS:
+            return self._may_hand_over()
+        times_ns.append(now_ns)
+        return True
 
     def _lacks_code(self) -> bool:
         """Return whether a failure has elected this replica although a successor has more code."""
@@ -113,7 +163,7 @@ class HandoverPolicy:
         if not state.missing_code_count or self._tracker.was_handed_over():
             return False
         slot = self._good_successor()
-        if slot is None or slot in state.drained:
+        if slot is None or slot in state.drained or state.deploy_ranks.get(slot, 0):
             return False
         return state.missing_code_counts.get(slot, 0) < state.missing_code_count
 
@@ -124,7 +174,11 @@ class HandoverPolicy:
     @property
     def health_problem(self) -> str:
         """Why this replica should not be the primary, or "" if it is healthy."""
-        return self._fault() or ("this replica is drained" if self._was_elected_drained else "")
+        if fault := self._fault():
+            return fault
+        if self._state.deploy_rank == DeployRank.FAILED and self._has_passed_successor():
+            return "this replica has failed its deploy check"
+        return "this replica is drained" if self._was_elected_drained else ""
 
     def _fault(self) -> str:
         if self._state.is_full:
@@ -153,9 +207,16 @@ class HandoverPolicy:
         if not (self._tracker.is_leading and self.health_problem):
             return None
         slot = self._good_successor()
-        if slot in self._state.drained and not self._fault():
+        if slot is None or not (self._fault() or self._is_better(slot)):
             return None
-        return slot if slot is not None and self._may_hand_over() else None
+        return slot if self._may_hand_over() else None
+
+    def _is_better(self, slot: int) -> bool:
+        """Return whether a member should succeed a primary that could go on serving."""
+        state = self._state
+        if state.deploy_rank == DeployRank.FAILED and not state.deploy_ranks.get(slot, 0):
+            return True
+        return slot not in state.drained and not self._is_less_checked(slot)
 
     def _track_disk_stall(self) -> None:
         """Track how long the disk has stalled. A hung write raises no error and stops no

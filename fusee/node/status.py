@@ -24,6 +24,7 @@ from fusee.vr.status import Cause, Condition, NodeStatus, PeerStatus, ViewChange
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
+    from fusee.base.deploy_verdict import DeployVerdict
     from fusee.log.superblock import Member
     from fusee.vr.reconfig.learners import PendingTable
     from fusee.vr.state import ReplicaState
@@ -53,6 +54,7 @@ class StatusTracker:
         self.key_id = ""
         self.lacks_listener = False
         self.missing_code: tuple[str, ...] = ()
+        self.deploy_check: DeployVerdict | None = None
         self.stopped = ""
         self.connected: set[int] = set()
         self.refused: dict[str, int] = {}
@@ -285,6 +287,7 @@ class StatusTracker:
             key_problem=self.key_problem,
             lacks_listener=self.lacks_listener,
             missing_code=self.missing_code,
+            deploy_check=self.deploy_check,
             differing_settings=self._differing_settings(),
         )
 

@@ -13,9 +13,10 @@ from fusee.api.requests import (
     Request,
     StartRequest,
 )
-from fusee.base.errors import UpgradeRequired
+from fusee.base.errors import EngineError, UpgradeRequired
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.version import __version__
+from fusee.client.actor import log_action
 from fusee.client.start_check import KnownCode, OtherWorkers, check_arguments, check_start
 from fusee.engine.encryption import is_confidential
 from fusee.record.schedules import SCHEDULE_WORKFLOW
@@ -86,6 +87,7 @@ class OwnerTarget:
             backup_error=runtime.archive_error,
             backup_loss_age_s=None if archive is None else archive.loss_age_s,
             certificates=runtime.port_certificates(),
+            deploy_check=runtime.deploy_verdict,
         )
 
     def finalize_upgrade(self) -> None:
@@ -94,6 +96,16 @@ class OwnerTarget:
         if not isinstance(backend, WorkerHost):
             raise UpgradeRequired("only a standalone server has an upgrade to finalize")
         backend.finalize_upgrade()
+
+    def accept_build(self, build: str, by: str) -> None:
+        """See `AdminTarget.accept_build`."""
+        try:
+            self._runtime.deploy_files().accept(build)
+        except OSError as error:
+            raise EngineError(
+                f"the acceptance cannot be stored: {error}; check the disk"
+            ) from error
+        log_action(f"accepted the build {build!r}", by, "")
 
     @property
     def format_level(self) -> int:

@@ -380,6 +380,12 @@ class EngineConfig(_Table):
     diagnostics: Mapping[str, Action] | None = _setting(
         types.ACTIONS, "The action for each code of a diagnostic: ignore, warn or error.", None
     )
+    deploy_check: bool = _setting(
+        types.BOOLEAN, "Replay the open runs at each start, before this build gets any work.", False
+    )
+    deploy_check_timeout: Duration = _setting(
+        types.duration(0.1), "How long that check may take. It covers a sample by then.", "20s"
+    )
     blocked_after: Duration | None = _setting(
         types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),
         "How long code may block the event loop before a warning shows its stack.",

@@ -58,10 +58,16 @@ class HealthMonitor:
             loop_silent_ms=self._probe.poll() if self._probe is not None else 0.0,
         )
         runtime = self._runtime()
+        verdict = None if runtime is None else runtime.deploy_verdict
+        if verdict is not None:
+            verdict = replace(verdict, failed_runs=(), faults=())
+            vitals = replace(vitals, deploy_check=verdict)
         if runtime is None or not runtime.was_opened:
             return vitals
         backend, controller = runtime.backend, runtime.controller
-        status = backend.status()
+        status, shards = backend.status(), runtime.core.shards
+        if status is not None and status.deploy_check is not None:
+            status = replace(status, deploy_check=verdict)
         return replace(
             vitals,
             stage=EngineStage.CLOSING if runtime.core.closing else EngineStage.OPEN,
@@ -76,6 +82,7 @@ class HealthMonitor:
             is_storage_full=runtime.core.storage_full,
             is_disk_hung=backend.is_disk_hung(),
             leads=controller.leads,
+            has_runs=controller.leads if shards is None else bool(shards),
             has_quorum=backend.node.may_act_until_ns > self._clock.monotonic_ns(),
             lag_ms=0.0 if status is None else self._lag_ms(status, controller),
         )

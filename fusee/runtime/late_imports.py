@@ -43,6 +43,7 @@ LATE_MODULES = _modules("""
     journal.prefix log.bracket node.memory_log record.codec.changed_fields
     record.codec.changed_types record.codec.json_schema
     record.codec.model_schemas record.codec.model_snapshots record.codec.schema_definitions
+    base.deploy_verdict replay.deploy_files
     record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
     sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views

@@ -29,6 +29,7 @@ from fusee.engine.scheduler import RunScheduler
 from fusee.executor.attempt import log_cut_off
 from fusee.executor.finding_router import FindingRouter
 from fusee.executor.runner import StepRunner
+from fusee.io.disk.directory import SERVED_FILE
 from fusee.io.host import fork
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.journal.links import ChildLimits
@@ -53,11 +54,14 @@ from fusee.sdk.run_log import log_lines
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.base.clock import Clock
+    from fusee.base.deploy_verdict import DeployVerdict
     from fusee.base.measurements import ArchiveMeasurements, Measurements
     from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
     from fusee.io.net.tls import ChainEnd
     from fusee.record.encryption.cipher import Cipher
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.replay.deploy_files import DeployFiles
     from fusee.runtime.backends.interface import Backend, Controller
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.engine_node import EngineNode
@@ -126,6 +130,26 @@ class Runtime:
         """Whether opening has succeeded. It stays true after closing."""
         self.web_chain_end: ChainEnd | None = None
         """When the certificate of the web port expires, if the engine serves HTTPS."""
+        self.deploy_check: DeployCheck | None = None
+        self._deploy_files: DeployFiles | None = None
+        if config.deploy_check and not registry.is_empty:
+            from fusee.runtime.deploy_check.setup import create_check  # Few engines need it.
+
+            self.deploy_check = create_check(config, registry, environment, cipher)
+
+    @property
+    def deploy_verdict(self) -> DeployVerdict | None:
+        """Any thread: the verdict of the deploy check, if there is one."""
+        return None if self.deploy_check is None else self.deploy_check.verdict
+
+    def deploy_files(self) -> DeployFiles:
+        """Return what the directory remembers for deploy checks."""
+        if self._deploy_files is None:
+            from fusee.replay.deploy_files import DeployFiles  # A late import (LI-1).
+
+            directory = self.backend.directory
+            self._deploy_files = DeployFiles(directory and directory.path, self.environment)
+        return self._deploy_files
 
     def port_certificates(self) -> PortCertificates:
         """Any thread: judge the certificates that the engine shows to others than its peers."""
@@ -145,6 +169,8 @@ class Runtime:
         try:
             for report in self.backend.reports:
                 LOGGER.diagnose("recovery-report", "%s", report)
+            await self.backend.check_deploy(self.deploy_check, self.deploy_files)
+            self._forget_served()
             parts = self._wire()
             release = self._finish
             self._services.start(has_admin=self._has_admin, has_metrics=self._wants_metrics)
@@ -156,6 +182,13 @@ class Runtime:
             release()  # `__aexit__` does not run when `__aenter__` fails.
             raise
         self.was_opened = True
+
+    def _forget_served(self) -> None:
+        """Code without a check notes nothing, so an earlier build must not seem to be the last."""
+        directory = self.backend.directory
+        if directory is not None and self.deploy_check is None and not self.registry.is_empty:
+            with suppress(OSError):
+                os.unlink(directory.path / SERVED_FILE)
 
     def enable_metrics(self) -> None:
         """Record metrics from now on, or from when the engine opens. Idempotent."""
@@ -244,6 +277,8 @@ class Runtime:
             check_usable=self.check_usable,
             is_ours=self.is_ours,
             create_command_target=partial(self._command_target, self),
+            deploy_check=self.deploy_check,
+            deploy_files=self.deploy_files,
         )
 
     def _wire_pump(self) -> None:

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from fusee.executor.runner import StepRunner
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.replay.deploy_files import DeployFiles
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.engine_node import EngineNode
     from fusee.runtime.pump import Pump
@@ -60,6 +62,9 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
     is_ours: Callable[[], bool]
     """Returns False in a child that was forked after the directory was opened."""
     create_command_target: Callable[[], CommandTarget]
+    deploy_check: DeployCheck | None
+    """None without the setting, and for an engine without workflows."""
+    deploy_files: Callable[[], DeployFiles]
 
     def create_dispatcher(
         self,

@@ -77,9 +77,12 @@ NOT_COMPARED = {
         cluster.listen web.actions web.decrypt web.token_file web.cert_file web.key_file
         web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
         web.roles server.socket server.share_socket server.cert_file server.key_file
-        server.ca_file server.plain
+        server.ca_file server.plain deploy_check deploy_check_timeout
     """,
     "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
+    "It names the code of a deploy, which the replicas get one at a time.": """
+        build accept_inputs_for
+    """,
     "It fits the engine to its machine, and changes only the speed.": """
         sync_threads async_steps step_processes memory_bytes
     """,
@@ -105,7 +108,9 @@ NOT_COMPARED = {
 """The settings that may differ, by the reason."""
 
 
-def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None) -> ReplicaSettings:
+def settings_of(
+    config: EngineConfig, registry: Registry, cipher: Cipher | None, build: str | None = None
+) -> ReplicaSettings:
     """Return what a replica that runs workflows announces to its peers and to operators."""
     own = [key for key in COMPARED if key not in _BACKUP_KEYS]
     return ReplicaSettings(
@@ -113,6 +118,8 @@ def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None)
         key_ids=() if cipher is None else cipher.key_ids,
         wants_encryption=cipher is not None and not config.defer_encryption,
         code=hash128(repr(sorted(registry.code)).encode()).hex(),
+        build=config.build or build,
+        checks_deploy=config.deploy_check and not registry.is_empty,
     )
 
 

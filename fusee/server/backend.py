@@ -26,7 +26,8 @@ if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.io.net.tls import Tls
     from fusee.log.archive_hold import ArchiveHold
-    from fusee.runtime.backends.interface import Controller
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.runtime.backends.interface import Controller, GetDeployFiles
     from fusee.runtime.backends.replicated import ReplicatedBackend
     from fusee.runtime.engine_node import EngineNode
     from fusee.runtime.parts import EngineParts
@@ -88,6 +89,9 @@ class ServerBackend:
     def _stored(self) -> OpenedStore:
         assert self.inner.stored is not None, "a server has a run store"
         return self.inner.stored
+
+    async def check_deploy(self, check: DeployCheck | None, files: GetDeployFiles) -> None:
+        """Do nothing: only the workers have code to check."""
 
     def create_controller(self, parts: EngineParts) -> Controller:
         """See `Backend.create_controller`."""
@@ -184,4 +188,5 @@ def _info_of(session: Session, now_ns: int) -> WorkerInfo:
         dict(sorted(session.leases.items())),
         session.is_leaving,
         (now_ns - session.heard_ns) // 1_000_000,
+        deploy_check=session.deploy_check,
     )

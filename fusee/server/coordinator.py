@@ -301,7 +301,7 @@ class Coordinator:
         session.workflows, session.code = hello.workflows, frozenset(hello.workflows)
         session.retentions_s = dict(zip(hello.workflows, hello.retentions_s, strict=False))
         session.takes_shards, session.has_key = hello.takes_shards, hello.has_key
-        session.is_host = hello.is_host
+        session.is_host, session.build = hello.is_host, hello.build
         session.readable_level, session.key_ids = hello.readable_level, hello.key_ids
         has_key = hello.takes_shards and hello.has_key
         if has_key and hello.begins_encryption and not self.reign.is_encrypted:
@@ -323,6 +323,7 @@ class Coordinator:
             session.stamp,
             self._publish_state(self.reign, session),
             knows_hosts=True,
+            knows_deploy_checks=True,
         )
         session.transport.write(encode_hello(welcome))
         return True

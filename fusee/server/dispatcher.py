@@ -173,7 +173,7 @@ class ServerHandlers:
         """Say whether a worker has a workflow, or have that worker check a start (SV-18)."""
         reign = self._reign()
         code = request.workflow, request.version or reign.preferred_version(request.workflow)
-        if not any(code in worker.code for worker in reign.leases.workers.values()):
+        if not any(code in worker.code for worker in reign.leases.eligible()):
             raise no_worker_has(code)
         if request.input is None:
             return requests.CheckedStart(code[1])
@@ -189,7 +189,7 @@ class ServerHandlers:
         from fusee.client.code_types import merged  # A late import (LI-1).
 
         reign, found = self._reign(), CodeTypes()
-        names = {name for worker in reign.leases.workers.values() for name, _ in worker.code}
+        names = {name for worker in reign.leases.eligible() for name, _ in worker.code}
         for name in sorted(names - {SCHEDULE_WORKFLOW}):
             code, known = (name, reign.preferred_version(name)), found.workflows.get(name)
             if known is None or known.version != code[1]:
@@ -225,7 +225,7 @@ class ServerHandlers:
         elif code is not None:
             reign.router.send_to_code(call)
         else:
-            workers = [one for one in reign.leases.workers.values() if not one.is_leaving]
+            workers = [one for one in reign.leases.eligible() if not one.is_leaving]
             if not workers:
                 raise KeyMissing(f"only a worker has the encryption key, and {NO_WORKER}")
             reign.router.relay(call, max(workers, key=lambda one: one.heard_ns))

@@ -128,6 +128,15 @@ class LeaseTable:
         session = self.shards[shard].session
         return session if session is not None and shard in session.leases else None
 
+    def eligible(self) -> list[Session]:
+        """Return the workers that may get work, oldest first.
+
+        Those that have not passed their deploy checks may only if no other can take it (DC-10).
+        """
+        workers = list(self.workers.values())
+        passed = [one for one in workers if one.has_passed]
+        return workers if all(one.is_leaving for one in passed) else passed
+
     def is_vacant(self, shard: int) -> bool:
         """Return whether a shard is recorded as free, and no worker is there to take it."""
         return self._is_recorded and not self.shards[shard].holder and not self._takers()
@@ -137,7 +146,7 @@ class LeaseTable:
     def join(self, session: Session) -> None:
         """Add a worker. The next plan gives it back the shards that are reserved for it."""
         self.workers[session.worker_id] = session
-        self._on_workers_changed()
+        self.on_workers_changed()
 
     def leave(self, session: Session) -> None:
         """Grant nothing more to a worker, which will release its shards by itself."""
@@ -147,7 +156,7 @@ class LeaseTable:
         for shard, lease in enumerate(self.shards):
             if lease.session is session and shard not in session.leases:
                 self._free(lease)
-        self._on_workers_changed()
+        self.on_workers_changed()
 
     def borrow(self, session: Session, shard: int) -> None:
         """Grant a free shard to a closing worker if no other worker takes it (SV-21)."""
@@ -177,7 +186,7 @@ class LeaseTable:
                 lease.session, lease.release_by_ns, lease.reserved_until_ns = None, 0, until_ns
                 if session.leases.pop(shard, None) is not None:
                     self._listener.on_released(session, shard)
-        self._on_workers_changed()
+        self.on_workers_changed()
 
     def overdue(self) -> list[Session]:
         """Return the workers that have not released a shard in time."""
@@ -211,7 +220,8 @@ class LeaseTable:
         self.is_plan_due = True
         self._core.wake()
 
-    def _on_workers_changed(self) -> None:
+    def on_workers_changed(self) -> None:
+        """Plan again, because other workers take shards now."""
         self._census.set_active(len({worker.code for worker in self._takers()}) > 1)
         self.request_plan()
 
@@ -238,7 +248,11 @@ class LeaseTable:
                     grants[shard] = self._assign(lease, placement.assign(shard))
             owners = {n: owner for n in range(len(self.shards)) if (owner := self.owner_of(n))}
             is_settled = len(owners) == len(self.shards)  # Shards move one at a time (SV-6).
-            if is_settled and (moved := placement.next_move(owners)) is not None:
+            takers = set(self._takers())
+            if unchecked := [shard for shard, owner in owners.items() if owner not in takers]:
+                for shard in unchecked:  # All at once, because that build may be holding runs.
+                    self._revoke(shard)
+            elif is_settled and (moved := placement.next_move(owners)) is not None:
                 self._revoke(moved)
         if not self._is_recorded:
             self._record(grants)
@@ -258,7 +272,7 @@ class LeaseTable:
         return grants
 
     def _takers(self) -> list[Session]:
-        return [worker for worker in self.workers.values() if not worker.is_leaving]
+        return [worker for worker in self.eligible() if not worker.is_leaving]
 
     def _placement(self) -> Placement[Session]:
         counts = Counter(lease.session for lease in self.shards)

@@ -29,6 +29,7 @@ from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.connection_checks import ConnectionChecks
+from fusee.server.deploy_checks import DeployChecks
 from fusee.server.hangs import RecentHangs
 from fusee.server.hidden_runs import ServerHiddenRuns
 from fusee.server.holds import HeldRuns
@@ -128,6 +129,9 @@ class Reign:
         self.stored = StoredCalls(parts, self.log, self.leases, self.router, self.key)
         self._hangs = RecentHangs(core)
         self._holds = HeldRuns(core)
+        self._deploys = DeployChecks(
+            parts, self.leases, self._on_eligible_changed, is_in_group=confirm is not None
+        )
         self._heartbeats: dict[Session, int] = {}
         """The newest heartbeat of each session that waits for the next confirmation."""
         self._is_confirming = False
@@ -156,7 +160,9 @@ class Reign:
             messages.AskPlace: self.queues.ask_place,
             messages.Holds: self._holds.report,
             messages.Released: lambda session, said: self.leases.release(session, said.leases),
-            messages.Leave: lambda session, _: self.leases.leave(session),
+            messages.Leave: self._on_leave,
+            messages.DeployChecked: self._deploys.on_verdict,
+            messages.AskSurvey: self._deploys.on_survey,
             messages.Borrow: lambda session, asked: self.leases.borrow(session, asked.shard),
             messages.Stragglers: self.leases.stragglers.declare,
             messages.StragglersEnded: self.leases.stragglers.end,
@@ -200,11 +206,21 @@ class Reign:
         self.router.on_ended(session)
         self.permits.on_ended(session)
         self.checks.remove(session)
+        self._deploys.on_ended(session)
         if session.has_joined:
             self._hangs.on_ended(session)
             self.key.on_ended(session, has_stopped=has_stopped)
             self.leases.drop(session, has_stopped=has_stopped)
             self._publish_code()
+
+    def _on_leave(self, session: Session, message: messages.Leave) -> None:
+        self._deploys.note_served()
+        self.leases.leave(session)
+        self._publish_code()
+
+    def _on_eligible_changed(self) -> None:
+        self.leases.on_workers_changed()
+        self._publish_code()
 
     def on_granted(self, shard: int) -> None:
         """See `LeaseListener.on_granted`."""
@@ -239,11 +255,13 @@ class Reign:
         self.queues.tick()
         self.outages.tick()
         self.checks.tick()
+        self._deploys.tick()
         self.stored.tick()
 
     def close(self) -> None:
         """End the reign, after all of its sessions. The recorded leases stay as they are (SV-7)."""
         self._census.set_active(False)
+        self._deploys.close()
         self.permits.close()
         self.queues.close()
         self.stored.close()
@@ -258,7 +276,7 @@ class Reign:
 
     def preferred_version(self, workflow: str) -> str:
         """Return the version that the newest worker with a workflow prefers; empty without one."""
-        for worker in reversed(self.leases.workers.values()):
+        for worker in reversed(self.leases.eligible()):
             versions = [version for name, version in worker.workflows if name == workflow]
             if versions:
                 if len(versions) > 1 and len(newest := newest_versions(versions)) > 1:
@@ -273,7 +291,7 @@ class Reign:
 
     def missing_code(self) -> list[MissingCode]:
         """Return the workflow versions for which held runs wait."""
-        workers = [one for one in self.leases.workers.values() if not one.is_leaving]
+        workers = [one for one in self.leases.eligible() if not one.is_leaving]
         return [
             MissingCode(*code, count, any(code in worker.code for worker in workers))
             for code, count in sorted(self._holds.missing_code().items())
@@ -281,7 +299,7 @@ class Reign:
 
     def _publish_code(self) -> None:
         """Let lists show a run as held if no worker has its code, unless there is no worker."""
-        workers, search = self.leases.workers.values(), self._local.search
+        workers, search = self.leases.eligible(), self._local.search
         code = self.worker_code = sorted({one for w in workers for one in w.code})
         announce_code(workers)
         if search is not None:

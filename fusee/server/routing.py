@@ -130,7 +130,7 @@ class CallRouter:
     def send_to_code(self, call: PendingCall) -> None:
         """Send a call without an ID to a worker that has its code (SV-18)."""
         assert call.code is not None
-        workers = self._leases.workers.values()
+        workers = self._leases.eligible()
         able = [one for one in workers if call.code in one.retentions_s]
         if not able:
             self._fail(call, no_worker_has(call.code, "that can check the arguments for others "))

@@ -6,6 +6,7 @@ from collections import deque
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from fusee.base.deploy_verdict import DeployVerdict, rank_of
 from fusee.base.limits import SESSION_BACKLOG_BYTES
 from fusee.server.handshake import decode_hello
 from fusee.wire.packets import encode_packets, server_decoder
@@ -124,6 +125,7 @@ class Session:
         self.worker_id = b""
         self.name = peer.address
         self.version = ""
+        self.build: str | None = None
         self.readable_level = 0
         self.takes_shards = False
         self.has_key = self.is_host = False
@@ -133,6 +135,8 @@ class Session:
         self.has_joined = False
         """It takes shards, and has shown that it uses this session."""
         self.is_leaving = False
+        self.deploy_check: DeployVerdict | None = None
+        """None for a worker without the setting, which counts as passed."""
         self.workflows: list[Code] = []
         self.code: frozenset[Code] = frozenset()
         self.retentions_s: dict[Code, int] = {}
@@ -153,6 +157,11 @@ class Session:
     def is_admitted(self) -> bool:
         """Whether its hello was accepted."""
         return bool(self.worker_id)
+
+    @property
+    def has_passed(self) -> bool:
+        """Whether no deploy check keeps work from it."""
+        return not rank_of(self.deploy_check)
 
     @property
     def is_congested(self) -> bool:

@@ -19,6 +19,7 @@ from fusee.engine.projection.retention import GoneRow
 from fusee.engine.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.store.failures import is_damage
 from fusee.store.queued_runs import QueueReader
 from fusee.store.rows import (
@@ -104,6 +105,19 @@ SELECT json_group_array(json_array(id, ordinal, status)) FROM (
     SELECT id, ordinal, status FROM runs WHERE awake = 1 AND {_IN_SHARDS} ORDER BY number
 )
 """
+_OPEN_PAGE = """
+SELECT * FROM runs INDEXED BY runs_by_status
+WHERE status = 0 AND number > ? AND journal_bytes <= ? ORDER BY number LIMIT ?
+"""
+_OPEN_KINDS = f"""
+SELECT json_group_array(json_array(number, id, ordinal, workflow, version, turns)) FROM (
+    SELECT max(number) AS number, id, ordinal, workflow, version, turns FROM (
+        SELECT number, id, ordinal, workflow, version, turns FROM runs INDEXED BY runs_by_status
+        WHERE status = 0 AND number > ? ORDER BY number LIMIT ?
+    ) GROUP BY workflow, version, turns, iif(workflow = '{SCHEDULE_WORKFLOW}', number, 0)
+)
+"""
+_decode_kinds = msgspec.json.Decoder(list[tuple[int, str, int, str, str, int]]).decode
 _decode_awake_in = msgspec.json.Decoder(list[tuple[str, int, int]]).decode
 _decode_ordinals = msgspec.json.Decoder(list[int]).decode
 _decode_due = msgspec.json.Decoder(list[Due]).decode
@@ -270,6 +284,18 @@ class Reader:
         """Return the runs numbered above `after`, in start order. Large journals shorten a page."""
         found = self._journals(PAGE, (after, runs_max))
         return [(row.number, _stored(row, turns)) for row, turns in found]
+
+    def open_page(self, after: int, runs_max: int, bytes_max: int) -> list[tuple[int, StoredRun]]:
+        """Like `page`, but only the open runs whose journals have at most `bytes_max`."""
+        found = self._journals(_OPEN_PAGE, (after, bytes_max, runs_max))
+        return [(row.number, _stored(row, turns)) for row, turns in found]
+
+    def open_kinds(self, after: int, runs_max: int) -> list[tuple[int, str, int, str, str, int]]:
+        """Of the next open runs, return each schedule, and the last of each version and length.
+
+        Each comes as its number, ID, ordinal, workflow, version and number of turns.
+        """
+        return self._read(decoded, _decode_kinds, self._ask(_OPEN_KINDS, (after, runs_max)))
 
     def first_expiry_us(self, after_us: int = 0) -> int | None:
         """Return the first expiry of a closed run after a time, or None."""

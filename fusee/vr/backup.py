@@ -108,6 +108,7 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
         is_unfit=state.is_unfit,
         is_drained=state.is_drained,
         missing_code_count=state.missing_code_count,
+        deploy_rank=state.deploy_rank,
     )
     ready.messages.append((state.primary, message))
 
@@ -118,6 +119,7 @@ def on_commit(state: ReplicaState, message: Commit, now_ns: int, ready: Ready) -
         return
     state.heard_ns[state.primary] = now_ns
     state.told_op = max(state.told_op, message.commit.op)
+    state.deploy_ranks[state.primary] = message.deploy_rank
     adopt_commit(state, message.commit)
     state.checkpoints.settled_op = max(state.checkpoints.settled_op, message.settled_op)
     state.checkpoints.agree(message.agreed)

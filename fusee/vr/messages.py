@@ -81,6 +81,8 @@ class PrepareOk(Message, frozen=True, tag=2):
     """Whether an operator is about to stop the sender (GN-8)."""
     missing_code_count: int = 0
     """How many workflow versions the sender lacks that open runs or schedules need (GN-23)."""
+    deploy_rank: int = 0
+    """The sender's `DeployRank`: 0 unless its deploy check is under way or has failed (DC-8)."""
 
 
 class Commit(Message, frozen=True, tag=3):
@@ -99,6 +101,8 @@ class Commit(Message, frozen=True, tag=3):
     """A checkpoint that a quorum has reported with the same content id (C-18)."""
     backoff_ns: int = 0
     """The primary's back-off (N-14)."""
+    deploy_rank: int = 0
+    """The primary's `DeployRank`."""
 
 
 class ExitView(Message, frozen=True, tag=4):

@@ -273,6 +273,10 @@ class ReplicaState(LocalState, msgspec.Struct):
     """How many workflow versions the local engine lacks that runs or schedules need (GN-23)."""
     missing_code_counts: dict[int, int] = {}
     """The number that each backup gave in its last reply to a heartbeat."""
+    deploy_rank: int = 0
+    """The local engine's `DeployRank`: 0 unless its deploy check is under way or has failed."""
+    deploy_ranks: dict[int, int] = {}
+    """The ranks in this view: on the primary those of the backups, on a backup the primary's."""
 
     # Group time (TM-2). Each clock is stored as its value at time 0 of the local monotonic clock.
     clock_us: int | None = None

@@ -10,6 +10,7 @@ from enum import StrEnum
 
 import msgspec
 
+from fusee.base.deploy_verdict import DeployVerdict
 from fusee.base.format_levels import INITIAL_LEVEL
 
 
@@ -156,6 +157,8 @@ class NodeStatus(msgspec.Struct, frozen=True):
     """Why its encryption keys keep it from leading, as words that follow its name (EN-21)."""
     missing_code: tuple[str, ...] = ()
     """What it lacks that open runs or schedules need, as "name@version" or "name" (AD-22)."""
+    deploy_check: DeployVerdict | None = None
+    """None unless its engine has the setting `deploy_check`."""
     differing_settings: tuple[str, ...] = ()
     """The settings on which it and the members that are connected to it disagree (AD-21)."""
     log_fault: str = ""

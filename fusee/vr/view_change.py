@@ -53,6 +53,7 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     state.unfit.clear()
     state.drained.clear()
     state.missing_code_counts.clear()
+    state.deploy_ranks.clear()
     state.early.clear()
     state.echo_ns = 0  # It was a time on the previous primary's clock.
     if state.wish is not None:

@@ -15,6 +15,7 @@ import msgspec
 
 from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.checksum import HASH_SIZE
+from fusee.base.deploy_verdict import DeployVerdict
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import (
     HANDOVER_GRACE_S,
@@ -399,6 +400,7 @@ class StatusReply(AdminMessage, frozen=True, tag="standing"):
     """How many views in a row it has entered without joining them; 0 in status normal."""
     is_disk_hung: bool = False
     """Whether a write to its log has not returned for seconds."""
+    deploy_check: DeployVerdict | None = None
 
 
 class ViewBegun(AdminMessage, frozen=True):

@@ -20,6 +20,7 @@ import msgspec
 from msgspec import Meta
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
+from fusee.base.deploy_verdict import FAILED_RUNS_NAMED_MAX, DeployVerdict
 from fusee.base.diagnostics.tracker import RECENT_MAX, Tally
 from fusee.base.limits import (
     ID_BYTES_MAX,
@@ -30,6 +31,7 @@ from fusee.base.limits import (
     SHARD_COUNT,
     WORKER_WORKFLOWS_MAX,
 )
+from fusee.base.run_survey import Survey
 from fusee.record.items import StreamTotals
 from fusee.record.kinds import LimitRule, QueueRule
 from fusee.wire.calls import Id, Name, Number, Ordinal
@@ -140,6 +142,8 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     """Another process begins its steps, so its death does not prove that none begins (SV-3)."""
     checks_connections: bool = False
     """It answers `CheckConnections` (SV-22)."""
+    build: Text | None = None
+    """The build of its application, or None if that is unknown."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):
@@ -196,6 +200,8 @@ class WorkerWelcome(Message, frozen=True, tag="worker_welcome"):
     state: ServerState
     knows_hosts: bool = False
     """The server reads `WorkerHello.is_host`."""
+    knows_deploy_checks: bool = False
+    """The server reads `DeployChecked` and `AskSurvey`."""
 
 
 class SessionEnd(Message, frozen=True, tag="end"):
@@ -437,6 +443,36 @@ class LookUpFailed(Message, frozen=True, tag="look_up_failed"):
     text: str
 
 
+# ---------------------------------------------------------------- the deploy check
+
+
+class DeployChecked(Message, frozen=True, tag="deploy_checked"):
+    """A worker's verdict. It precedes the session's first heartbeat, and follows each change."""
+
+    verdict: DeployVerdict
+
+
+class WaiveCheck(Message, frozen=True, tag="waive_check"):
+    """The worker counts as passed, because its build is serving or an operator has accepted it."""
+
+    is_accepted: bool
+
+
+class AskSurvey(Message, frozen=True, tag="ask_survey"):
+    """Asks for a sample of all open runs, or `only` of some. It replaces an unanswered one."""
+
+    number: Number
+    limit_ms: Count
+    only: Annotated[list[tuple[Id, Ordinal]], Meta(max_length=FAILED_RUNS_NAMED_MAX)] = []
+
+
+class Surveyed(Message, frozen=True, tag="surveyed"):
+    """The answer to `AskSurvey`, unless that is `LookUpFailed`."""
+
+    number: Number
+    survey: Survey
+
+
 # ---------------------------------------------------------------- calls
 
 
@@ -600,6 +636,8 @@ ToServer = (
     | LookUp
     | ListActive
     | ListDue
+    | DeployChecked
+    | AskSurvey
     | Call
     | Answer
     | Retry
@@ -626,6 +664,8 @@ ToWorker = (
     | ActiveRuns
     | DueRuns
     | LookUpFailed
+    | WaiveCheck
+    | Surveyed
     | RoutedCall
     | AdminCall
     | Answer

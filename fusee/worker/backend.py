@@ -44,6 +44,8 @@ if TYPE_CHECKING:
     from fusee.io.host.wakeup import Wake
     from fusee.log.device import Device
     from fusee.record.encryption.cipher import Cipher
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.runtime.backends.interface import GetDeployFiles
     from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.lifecycle import OpenBackend
@@ -122,7 +124,7 @@ def _hello_of(registry: Registry, config: EngineConfig, environment: Environment
     hello = WorkerHello(
         WORKER_FORMAT, worker_id, name[:TEXT_MAX], __version__, NEWEST_LEVEL, bool(code), code
     )
-    hello = replace(hello, is_host=environment.is_host)
+    hello = replace(hello, is_host=environment.is_host, build=config.build or environment.build)
     retentions_s = {(one.name, one.version): one.retention_s for one in registry}
     return replace(hello, retentions_s=[retentions_s.get(one, RETENTION_S) for one in code])
 
@@ -147,6 +149,9 @@ class WorkerBackend:
         self._opening = opening
         self._controller: WorkerController | None = None
         self._has_started = False
+
+    async def check_deploy(self, check: DeployCheck | None, files: GetDeployFiles) -> None:
+        """Do nothing: a worker checks during its sessions."""
 
     def create_controller(self, parts: EngineParts) -> WorkerController:
         """See `Backend.create_controller`."""

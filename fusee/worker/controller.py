@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.runtime.parts import EngineParts
     from fusee.worker.commit_log import RemoteCommitLog
+    from fusee.worker.deploy_check import WorkerCheck
     from fusee.worker.link import ServerLink
     from fusee.worker.run_index import RemoteIndex
 
@@ -92,6 +93,14 @@ class WorkerController:
         self._permits.register(parts.registry.limits)
         self._queues = RemoteQueues(core, parts.registry, index, link.send)
         core.table.is_encrypted = False
+        self._check: WorkerCheck | None = None
+        if parts.deploy_check is not None:
+            from fusee.worker import deploy_check  # Few workers need it.
+
+            self._check = deploy_check.WorkerCheck(parts.deploy_check, link, index, self._declare)
+        self._has_served = False
+        self._is_declared = False
+        """Whether the present session has declared the limits and the queues of the code."""
         self._handlers: dict[type, Callable[[Any], None]] = {
             messages.Committed: self._on_committed,
             messages.HeartbeatAck: self._on_ack,
@@ -112,6 +121,8 @@ class WorkerController:
             messages.ActiveRuns: self._on_found,
             messages.DueRuns: self._on_found,
             messages.LookUpFailed: self._on_found,
+            messages.Surveyed: self._on_found,
+            messages.WaiveCheck: lambda said: self._check and self._check.on_waived(said),
             messages.RoutedCall: routed.on_call,
             messages.AdminCall: routed.on_admin_call,
             messages.Forget: routed.on_forget,
@@ -172,6 +183,8 @@ class WorkerController:
         self.local.stop(error)
         self.router.stop(error)
         self._detached.stop()
+        if self._check is not None:
+            self._check.end_session()
         self._messages.drop(range(SHARD_COUNT))
 
     def _leave(self) -> None:
@@ -195,11 +208,21 @@ class WorkerController:
         self._log.begin_session(welcome.op)
         self._index.applied_op = self._log.committed_op
         self.shards.begin_session(welcome.lease_ms / 1000)
+        self._is_declared = False
         self._on_state(welcome.state)
         self._parts.remote_versions.replace(())
-        if self._takes_shards:
-            self._permits.begin_session()
+        if self._check is not None:
+            self._check.begin_session(welcome)
+        self._declare()
         self.router.retry_waiting()
+
+    def _declare(self) -> None:
+        """Declare the code's queues and limits, unless its deploy check may still refuse it."""
+        may_serve = self._has_served or self._check is None or self._check.has_passed
+        if self._takes_shards and may_serve and not self._is_declared:
+            self._is_declared = True
+            self._queues.declare()
+            self._permits.begin_session()
 
     def on_message(self, message: messages.ToWorker) -> None:
         """See `SessionListener.on_message`."""
@@ -207,6 +230,8 @@ class WorkerController:
 
     def on_session_end(self) -> None:
         """See `SessionListener.on_session_end`."""
+        if self._check is not None:
+            self._check.end_session()
         self.shards.end_session()
         self._queues.end_session()
         self._routed.cancel_all()
@@ -235,7 +260,7 @@ class WorkerController:
         core = self._core
         core.adopt_corrections(state.corrections)
         self._log.on_state(state)
-        if self._takes_shards:
+        if self._is_declared:
             self._queues.declare()
         core.note_space(state.is_storage_full)
         if state.is_paused and not core.is_paused and self._takes_shards:
@@ -245,6 +270,8 @@ class WorkerController:
 
     def _on_grant(self, grant: messages.Grant) -> None:
         self._link.clock.correct(grant.now_us)
+        self._has_served = True
+        self._declare()
         self.shards.gain(grant)
 
     def _on_hangs(self, hangs: messages.Hangs) -> None:

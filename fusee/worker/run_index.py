@@ -33,7 +33,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Container
 
     from fusee.engine.run_index import Due
-    from fusee.wire.worker_messages import ActiveRuns, DueRuns, Found, IdState, RunData
+    from fusee.wire.worker_messages import (
+        ActiveRuns,
+        DueRuns,
+        Found,
+        IdState,
+        RunData,
+        Surveyed,
+        ToServer,
+    )
     from fusee.worker.link import ServerLink
 
     Then = Callable[[], object]
@@ -195,12 +203,25 @@ class RemoteIndex(NothingStored):
 
         self._link.send(question(self._expect(on_answer)))
 
+    async def ask(self, question: Callable[[int], ToServer]) -> Any:
+        """Return the answer to a question that bypasses the cache. Raises `RunStoreDamaged`.
+
+        If the session ends, this never returns.
+        """
+        answered: asyncio.Future[Any] = self._loop.create_future()
+        self._link.send(
+            question(self._expect(lambda one: answered.done() or answered.set_result(one)))
+        )
+        if isinstance(answer := await answered, LookUpFailed):
+            raise RunStoreDamaged(answer.text)
+        return answer
+
     def _expect(self, handler: Callable[[Any], object]) -> int:
         self._last_number += 1
         self._handlers[self._last_number] = handler
         return self._last_number
 
-    def on_answer(self, answer: Found | ActiveRuns | DueRuns | LookUpFailed) -> None:
+    def on_answer(self, answer: Found | ActiveRuns | DueRuns | Surveyed | LookUpFailed) -> None:
         """Take the server's answer, and continue the work that has waited for it."""
         self._handlers.pop(answer.number)(answer)
 

@@ -48,6 +48,7 @@ OF_A_REPLICA = {
     "has_expired_certificate": "fusee_tls_certificate_expiry_timestamp_seconds",
     "log_fault": "fusee_problem",
     "missing_code": "fusee_problem",
+    "deploy_check": "fusee_problem",
     "certificate_expired_at_s": "fusee_problem",
     "key_id": "fusee_problem",  # Only `grow` and `replace` read it. A lacked key is `keys_differ`.
     "mode": "fusee_problem",  # Replicas in different modes have `settings_differ`.

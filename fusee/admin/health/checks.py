@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
+from fusee.base.deploy_verdict import DeployVerdict
 from fusee.base.limits import LAG_SAMPLES_MAX
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.vr.status import Condition, NodeStatus
@@ -93,6 +94,10 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a write to its log has not returned for seconds."""
     server_trouble: str | None = None
     """Why a worker or client has no session with its server, or ""; None for other engines."""
+    deploy_check: DeployVerdict | None = None
+    """None without the setting. It names no run, because the health port asks for no login."""
+    has_runs: bool = False
+    """The engine executes runs: it leads, or is a worker that has shards."""
 
 
 class Check(StrEnum):
@@ -107,6 +112,8 @@ class Check(StrEnum):
     CONTACT = "contact"
     LAG = "lag"
     STORAGE = "storage"
+    DEPLOY = "deploy"
+    VERDICT = "verdict"
     PRIMARY = "primary"
     BACKUP = "backup"
 
@@ -145,11 +152,13 @@ _READY = (
     Check.CONTACT,
     Check.LAG,
     Check.STORAGE,
+    Check.DEPLOY,
 )
 PROBES: dict[str, tuple[Check, ...]] = {
     "livez": _ALIVE,
     "startupz": (Check.STARTUP,),
     "readyz": _READY,
+    "deployz": (Check.ENGINE, Check.VERDICT),
     "primary": (*_ALIVE, Check.SERVING, Check.PRIMARY),
     "backup": (*_READY, Check.BACKUP),
 }
@@ -263,6 +272,17 @@ def _storage(vitals: Vitals, asked: ProbeOptions) -> str:
     return ""
 
 
+def _deploy(vitals: Vitals, asked: ProbeOptions) -> str:
+    """Pass one that serves because no other can: it must keep getting traffic (DC-8)."""
+    verdict = vitals.deploy_check
+    return verdict.outcome if verdict and verdict.rank and not vitals.has_runs else ""
+
+
+def _verdict(vitals: Vitals, asked: ProbeOptions) -> str:
+    verdict = vitals.deploy_check
+    return verdict.outcome if verdict and verdict.rank else _not_open(vitals)
+
+
 def _primary(vitals: Vitals, asked: ProbeOptions) -> str:
     """Require current proof of a quorum, since a deposed primary may not have noticed (HC-4)."""
     status = vitals.status
@@ -305,6 +325,8 @@ _CHECKS: dict[Check, Callable[[Vitals, ProbeOptions], str]] = {
     Check.CONTACT: _contact,
     Check.LAG: _lag,
     Check.STORAGE: _storage,
+    Check.DEPLOY: _deploy,
+    Check.VERDICT: _verdict,
     Check.PRIMARY: _primary,
     Check.BACKUP: _backup,
 }

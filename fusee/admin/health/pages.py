@@ -71,7 +71,9 @@ def page_of(name: str, query: str, vitals: Vitals) -> Page:
         # An unknown check name may come from another release. Report it, but do not fail the probe.
         unheard = [f'[!]there is no check "{check}" to exclude' for check in unknown]
         return text_page(code, "\n".join([*map(_line, found), *unheard]))
-    body = {"ok": all(one.is_ok for one in found), "checks": _by_name(found)}
+    body: dict[str, Any] = {"ok": all(one.is_ok for one in found), "checks": _by_name(found)}
+    if probe == "deployz":
+        body["deploy_check"] = vitals.deploy_check
     if probe == STATUS:
         body = _everything(vitals, asked) | body
     return Page(code, _JSON, msgspec.json.encode(body) + b"\n")

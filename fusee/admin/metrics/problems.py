@@ -14,6 +14,7 @@ from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReasonCode
 from fusee.admin.status.members import is_clock_apart, is_silent
 from fusee.admin.status.problems import EngineFacts, problems_of
+from fusee.base.deploy_verdict import DeployRank, rank_of
 from fusee.vr.quorum import quorum_size
 from fusee.vr.status import Condition
 
@@ -67,6 +68,7 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
         return
     if vitals.certificate is not None:
         yield from (one.code for one in certificate_problems(vitals.certificate.expiry, None))
+    has_failed = rank_of(status.deploy_check) is DeployRank.FAILED
     own = {
         ReasonCode.REPLICA_MOVED: status.is_displaced,
         ReasonCode.REPLICA_NOT_NORMAL: status.condition is not Condition.NORMAL,
@@ -79,7 +81,10 @@ def _of_replica(vitals: Vitals) -> Iterator[ReasonCode]:
         ReasonCode.REPLICA_BLOCKED: status.is_blocked and not status.is_leading,
         ReasonCode.KEYS_DIFFER: bool(status.key_problem),
         ReasonCode.SETTINGS_DIFFER: bool(status.differing_settings),
-        ReasonCode.CODE_MISSING: bool(status.missing_code) and not status.is_leading,
+        ReasonCode.CODE_MISSING: bool(status.missing_code)
+        and not (status.is_leading or has_failed),
+        ReasonCode.DEPLOY_CHECK_RUNNING: rank_of(status.deploy_check) is DeployRank.CHECKING,
+        ReasonCode.DEPLOY_CHECK_FAILED: has_failed,
         ReasonCode.UNDECIDED: status.is_undecided,
         ReasonCode.CLOCK_APART: is_clock_apart(status.clock_ms),
     }

@@ -5,13 +5,25 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
-from fusee.admin.status.group_view import BLOCKED, WRONG_KEYS, ReasonCode, ReplicaRole, State
+from fusee.admin.status.group_view import (
+    CHECKING_BUILD,
+    FAILED_BUILD,
+    NOT_LISTENING,
+    WRONG_KEYS,
+    ReasonCode,
+    ReplicaRole,
+    State,
+)
 from fusee.admin.status.members import largest_connected_set
+from fusee.base.deploy_verdict import rank_of
 from fusee.base.limits import WINDOW_BATCHES_MAX
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, ReplicaView
+
+_KEY_FLAGS, _DEPLOY_FLAGS = (WRONG_KEYS, NOT_LISTENING), (CHECKING_BUILD, FAILED_BUILD)
 
 
 class Candidate(msgspec.Struct, frozen=True):
@@ -32,19 +44,26 @@ def candidates_of(view: GroupView) -> tuple[Candidate, ...]:
     others = [one for one in view.replicas if one.role is not ReplicaRole.PRIMARY]
     # If no replica has the right keys, each must still be drained for the restart that fixes it.
     needs_keys = not all(WRONG_KEYS in one.flags for one in view.replicas if one.is_active)
-    found = [_candidate(view, one, needs_keys=needs_keys) for one in others]
+    # The same holds if none that could lead has passed its deploy check.
+    needs_check = any(
+        one.is_active and not (one.lead_obstacle or one.write_obstacle) for one in view.replicas
+    )
+    excused = {*(() if needs_keys else _KEY_FLAGS), *(() if needs_check else _DEPLOY_FLAGS)}
+    found = [_candidate(view, one, excused) for one in others]
     return tuple(sorted(found, key=_rank))
 
 
-def _rank(candidate: Candidate) -> tuple[bool, int, int, int, int, int]:
+def _rank(candidate: Candidate) -> tuple[int, ...]:
     """Missing code only lowers the rank, because a rollback ends with no replica that has it."""
     replica = candidate.replica
     lag = replica.lag_ops or 0, replica.lag_ms or 0
     cut_off = len(replica.unconnected)
-    return not candidate.is_eligible, cut_off, len(replica.missing_code), *lag, replica.slot
+    obstacles = not candidate.is_eligible, rank_of(replica.deploy_check), cut_off
+    return *obstacles, len(replica.missing_code), *lag, replica.slot
 
 
-def _candidate(view: GroupView, replica: ReplicaView, *, needs_keys: bool) -> Candidate:
+def _candidate(view: GroupView, replica: ReplicaView, excused: set[str]) -> Candidate:
+    obstacle = replace(replica, flags=tuple({*replica.flags} - excused)).lead_obstacle
     why_not = ""
     if not replica.is_reachable:
         why_not = replica.text
@@ -54,8 +73,8 @@ def _candidate(view: GroupView, replica: ReplicaView, *, needs_keys: bool) -> Ca
         why_not = "it is repairing its log"
     elif replica.write_obstacle:
         why_not = f"it {replica.write_obstacle}"
-    elif replica.lead_obstacle and (needs_keys or BLOCKED in replica.flags):
-        why_not = f"it {replica.lead_obstacle}"
+    elif obstacle:
+        why_not = f"it {obstacle}"
     elif replica.unconnected and _reached_by(view, replica) < view.quorum:
         why_not = f"it has no connection to {' and '.join(replica.unconnected)}, so no quorum"
     elif "drained" in replica.flags:

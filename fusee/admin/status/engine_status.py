@@ -114,7 +114,7 @@ async def ask_primary(view: GroupView, request: Request, tls: Tls | None) -> Ans
     if view.primary is None:
         return None
     try:
-        return await _ask_engine(view.replicas[view.primary.slot], request, tls, COUNT_S)
+        return await ask_engine(view.replicas[view.primary.slot], request, tls, COUNT_S)
     except NoAnswer:
         return None
 
@@ -129,7 +129,7 @@ def page_of(answer: Answer | None) -> RunPage | None:
     return RunPage(answer.rows, answer.cursor) if isinstance(answer, RunListReply) else None
 
 
-async def _ask_engine(
+async def ask_engine(
     replica: ReplicaView, request: Request, tls: Tls | None, timeout_s: float
 ) -> Answer | None:
     """Return the answer of a replica's engine, or None if it is refused. Raises `NoAnswer`."""
@@ -147,7 +147,7 @@ async def _ask_info(
     if BLOCKED in replica.flags:
         return None, True  # A request would stay in its loop's queue for as long as that lasts.
     try:
-        answer = await _ask_engine(replica, AskInfo(), tls, timeout_s)
+        answer = await ask_engine(replica, AskInfo(), tls, timeout_s)
     except NoAnswer as error:
         return None, error.was_sent and error.trouble is PollFailure.NO_ANSWER
     # With another answer it is closing, or runs an older release.

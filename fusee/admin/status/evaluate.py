@@ -286,6 +286,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         log_fault=report.log_fault,
         key_id=report.key_id,
         missing_code=report.missing_code,
+        deploy_check=report.deploy_check,
         mode=mode_of(report.settings),
         repaired_ago_ms=_repaired_ago_ms(report),
         refused=report.refused,

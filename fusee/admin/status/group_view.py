@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.worker_report import WorkerReport
 from fusee.wire.admin_messages import ReplicaCondition
@@ -32,11 +33,15 @@ WRONG_KEYS = "wrong_keys"
 """The flag of a replica whose encryption keys do not fit those of its group."""
 NOT_LISTENING = "not_listening"
 """The flag of a server that accepts no workers over TCP, although most of its group do."""
+CHECKING_BUILD, FAILED_BUILD = "checking_build", "failed_build"
+"""The flags of a replica whose deploy check is under way, or has failed."""
 
 _LEAD_OBSTACLES = {
     BLOCKED: "has a blocked event loop",
     WRONG_KEYS: "has other encryption keys",
     NOT_LISTENING: "lacks server.listen, so workers cannot reach it over TCP",
+    CHECKING_BUILD: "has not finished its deploy check",
+    FAILED_BUILD: "has failed its deploy check",
 }
 _WRITE_OBSTACLES = {
     "full": "has a full disk",
@@ -58,6 +63,8 @@ def flags_of(replica: StatusReply | NodeStatus) -> dict[str, bool]:
         BLOCKED: replica.is_blocked,
         WRONG_KEYS: bool(replica.key_problem),
         NOT_LISTENING: replica.lacks_listener,
+        CHECKING_BUILD: rank_of(replica.deploy_check) is DeployRank.CHECKING,
+        FAILED_BUILD: rank_of(replica.deploy_check) is DeployRank.FAILED,
     }
 
 
@@ -126,6 +133,9 @@ class ReasonCode(StrEnum):
     """The replicas disagree on a setting, so a failover would change what the group does."""
     CODE_MISSING = "code_missing"
     """A backup lacks a workflow or a version that open runs or schedules need."""
+    DEPLOY_CHECK_RUNNING = "deploy_check_running"
+    DEPLOY_CHECK_FAILED = "deploy_check_failed"
+    """The build of a replica or a worker cannot continue some open runs or schedules."""
     CERTIFICATE_EXPIRING = "certificate_expiring"
     CERTIFICATE_EXPIRED = "certificate_expired"
     """New connections are refused. Those that are open still work."""
@@ -250,6 +260,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """The key with which it encrypts as the primary; empty if it would not encrypt."""
     missing_code: tuple[str, ...] = ()
     """The workflow versions that it lacks and that open runs or schedules need."""
+    deploy_check: DeployVerdict | None = None
     mode: str = ""
     """Whether it is an engine or a server, as `mode_of` returns it."""
 

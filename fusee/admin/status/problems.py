@@ -22,12 +22,13 @@ from fusee.admin.status.certificates import (
 from fusee.admin.status.group_view import Reason, ReasonCode
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
+from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
 from fusee.base.worker_report import WorkerReport
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from fusee.base.worker_report import MissingCode, StrandedSession
+    from fusee.base.worker_report import MissingCode, StrandedSession, WorkerInfo
 
 BACKUP_FAILING_S = 30.0
 """A backup that has failed for less than this may still recover with its next attempt."""
@@ -42,6 +43,8 @@ ENGINE_CODES = (
     ReasonCode.KEYS_DIFFER,
     ReasonCode.SETTINGS_DIFFER,
     ReasonCode.CODE_MISSING,
+    ReasonCode.DEPLOY_CHECK_RUNNING,
+    ReasonCode.DEPLOY_CHECK_FAILED,
     ReasonCode.CERTIFICATE_EXPIRING,
     ReasonCode.WEB_CERTIFICATE_EXPIRING,
     ReasonCode.LOG_DAMAGED,
@@ -131,6 +134,10 @@ _REMEDIES = {
     " those schedules, so handovers prefer another replica. Finish the deploy, or deploy that"
     ' code there too. To count the runs: fusee runs count --query "status ='
     " 'running' GROUP BY version\"",
+    ReasonCode.DEPLOY_CHECK_RUNNING: "It gets no work while another can serve. The check begins"
+    " once it has caught up, and takes up to deploy_check_timeout. To wait for that: " + _WATCH,
+    ReasonCode.DEPLOY_CHECK_FAILED: "Roll back, or deploy code that can continue the open runs. To"
+    " deploy this build although it cannot: fusee cluster accept-build BUILD",
     ReasonCode.CERTIFICATE_EXPIRING: "Replace the certificate's files in place; they are used"
     " without a restart. To check the new files on their host: fusee config check",
     ReasonCode.CERTIFICATE_EXPIRED: "No data is lost, and open connections still work, so restart"
@@ -239,6 +246,17 @@ def remedy_of(reason: Reason) -> str:
     return reason.remedy or _REMEDIES[reason.code].format(name=reason.replica)
 
 
+def deploy_problems(
+    verdict: DeployVerdict | None, who: str, replica: str | None = None
+) -> Iterator[Reason]:
+    """Yield the problem of a replica or a worker that has not passed its deploy check."""
+    if verdict is not None and verdict.rank is DeployRank.CHECKING:
+        yield Reason(ReasonCode.DEPLOY_CHECK_RUNNING, f"{who} {verdict.outcome}", replica)
+    elif verdict is not None and verdict.rank is DeployRank.FAILED:
+        text = f"{who} {verdict.outcome}"
+        yield Reason(ReasonCode.DEPLOY_CHECK_FAILED, text, replica, verdict.advice)
+
+
 def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if facts.is_blocked:
         yield Reason(ReasonCode.ENGINE_BLOCKED, "the primary's event loop does not answer")
@@ -275,6 +293,7 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     yield from web_certificate_problems(facts.certificates.web)
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
+        yield from _unchecked_workers(facts.workers.workers)
         yield from session_certificate_problems(facts.workers.certificates)
         if facts.workers.stranded:
             yield _stranded_problem(facts.workers.stranded)
@@ -373,6 +392,14 @@ def _worker_problems(report: WorkerReport) -> Iterator[Reason]:
         cause = f"The call for {stuck.workflow_id!r} fails with {stuck.error}\n"
         remedy = cause + _REMEDIES[ReasonCode.STORED_CALLS_STUCK]
         yield Reason(ReasonCode.STORED_CALLS_STUCK, f"{subject} failing", remedy=remedy)
+
+
+def _unchecked_workers(workers: Sequence[WorkerInfo]) -> Iterator[Reason]:
+    """Yield one problem for each state. A rollout may have started many workers at once."""
+    for rank in (DeployRank.FAILED, DeployRank.CHECKING):
+        if found := [one for one in workers if rank_of(one.deploy_check) is rank]:
+            more = f", like {len(found) - 1:,} more," if len(found) > 1 else ""
+            yield from deploy_problems(found[0].deploy_check, f"worker {found[0].name}{more}")
 
 
 def _stranded_problem(sessions: Sequence[StrandedSession]) -> Reason:

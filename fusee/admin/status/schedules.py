@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
     from fusee.engine.reports.list_types import RunPage
+    from fusee.record.attributes import Attributes
 
     Find = Callable[[ListRequest], Awaitable[RunPage | None]]
     """Returns one page of a list, or None if the engine does not answer."""
@@ -48,6 +49,17 @@ async def scheduled_code(find: Find) -> set[tuple[str, str | None]]:
     return {
         (one.workflow, one.version) async for one in _active(find) if one.next_at or one.waiting
     }
+
+
+def code_to_start(attributes: Attributes) -> tuple[str, str, str | None] | None:
+    """Return the name, workflow and version of a schedule that will start runs, and can do so."""
+    if (stored := attributes.get(SUMMARY)) is None:
+        return None
+    row = _decode(str(stored.value))
+    is_failing = row.failed_starts and row.waiting
+    if row.is_paused or is_failing or not (row.next_at or row.waiting):
+        return None
+    return row.name, row.workflow, row.version
 
 
 async def _active(find: Find) -> AsyncIterator[_Summary]:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.admin.status.certificates import certificate_problems
-from fusee.admin.status.group_view import Reason, ReasonCode, ReplicaRole
-from fusee.admin.status.problems import remedy_of
+from fusee.admin.status.group_view import FAILED_BUILD, Reason, ReasonCode, ReplicaRole
+from fusee.admin.status.problems import deploy_problems, remedy_of
 from fusee.base.replica_settings import differing_keys
 
 if TYPE_CHECKING:
@@ -30,11 +30,13 @@ def takeover_problems(
             yield Reason(ReasonCode.REPLICA_BLOCKED, f"event loop of {name} blocked", name)
         if report.key_problem:
             yield Reason(ReasonCode.KEYS_DIFFER, f"{name} {report.key_problem}", name)
-        if report.missing_code and not is_primary:
+        # A failed deploy check names the same code, and has another remedy.
+        if report.missing_code and not is_primary and FAILED_BUILD not in replica.flags:
             text = (
                 f"{name} lacks {', '.join(report.missing_code)}, which open runs or schedules need"
             )
             yield Reason(ReasonCode.CODE_MISSING, text, name)
+        yield from deploy_problems(report.deploy_check, name, name)
         yield from certificate_problems(report.certificate, name)
     settings = {one.name: said.settings for one, said in answered if said.settings is not None}
     if keys := differing_keys(settings.values()):

@@ -56,6 +56,18 @@ ENTRIES = (
         "Check the disk and the directory's permissions.",
     ),
     Diagnostic(
+        "deploy-check-failed",
+        "This build cannot continue some open runs or schedules. A replica or a worker gets no"
+        " work while another can serve, and a standalone engine does not open.",
+        "Roll back, deploy code that can continue them, or run `fusee cluster accept-build`.",
+    ),
+    Diagnostic(
+        "deploy-check-incomplete",
+        "A deploy check cannot read its files or some runs, or the server is too old for it.",
+        "Read the message. Check the disk, or upgrade the server before its workers.",
+        per="text",
+    ),
+    Diagnostic(
         "awaiting-group",
         "A replica belongs to no group yet.",
         "Run `fusee cluster init`, `replace` or `grow`, as the message says.",

@@ -9,6 +9,7 @@ import click
 
 from fusee.base.limits import MEMBERS_MAX
 from fusee.base.names import LABEL
+from fusee.cli.cluster.accept_build import accept_build
 from fusee.cli.cluster.correct_time import correct_time
 from fusee.cli.cluster.decide import decide
 from fusee.cli.cluster.failover import failover
@@ -50,6 +51,7 @@ _WRITE_COMMANDS = (
     decide,
     recover,
     correct_time,
+    accept_build,
 )
 for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
     cluster.add_command(_command)

@@ -18,6 +18,7 @@ from fusee.cli.cluster.status_output import (
     CLEAR,
     EXITS,
     JSON_FORMAT,
+    deploy_notes,
     print_header,
     print_problems,
     reasons_document,
@@ -26,6 +27,7 @@ from fusee.cli.cluster.status_output import (
     runs_document,
 )
 from fusee.cli.cluster.worker_output import (
+    checked_workers,
     print_workers,
     worker_header,
     workers_document,
@@ -135,7 +137,7 @@ def _show(
     info, runs, reasons = status
     report = info.workers
     if output == JSON:
-        document = {
+        document: dict[str, Any] = {
             "format": JSON_FORMAT,
             "standalone": {"dir": str(directory), "pid": info.pid, "version": info.version},
             "format_level": info.format_level,
@@ -144,6 +146,8 @@ def _show(
             "runs": runs_document(runs),
             "server": workers_document(report),
         }
+        if info.deploy_check is not None:
+            document["deploy_check"] = info.deploy_check
         print_json(document, one_line=watches)
         sys.stdout.flush()
     elif output == TSV and report is not None:
@@ -166,3 +170,5 @@ def _show(
             print_workers(report, is_wide=is_wide)
         if reasons:
             click.echo("\n" + "\n".join(remedy_lines(reasons)))
+        if notes := deploy_notes([("the engine", info.deploy_check), *checked_workers(report)]):
+            click.echo("\n" + "\n".join(notes))

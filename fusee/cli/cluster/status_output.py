@@ -23,7 +23,10 @@ from fusee.admin.status.group_view import (
 )
 from fusee.admin.status.problems import ENGINE_CODES, remedy_of
 from fusee.admin.status.replies import NoReply
+from fusee.base.deploy_verdict import DeployState, DeployVerdict
+from fusee.base.limits import MEMBERS_MAX
 from fusee.cli.cluster.worker_output import (
+    checked_workers,
     print_workers,
     worker_header,
     workers_document,
@@ -98,11 +101,19 @@ def print_group(view: GroupView, *, is_wide: bool) -> None:
         click.echo()
     for line in advice:
         click.echo(with_target(line))
-    repairs = repairs_of(view)
-    if repairs:
+    checked = [(one.name, one.deploy_check) for one in view.replicas]
+    notes = [*repairs_of(view), *deploy_notes([*checked, *checked_workers(view.workers)])]
+    if notes:
         click.echo()
-    for line in repairs:
+    for line in notes:
         click.echo(line)
+
+
+def deploy_notes(checked: Sequence[tuple[str, DeployVerdict | None]]) -> list[str]:
+    """Say how the first of these processes have passed their deploy checks. Others are problems."""
+    shown = DeployState.PASSED, DeployState.ACCEPTED
+    lines = [f"{name} {one.outcome}" for name, one in checked if one and one.state in shown]
+    return [visible(line) for line in lines[:MEMBERS_MAX]]
 
 
 def print_problems(
@@ -443,7 +454,8 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
     numbers = ("view", "durable_op", "commit_op", "lag_ms", "lag_ops", "lag_bytes", "rtt_us")
     found |= {"role": replica.role, "status": replica.status, "flags": replica.flags}
     more = ("clock_ms", "repaired", "repaired_ago_ms", "refused", "silence_ms", "quorum_ms")
-    return found | _present(replica, (*numbers, "version", *more, "backoff_ms", "readable_level"))
+    last = ("backoff_ms", "readable_level", "deploy_check")
+    return found | _present(replica, (*numbers, "version", *more, *last))
 
 
 def _learner_document(one: Learner) -> dict[str, Any]:

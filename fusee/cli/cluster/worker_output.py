@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from fusee.admin.status.group_view import CHECKING_BUILD, FAILED_BUILD
+from fusee.base.deploy_verdict import DeployVerdict, rank_of
 from fusee.cli.output import duration, print_table, print_tsv, visible
 
 if TYPE_CHECKING:
@@ -13,6 +15,8 @@ if TYPE_CHECKING:
 
 COLUMNS = ("WORKER", "ADDRESS", "STATUS", "VERSION", "SHARDS", "SEEN", "WORKFLOWS")
 WORKFLOWS_SHOWN = 4
+_STATUSES = "working", CHECKING_BUILD, FAILED_BUILD
+"""By `DeployRank`."""
 
 
 def worker_header(report: WorkerReport) -> tuple[str, str, str, str]:
@@ -49,7 +53,7 @@ def _row(worker: WorkerInfo, report: WorkerReport, shows_all: bool) -> tuple[str
     return (
         worker.name,
         worker.address,
-        "leaving" if worker.is_leaving else "working",
+        "leaving" if worker.is_leaving else _STATUSES[rank_of(worker.deploy_check)],
         worker.version,
         str(len(worker.leases)),
         duration(worker.silent_ms * 1000) if worker.silent_ms else "0 ms",
@@ -66,6 +70,12 @@ def _workflows_of(worker: WorkerInfo) -> list[str]:
     return sorted(f"{name}@{version}" for name, version in worker.workflows)
 
 
+def checked_workers(report: WorkerReport | None) -> list[tuple[str, DeployVerdict | None]]:
+    """Return each worker's name and the verdict of its deploy check."""
+    workers = [] if report is None else report.workers
+    return [(f"worker {one.name}", one.deploy_check) for one in workers]
+
+
 def workers_document(report: WorkerReport | None) -> dict[str, Any] | None:
     """Return the value of the JSON document's key `server`."""
     if report is None:
@@ -79,6 +89,7 @@ def workers_document(report: WorkerReport | None) -> dict[str, Any] | None:
             "leases": [{"shard": shard, "number": number} for shard, number in one.leases.items()],
             "leaving": one.is_leaving,
             "silent_ms": one.silent_ms,
+            "deploy_check": one.deploy_check,
         }
         for one in report.workers
     ]

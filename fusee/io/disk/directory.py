@@ -40,6 +40,8 @@ if sys.platform != "win32":
 
 LOGGER = logger("fusee.disk")
 LOCK_FILE = "lock"
+SERVED_FILE = "last-served.json"
+"""Tells a deploy check which build has served last; see `fusee.replay.deploy_files`."""
 _HOLDER_BYTES_MAX = 4096
 _DATA_FILE_PREFIXES = ("superblock", "segment-", "spare-", "runs.db")
 """Name prefixes of the files that must be accessible. An unreadable calibration is just redone."""

@@ -171,6 +171,7 @@ class AdminHandler:
             key_id=self._node.tracker.key_id,
             lacks_listener=status.lacks_listener,
             missing_code=status.missing_code,
+            deploy_check=status.deploy_check,
             certificate=None if self._tls is None else self._tls.expiry(status.at_us / 1e6),
             settings=self._node.replica.state.settings,
             damaged_ops=_damaged_ops(self._node.replica.state),

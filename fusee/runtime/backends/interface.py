@@ -23,10 +23,15 @@ if TYPE_CHECKING:
     from fusee.io.disk.directory import Directory
     from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.replay.deploy_files import DeployFiles
     from fusee.runtime.engine_node import EngineNode
     from fusee.runtime.parts import EngineParts
     from fusee.runtime.service import Service
     from fusee.vr.status import NodeStatus
+
+    GetDeployFiles = Callable[[], DeployFiles]
+    """Reads the files at its first call. Most standalone engines never need them."""
 
 
 class BackendKind(Enum):
@@ -81,6 +86,13 @@ class Backend(Protocol):
     device: Device | None
     yield_gil: Callable[[], None] | None
     """Lets a busy writer thread run; the pump calls it after each turn. None without one."""
+
+    async def check_deploy(self, check: DeployCheck | None, files: GetDeployFiles) -> None:
+        """Raise `DirectoryRefused` if a failed deploy check must keep this engine from opening.
+
+        The core does not exist yet. A replica and a worker open, and check in a service.
+        """
+        ...
 
     def create_controller(self, parts: EngineParts) -> Controller:
         """Return the controller of an engine whose core, step runner and pump exist."""

@@ -48,6 +48,7 @@ from fusee.runtime.backends.standalone import (
     keep_locked_if_buffered,
 )
 from fusee.runtime.cluster import certificate_mismatch
+from fusee.runtime.deploy_check.replica import ReplicaCheckService
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.runtime.takeover_check import TakeoverCheckService
@@ -70,6 +71,10 @@ if TYPE_CHECKING:
     from fusee.log.device import Device
     from fusee.log.superblock import Superblock
     from fusee.node.admin.request_bridge import RequestBridge
+    from fusee.node.engine_monitor import EngineMonitor
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.replay.deploy_files import DeployFiles
+    from fusee.runtime.backends.interface import GetDeployFiles
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.parts import CommandTarget, EngineParts
     from fusee.runtime.store_sync.startup import OpenedStore
@@ -221,6 +226,9 @@ class ReplicatedBackend:
         self._name = name
         self._mark_bytes = mark_bytes
 
+    async def check_deploy(self, check: DeployCheck | None, files: GetDeployFiles) -> None:
+        """Do nothing: a replica checks in a service, once it has caught up."""
+
     def create_controller(
         self,
         parts: EngineParts,
@@ -261,6 +269,18 @@ class ReplicatedBackend:
                 step_down=self._controller.step_down,
             )
             services.append(check)
+        _share_accepted(parts.deploy_files(), self.thread.engine_monitor)
+        if parts.deploy_check is not None:
+            services.append(
+                ReplicaCheckService(
+                    parts.deploy_check,
+                    parts.deploy_files(),
+                    parts.scheduler,
+                    self.thread.engine_monitor,
+                    self._controller,
+                    code=parts.registry.runnable,
+                )
+            )
         return services
 
     def start(self, parts: EngineParts) -> None:
@@ -354,6 +374,14 @@ class RemoteRequestService(Service):
 
     def start(self) -> None:
         self._bridge.listen(self._loop, self._target.answer)
+
+
+def _share_accepted(files: DeployFiles, monitor: EngineMonitor) -> None:
+    """Let a replica that has missed an acceptance learn of it when it connects (DC-11)."""
+    files.accepted_by_peers = lambda: [one.acceptances for one in monitor.peer_settings()]
+    files.on_accepted = lambda: monitor.note_accepted(files.accepted)
+    if files.accepted:
+        files.on_accepted()
 
 
 def _stop_node(thread: NodeThread | None, directory: Directory | None) -> None:

@@ -56,7 +56,8 @@ if TYPE_CHECKING:
     from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
-    from fusee.runtime.backends.interface import Controller
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.runtime.backends.interface import Controller, GetDeployFiles
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.engine_node import EngineNode
     from fusee.runtime.parts import EngineParts
@@ -111,6 +112,22 @@ class StandaloneBackend(msgspec.Struct):
     """None in memory, like `device` and `submitter`."""
     yield_gil: Callable[[], None] | None = None
     kind: BackendKind = BackendKind.ENGINE
+    deferred_level: int = 0
+    """If set, the format level to which `check_deploy` raises the directory."""
+
+    async def check_deploy(self, check: DeployCheck | None, files: GetDeployFiles) -> None:
+        """See `Backend.check_deploy`."""
+        try:
+            if check is not None and self.stored is not None:
+                from fusee.runtime.deploy_check.standalone import check_or_refuse
+
+                await check_or_refuse(check, self.table, files())
+            if self.deferred_level > self.node.format_level:
+                self.set_format_level(self.deferred_level)
+        except BaseException:
+            if self.stored is not None:
+                self.stored.close()  # No feeder has taken it over.
+            raise
 
     @property
     def archive_hold(self) -> ArchiveHold:
@@ -139,6 +156,11 @@ class StandaloneBackend(msgspec.Struct):
                 parts.core.note_space,
             )
             services.append(LogMaintenanceService(upkeep))
+        if parts.deploy_check is not None:
+            from fusee.runtime.deploy_check.standalone import ServedService
+
+            code = parts.registry.runnable
+            services.append(ServedService(parts.scheduler, parts.deploy_files(), code, parts.loop))
         return services
 
     def start(self, parts: EngineParts) -> None:
@@ -268,6 +290,7 @@ async def open_directory_backend(
     *,
     start_short_job: RunAside = start_thread_or_run_inline,
     keeps_level: bool = False,
+    defers_level: bool = False,
 ) -> StandaloneBackend:
     """Lock a directory, recover its log and its runs, and return its backend.
 
@@ -288,7 +311,14 @@ async def open_directory_backend(
             LOGGER.info("%s: removed %s, which a crash left half made", path, name)
         place = FileLocation(path)
         backend = open_device_backend(
-            device, directory, clock, wake, place=place, reads_ahead=True, keeps_level=keeps_level
+            device,
+            directory,
+            clock,
+            wake,
+            place=place,
+            reads_ahead=True,
+            keeps_level=keeps_level,
+            defers_level=defers_level,
         )
         assert backend.log is not None
         # Open the file now, when a failure is harmless. Later it would fail the first write.
@@ -354,6 +384,7 @@ def open_device_backend(
     reads_ahead: bool = False,
     entropy: Callable[[int], bytes] = os.urandom,
     keeps_level: bool = False,
+    defers_level: bool = False,
 ) -> StandaloneBackend:
     """Recover the log on a device, begin a new view, and return the backend.
 
@@ -361,6 +392,7 @@ def open_device_backend(
 
     An engine is the only reader of its log, so it raises the format level (K-4). A server and a
     command pass `keeps_level`, because the directory may have workers of an older release (SV-16).
+    With `defers_level`, the level rises only after the deploy check has passed (DC-7).
     """
     submitter = make_submitter(device, wake, clock)
     open_log = functools.partial(
@@ -378,7 +410,8 @@ def open_device_backend(
     ts_us = max(recovered.ts_us, stored.database.state.ts_us)
     fast = 0 < device.flush_ns <= FAST_FLUSH_NS
     level = log.superblock.format_level
-    if not keeps_level or level < FormatLevel.SERVER_MODE:  # Every worker reads a later level.
+    # Every worker reads at least the level of server mode.
+    if not defers_level and (not keeps_level or level < FormatLevel.SERVER_MODE):
         level = NEWEST_LEVEL
     try:
         state = _lead_new_view(log, ts_us, level)
@@ -399,6 +432,7 @@ def open_device_backend(
         submitter,
         log,
         submitter.yield_gil,
+        deferred_level=NEWEST_LEVEL if defers_level else 0,
     )
 
 

@@ -1,6 +1,6 @@
 DESCRIPTION = "A drained replica that is elected hands over to one that is closing (GN-8)."
 MODULE = "fusee.node.handover_policy"
-FRAGMENT = " and self.best() not in state.unfit"
+FRAGMENT = "best in state.unfit or "
 INSTEAD = ""
 LEVEL = "health"
 SCENARIO = "the_successor_is_not_leaving"

@@ -66,7 +66,12 @@ def test_the_status_is_told_whatever_it_is():
 @pytest.mark.parametrize(
     ("name", "query", "code", "text"),
     [
-        ("healthz", "", 404, "there are /livez /startupz /readyz /primary /backup /status"),
+        (
+            "healthz",
+            "",
+            404,
+            "there are /livez /startupz /readyz /deployz /primary /backup /status",
+        ),
         ("", "", 404, "no such page"),
         ("readyz", "max_lag=5", 400, "unknown parameter 'max_lag'"),
         ("backup", "max_lag_ms=-1", 400, "a whole number"),

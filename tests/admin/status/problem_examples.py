@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.admin.status.group_view import ReasonCode
 from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
+from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.base.worker_report import (
     LostWorker,
@@ -96,6 +97,8 @@ EXAMPLES = {
     ReasonCode.KEYS_DIFFER: node(key_problem="has no encryption key"),
     ReasonCode.SETTINGS_DIFFER: node(differing_settings=("backup.url",)),
     ReasonCode.CODE_MISSING: node(missing_code=("order@2",), is_leading=False),
+    ReasonCode.DEPLOY_CHECK_RUNNING: node(deploy_check=DeployVerdict(DeployState.CHECKING)),
+    ReasonCode.DEPLOY_CHECK_FAILED: node(deploy_check=DeployVerdict(DeployState.FAILED)),
     ReasonCode.CERTIFICATE_EXPIRING: certificate(has_expired=False),
     ReasonCode.CERTIFICATE_EXPIRED: certificate(has_expired=True),
     ReasonCode.CERTIFICATE_REJECTED: certificate(rejection="a.key: Permission denied"),

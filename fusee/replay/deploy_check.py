@@ -1,0 +1,287 @@
+"""Check whether a build can continue the open runs and the schedules (DC-1 to DC-6).
+
+    checking ──> passed
+        └──────> failed ──its failed runs have ended──> another check
+
+The same check serves a standalone engine, a replica and a worker. Each has its own `RunSource`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+from itertools import zip_longest
+from typing import TYPE_CHECKING, Protocol
+
+from msgspec.structs import replace
+
+from fusee.base.deploy_verdict import (
+    FAILED_RUNS_NAMED_MAX,
+    FAULT_CHARS_MAX,
+    FAULTS_NAMED_MAX,
+    DeployFault,
+    DeployState,
+    DeployVerdict,
+)
+from fusee.base.errors import FuseeError, RunStoreDamaged
+from fusee.base.limits import SHARD_COUNT
+from fusee.base.logging import logger
+from fusee.engine.encryption import hold_text_without_data
+from fusee.engine.reports.list_types import NO_CODE
+from fusee.engine.run_index import NothingStored
+from fusee.engine.run_state import RunState
+from fusee.engine.run_table import DamagedTable, RunTable
+from fusee.record.encryption.turns import TurnCodec
+from fusee.replay.runs import Replay
+from fusee.replay.slices import Slices
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator
+
+    from fusee.base.run_survey import Place, RunKey, ScheduledCode, Survey
+    from fusee.engine.run_index import StoredRun
+    from fusee.engine.run_state import Hold
+    from fusee.io.host.environment import Environment
+    from fusee.record.encryption.cipher import Cipher
+    from fusee.replay.runs import ReplayOptions
+    from fusee.sdk.registry import Registry
+
+LOGGER = logger("fusee")
+RETRY_S = 1.0
+"""The pause after a source has failed, as in a failover."""
+REPEAT_S_MIN = 5.0
+REPEAT_FACTOR = 4
+"""After a failed check, the pause is this many times as long as the check took."""
+_NOT_THE_CODE = ("damaged-journal",)
+"""Every build holds these runs. A replica may also have only a part of a reset's copy."""
+
+
+class RunSource(Protocol):
+    """Gives a check the open runs. Both methods may raise `FuseeError`, and are then repeated."""
+
+    async def survey(self, limit_s: float, only: Collection[RunKey] = ()) -> Survey:
+        """Return a survey of the runs that the serving build does not hold; see `survey_of`."""
+        ...
+
+    async def read(self, key: RunKey) -> StoredRun | None:
+        """Return a copy of a run, or None if it is gone."""
+        ...
+
+
+class _Copies(NothingStored):
+    """The index of a table that has only the run that is replayed, and perhaps its predecessor."""
+
+    def __init__(self, run: StoredRun) -> None:
+        self.runs = [run]
+
+    def last_ordinal(self, workflow_id: str) -> int:
+        return self.runs[0].ordinal if workflow_id == self.runs[0].workflow_id else 0
+
+    def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
+        wanted = workflow_id, ordinal or self.runs[0].ordinal
+        return next((one for one in self.runs if (one.workflow_id, one.ordinal) == wanted), None)
+
+
+class _Findings:
+    """What one pass over a survey has found so far."""
+
+    def __init__(self) -> None:
+        self.checked_runs = self.failures = 0
+        self.checked_places: set[int] = set()
+        self.failed: list[RunKey] = []
+        self.faults: dict[object, DeployFault] = {}
+
+    def add(self, place: object, fault: DeployFault) -> None:
+        self.failures += 1
+        if len(self.faults) < FAULTS_NAMED_MAX:
+            self.faults.setdefault(place, replace(fault, text=fault.text[:FAULT_CHARS_MAX]))
+
+
+class DeployCheck:
+    """The check of one process. Use it on the engine's loop; any thread may read `verdict`."""
+
+    def __init__(
+        self,
+        registry: Registry,
+        options: ReplayOptions,
+        environment: Environment,
+        cipher: Cipher | None,
+        limit_s: float,
+    ) -> None:
+        self.build = options.build
+        self.verdict = DeployVerdict(DeployState.CHECKING, self.build)
+        self.on_verdict: Callable[[DeployVerdict], None] = lambda verdict: None
+        self._registry = registry
+        self._options = options
+        self.environment = environment
+        self._codec = TurnCodec(cipher)
+        self._limit_s = limit_s
+        self._failed: list[RunKey] = []
+        self._took_s = 0.0
+
+    def waive(self, state: DeployState) -> None:
+        """Let the build pass without the check. What a check has found stays in the verdict."""
+        if self.verdict.rank:
+            self._conclude(replace(self.verdict, state=state))
+
+    async def until_passed(self, source: RunSource) -> None:
+        """Check, and after a failure check again whenever the result may have changed (DC-6)."""
+        while self.verdict.rank:
+            try:
+                if self.verdict.state is DeployState.FAILED:
+                    await self._wait_for_change(source)
+                await self.check(source)
+            except (FuseeError, DamagedTable, sqlite3.Error) as error:
+                LOGGER.info("the deploy check cannot read the runs, and tries again: %s", error)
+                await asyncio.sleep(RETRY_S)
+
+    async def _wait_for_change(self, source: RunSource) -> None:
+        """A repeated replay of the same runs could let nondeterministic code pass by chance."""
+        await asyncio.sleep(max(REPEAT_S_MIN, 0 if self._failed else REPEAT_FACTOR * self._took_s))
+        while self._failed and (await source.survey(0.0, self._failed)).places:  # noqa: ASYNC110
+            await asyncio.sleep(REPEAT_S_MIN)
+
+    async def check(self, source: RunSource) -> None:
+        """Check once, and set the verdict. The survey gets half of the time."""
+        time = asyncio.get_running_loop().time
+        began_s, slices, found = time(), Slices(self.environment, self._limit_s), _Findings()
+        survey = await source.survey(self._limit_s / 2)
+        for schedule in survey.schedules:
+            if (fault := self._fault_of_schedule(schedule)) is not None:
+                found.add(schedule, fault)
+        options = replace(self._options, corrections=survey.corrections)
+        for nth, key, is_required in self._in_order(survey.places):
+            if slices.is_late and not is_required:
+                break
+            await slices.next_piece()
+            await self._check_run(source, key, nth, options, slices, found)
+        self._failed, self._took_s = found.failed, time() - began_s
+        verdict = DeployVerdict(
+            DeployState.FAILED if found.failures else DeployState.PASSED,
+            self.build,
+            max(survey.open_runs, found.checked_runs),
+            found.checked_runs,
+            len(survey.places),
+            len(found.checked_places),
+            found.failures,
+            tuple(map(_text_of, found.failed)),
+            tuple(found.faults.values()),
+        )
+        if self.verdict.rank:  # Otherwise the check was waived meanwhile.
+            self._conclude(verdict)
+
+    def _in_order(self, places: list[Place]) -> Iterator[tuple[int, RunKey, bool]]:
+        """Yield one run of each place, then a second one, and so on, with the place's number.
+
+        Runs without code come first, and the time limit does not apply to the first of each place.
+        """
+        numbers = range(len(places))
+        lacks = [self._registry.find(one.workflow, one.version) is None for one in places]
+        order = sorted(numbers, key=lambda nth: not lacks[nth])
+        for depth, keys in enumerate(zip_longest(*(places[nth].runs for nth in order))):
+            for nth, key in zip(order, keys, strict=True):
+                if key is not None:
+                    yield nth, key, lacks[nth] and not depth
+
+    def _fault_of_schedule(self, needed: ScheduledCode) -> DeployFault | None:
+        versions = self._registry.versions(needed.workflow)
+        if versions and needed.version in (None, *versions):
+            return None
+        code = needed.workflow + ("" if needed.version is None else f"@{needed.version}")
+        text = f"it starts {code}, which this build does not register"
+        return DeployFault(f"schedule {needed.schedule}", NO_CODE, text)
+
+    async def _check_run(
+        self,
+        source: RunSource,
+        key: RunKey,
+        place: int,
+        options: ReplayOptions,
+        slices: Slices,
+        found: _Findings,
+    ) -> None:
+        if (copy := await self._copy_of(source, key)) is None:
+            return
+        table, run = copy
+        replay = Replay(self._registry, table, options, self.environment)
+        try:
+            is_done, held = await _replay(replay, run, slices)
+        except Exception as error:  # It is Fusee's own, and proves nothing about the build.
+            LOGGER.diagnose(
+                "deploy-check-incomplete",
+                "the deploy check leaves out run %s, whose replay has raised %s",
+                run.key,
+                type(error).__name__ if self._codec.cipher else repr(error),
+            )
+            return
+        if not is_done or (held is not None and held.reason in _NOT_THE_CODE):
+            return
+        found.checked_runs += 1
+        found.checked_places.add(place)
+        if held is not None:
+            text = held.text if self._codec.cipher is None else _without_data(held, replay.source)
+            # The text of a hold says that the run waits, but another build is still serving it.
+            text = "\n".join(line for line in text.split("\n") if not line.startswith("  held: "))
+            found.add(place, DeployFault(f"run {run.key}", held.reason, text))
+            if len(found.failed) < FAILED_RUNS_NAMED_MAX:
+                found.failed.append(key)
+
+    async def _copy_of(self, source: RunSource, key: RunKey) -> tuple[RunTable, RunState] | None:
+        """Return an open run in a table of its own, which takes whatever its replay appends."""
+        try:
+            stored = await source.read(key)
+            if stored is None or stored.closed_status is not None:
+                return None
+            table = RunTable(SHARD_COUNT, copies := _Copies(stored))
+            table.codec = self._codec
+            run = table.find(*key)
+            assert isinstance(run, RunState), "it is open"
+            # Its predecessor may have signals that it has not copied yet (CN-2).
+            if run.continues is not None and run.continues.unread:
+                copies.runs += filter(None, [await source.read((key[0], key[1] - 1))])
+        except RunStoreDamaged:
+            return None  # No build could read it.
+        return table, run
+
+    def _conclude(self, verdict: DeployVerdict) -> None:
+        before, self.verdict = self.verdict, verdict
+        build = f"build {verdict.build}" if verdict.build else "this build"
+        if verdict.state is not DeployState.FAILED:
+            LOGGER.info("this process %s", verdict.outcome)
+        elif verdict.faults != before.faults:
+            advice = verdict.advice.replace("\n", "\n  ")
+            LOGGER.diagnose("deploy-check-failed", "%s %s\n  %s", build, verdict.outcome, advice)
+        self.on_verdict(verdict)
+
+
+async def _replay(replay: Replay, run: RunState, slices: Slices) -> tuple[bool, Hold | None]:
+    """Replay a run in slices. Return whether there was enough time, and the difference."""
+    turns = replay.turns_of(run)
+    try:
+        while True:
+            with replay.hooks():
+                next(turns)
+                while slices.has_room():
+                    next(turns)
+            if slices.is_late and run.program is not None:
+                return False, None
+            await slices.pause()
+    except StopIteration as end:
+        held: Hold | None = end.value
+        return True, held
+    finally:
+        with replay.hooks():
+            turns.close()
+
+
+def _without_data(held: Hold, source: str) -> str:
+    """Return a text that quotes no value: a status and a log need no key (EN-6)."""
+    text = hold_text_without_data(held)
+    if text == held.text:
+        return text
+    where = f"the code differs at {source}, and " if source else ""
+    return f"{where}the details may contain encrypted data; `fusee replay` with the key prints them"
+
+
+def _text_of(key: RunKey) -> str:
+    return f"{key[0]}/{key[1]}"

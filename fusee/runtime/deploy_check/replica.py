@@ -1,0 +1,183 @@
+"""The deploy check of a replica, on its own copy of the runs (DC-1, DC-3, DC-8)."""
+
+from __future__ import annotations
+
+import asyncio
+from contextvars import Context
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.api.requests import CountRunsRequest, ListRunsRequest
+from fusee.base.deploy_verdict import DeployRank, DeployState
+from fusee.base.errors import NotPrimary
+from fusee.base.limits import PAGE_RUNS_MAX
+from fusee.engine.reports.list_types import NO_CODE
+from fusee.replay.deploy_files import HELD_MAX, Served, held_runs
+from fusee.replay.slices import Slices
+from fusee.replay.survey import stored_run, survey_of
+from fusee.runtime.service import Service
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from fusee.base.run_survey import RunKey, Survey
+    from fusee.engine.run_index import StoredRun
+    from fusee.engine.scheduler import RunScheduler
+    from fusee.node.engine_monitor import EngineMonitor, KnownPrimary
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.replay.deploy_files import DeployFiles
+    from fusee.runtime.backends.interface import Controller
+
+POLL_S = 0.05
+"""How often a replica that has not passed looks at its primary, and for an acceptance."""
+NOTE_S = 1.0
+"""How often one that has passed notes what is serving."""
+
+
+class ReplicaCheckService(Service):
+    """Runs the check, and tells the node its verdict. It is also the check's `RunSource`."""
+
+    def __init__(
+        self,
+        check: DeployCheck,
+        files: DeployFiles,
+        scheduler: RunScheduler,
+        monitor: EngineMonitor,
+        controller: Controller,
+        *,
+        code: list[tuple[str, str]],
+    ) -> None:
+        self._check = check
+        self._files = files
+        self._scheduler = scheduler
+        self._table = scheduler.core.table
+        self._monitor = monitor
+        self._controller = controller
+        self._code = code
+        self._tasks: list[asyncio.Task[None]] = []
+
+    def start(self) -> None:
+        self._check.on_verdict = self._monitor.note_verdict
+        self._monitor.note_verdict(self._check.verdict)
+        self._tasks.append(asyncio.create_task(self._watch(), context=Context()))
+
+    def close(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        self._files.flush()
+
+    async def wait_closed(self) -> None:
+        await asyncio.wait(self._tasks)
+
+    async def _watch(self) -> None:
+        check = self._check
+        checking: asyncio.Task[None] | None = None
+        while check.verdict.rank:
+            primary = self._monitor.primary()
+            if self._files.is_accepted(check.build):
+                check.waive(DeployState.ACCEPTED)
+            elif primary is not None and self._is_serving(primary):
+                check.waive(DeployState.SKIPPED)
+            else:
+                if primary is not None and checking is None:
+                    self._tasks.append(checking := asyncio.create_task(check.until_passed(self)))
+                self._note_served(primary)
+                await asyncio.sleep(POLL_S)
+        if checking is not None:
+            checking.cancel()
+        while True:
+            self._note_served(self._monitor.primary())
+            await asyncio.sleep(NOTE_S)
+
+    def _is_serving(self, primary: KnownPrimary) -> bool:
+        """Return whether this build is serving, or was when the whole group stopped."""
+        build = self._check.build
+        if build is None or _build_of(primary) != build:
+            return False
+        if primary.deploy_rank == DeployRank.PASSED:
+            return True
+        is_only_build = all(one.build == build for one in self._monitor.peer_settings())
+        is_restart = is_only_build and build in self._files.served.builds
+        return is_restart and primary.deploy_rank == DeployRank.CHECKING
+
+    def _note_served(self, primary: KnownPrimary | None) -> None:
+        if primary is None or primary.deploy_rank == DeployRank.CHECKING:
+            return
+        served, build = self._files.served, _build_of(primary)
+        if primary.deploy_rank == DeployRank.FAILED:
+            served = replace(served, builds=[])
+        elif not primary.is_self:
+            code = self._code if self._has_same_code(primary) else None
+            served = Served([build] if build else [], code, served.held)
+        elif self._controller.leads and self._scheduler.takeover is None:
+            held = held_runs(self._table.hold_reasons())
+            served = Served([build] if build else [], self._code, held)
+        self._files.note_served(served)
+
+    def _has_same_code(self, primary: KnownPrimary) -> bool:
+        own = self._monitor.keys().own
+        return primary.settings is not None and primary.settings.code == own.code
+
+    # ------------------------------------------------------------ RunSource
+
+    async def survey(self, limit_s: float, only: Collection[RunKey] = ()) -> Survey:
+        """See `RunSource.survey`. It first waits until this replica has caught up."""
+        primary = await self._catch_up()
+        slices = Slices(self._check.environment, limit_s)
+        # The holds of a primary that has not passed may be the very faults of this build.
+        is_other = _build_of(primary) != self._check.build
+        if primary.is_self or (primary.deploy_rank and not is_other):
+            served = self._files.served
+            found = await survey_of(self._table, slices, set(served.held), only)
+            return found.restricted_to(served.has_code)
+        found = await survey_of(self._table, slices, await self._held_runs(), only)
+        lacking = await self._code_lacked_by_primary(found)
+        if (now := self._monitor.primary()) is None or now.view != primary.view:
+            raise NotPrimary("the primary has changed")  # Another one may have answered.
+        if self._has_same_code(primary):
+            found = replace(found, schedules=[])
+        return found.restricted_to(lambda name, version: (name, version) not in lacking)
+
+    async def read(self, key: RunKey) -> StoredRun | None:
+        """See `RunSource.read`."""
+        return stored_run(self._table, key)
+
+    async def _catch_up(self) -> KnownPrimary:
+        """Wait until the run table has what was committed when this call learnt of a primary."""
+        commit_op: int | None = None
+        while True:
+            if (primary := self._monitor.primary()) is not None:
+                commit_op = primary.commit_op if commit_op is None else commit_op
+                if self._controller.leads or (
+                    not primary.is_self and self._controller.folded_op >= commit_op
+                ):
+                    return primary
+            await asyncio.sleep(POLL_S)
+
+    async def _held_runs(self) -> set[RunKey]:
+        """Ask the primary for its held runs, with a list that every release answers."""
+        query = f"status = 'running' AND held IS NOT NULL AND held != '{NO_CODE}'"
+        held: set[RunKey] = set()
+        cursor: str | None = None
+        while len(held) < HELD_MAX:
+            page = await self._controller.router.call(ListRunsRequest(query, PAGE_RUNS_MAX, cursor))
+            held.update((row.id, row.ordinal) for row in page.rows)
+            if (cursor := page.cursor) is None:
+                break
+        return held
+
+    async def _code_lacked_by_primary(self, survey: Survey) -> set[tuple[str, str | None]]:
+        call = self._controller.router.call
+        lacking: set[tuple[str, str | None]] = set()
+        without_code = f"status = 'running' AND held = '{NO_CODE}'"
+        workflows = (await call(CountRunsRequest(f"{without_code} GROUP BY workflow"))).groups
+        for name in sorted({one.workflow for one in survey.places}.intersection(workflows)):
+            quoted = name.replace("'", "''")
+            query = f"{without_code} AND workflow = '{quoted}' GROUP BY version"
+            lacking.update((name, one) for one in (await call(CountRunsRequest(query))).groups)
+        return lacking
+
+
+def _build_of(primary: KnownPrimary) -> str | None:
+    return None if primary.settings is None else primary.settings.build

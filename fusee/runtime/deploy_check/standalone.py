@@ -1,0 +1,111 @@
+"""The deploy check of a standalone engine, which refuses to open after a failure (DC-7)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.deploy_verdict import DeployState
+from fusee.base.errors import DirectoryRefused, RunStoreDamaged
+from fusee.base.logging import logger
+from fusee.replay.deploy_files import Served, held_runs
+from fusee.replay.slices import Slices
+from fusee.replay.survey import stored_run, survey_of
+from fusee.runtime.service import Service
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Collection
+
+    from fusee.base.run_survey import RunKey, Survey
+    from fusee.engine.run_index import StoredRun
+    from fusee.engine.run_table import RunTable
+    from fusee.engine.scheduler import RunScheduler
+    from fusee.io.host.environment import Environment
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.replay.deploy_files import DeployFiles
+
+LOGGER = logger("fusee")
+NOTE_S = 1.0
+"""How often a change of the held runs is written down."""
+
+
+class _Directory:
+    """The `RunSource` of a directory. The last engine has noted which runs it held."""
+
+    def __init__(self, table: RunTable, served: Served, environment: Environment) -> None:
+        self._table = table
+        self._served = served
+        self._environment = environment
+
+    async def survey(self, limit_s: float, only: Collection[RunKey] = ()) -> Survey:
+        slices, served = Slices(self._environment, limit_s), self._served
+        found = await survey_of(self._table, slices, set(served.held), only)
+        return found.restricted_to(served.has_code)
+
+    async def read(self, key: RunKey) -> StoredRun | None:
+        return stored_run(self._table, key)
+
+
+async def check_or_refuse(check: DeployCheck, table: RunTable, files: DeployFiles) -> None:
+    """Raise `DirectoryRefused` if the build cannot continue the runs of a recovered table."""
+    if check.build in files.served.builds:
+        check.waive(DeployState.SKIPPED)
+    elif files.is_accepted(check.build):
+        check.waive(DeployState.ACCEPTED)
+    else:
+        try:
+            await check.check(_Directory(table, files.served, check.environment))
+        except RunStoreDamaged as error:  # That must not keep an engine from opening.
+            LOGGER.diagnose("deploy-check-incomplete", "the deploy check is skipped: %s", error)
+            check.waive(DeployState.SKIPPED)
+    if (verdict := check.verdict).rank:
+        advice = verdict.advice.replace("\n", "\n  ")
+        raise DirectoryRefused(
+            f"this build {verdict.outcome}, so the engine does not open. Nothing was run or"
+            f" upgraded\n  {advice}"
+        )
+
+
+class ServedService(Service):
+    """Notes this engine's build, code and held runs, for the check of the next engine."""
+
+    def __init__(
+        self,
+        scheduler: RunScheduler,
+        files: DeployFiles,
+        code: list[tuple[str, str]],
+        loop: asyncio.AbstractEventLoop,
+    ) -> None:
+        self._scheduler = scheduler
+        self._files = files
+        self._code = code
+        self._loop = loop
+        self._timer: asyncio.TimerHandle | None = None
+
+    def start(self) -> None:
+        """Note the build before it runs anything. The earlier holds stay until it knows its own."""
+        build = self._scheduler.core.build
+        files, builds = self._files, [] if build is None else [build]
+        files.note_served(Served(builds, self._code, files.served.held))
+        files.flush()
+
+    def tick(self) -> None:
+        if self._timer is None:
+            self._timer = self._loop.call_later(NOTE_S, self._note)
+
+    def close(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._note()
+        self._files.flush()
+
+    def _note(self) -> None:
+        self._timer = None
+        scheduler, served = self._scheduler, self._files.served
+        held = held_runs(scheduler.core.table.hold_reasons())
+        # An engine that ends in its takeover has not replayed all the runs that it would hold.
+        if scheduler.takeover is not None or not scheduler.core.reign_began_us:
+            held = held_runs(dict.fromkeys([*served.held, *held], ""))
+        self._files.note_served(replace(served, held=held))

@@ -1,0 +1,167 @@
+"""Serve the deploy checks of the workers, and waive those that are not needed (DC-1, DC-10)."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.checksum import shard_of
+from fusee.base.deploy_verdict import DeployRank, DeployState, rank_of
+from fusee.base.errors import RunStoreDamaged
+from fusee.base.logging import logger
+from fusee.replay.deploy_files import Served, held_runs
+from fusee.replay.slices import Slices
+from fusee.replay.survey import survey_of
+from fusee.wire.worker_messages import LookUpFailed, Surveyed, WaiveCheck
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.base.deploy_verdict import DeployVerdict
+    from fusee.base.run_survey import Survey
+    from fusee.runtime.parts import EngineParts
+    from fusee.server.leases import LeaseTable
+    from fusee.server.session import Session
+    from fusee.wire.worker_messages import AskSurvey, DeployChecked
+
+LOGGER = logger("fusee.server")
+NOTE_S = 1.0
+"""How often the server notes what is serving."""
+SURVEY_S_MAX = 600.0
+_SURVEYED_RUN_BYTES = 50
+
+
+class DeployChecks:
+    """The checks of the workers during one reign."""
+
+    def __init__(
+        self,
+        parts: EngineParts,
+        leases: LeaseTable,
+        on_change: Callable[[], None],
+        *,
+        is_in_group: bool,
+    ) -> None:
+        """`on_change` is called when a worker that has joined passes."""
+        self._table = parts.core.table
+        self._loop = parts.loop
+        self._environment = parts.environment
+        self._files = parts.deploy_files()
+        self._leases = leases
+        self._on_change = on_change
+        self._surveys: dict[Session, asyncio.Task[None]] = {}
+        self._surveying = asyncio.Lock()
+        """One survey at a time, so that many new workers cannot take the whole loop."""
+        self._noted_s = self._loop.time()
+        if is_in_group:  # Other builds may have served under other primaries.
+            self._files.note_served(Served())
+
+    def on_verdict(self, session: Session, message: DeployChecked) -> None:
+        """Take a worker's verdict. One that has passed in a session stays passed."""
+        before, verdict = session.deploy_check, message.verdict
+        if verdict.rank and session.has_joined and session.has_passed:
+            return  # It has crossed a `WaiveCheck`.
+        self._set(session, verdict)
+        self._waive(session)
+        if rank_of(session.deploy_check) is DeployRank.FAILED and verdict != before:
+            advice = verdict.advice.replace("\n", "\n  ")
+            text = "worker %s %s\n  %s"
+            LOGGER.diagnose("deploy-check-failed", text, session.name, verdict.outcome, advice)
+
+    def _set(self, session: Session, verdict: DeployVerdict) -> None:
+        had_passed, session.deploy_check = session.has_passed, verdict
+        if session.has_joined and session.has_passed != had_passed:
+            self._on_change()
+
+    def _waive(self, session: Session) -> None:
+        verdict = session.deploy_check
+        if verdict is None or not verdict.rank:
+            return
+        is_accepted = self._files.is_accepted(verdict.build)
+        if is_accepted or verdict.build in self._serving_builds():
+            state = DeployState.ACCEPTED if is_accepted else DeployState.SKIPPED
+            session.send(WaiveCheck(is_accepted))
+            self._set(session, replace(verdict, state=state))
+
+    def _serving_builds(self) -> list[str]:
+        """Return the builds that have passed and have shards, or else those that had them last."""
+        owners = [one for one in self._owners() if one.has_passed]
+        return _builds_of(owners) if owners else self._files.served.builds
+
+    def _owners(self) -> list[Session]:
+        return [one for one in self._leases.workers.values() if one.leases]
+
+    def tick(self) -> None:
+        """Waive the checks of builds that have been accepted, or have begun to serve."""
+        for session in list(self._leases.workers.values()):
+            self._waive(session)
+        if self._loop.time() >= self._noted_s + NOTE_S:
+            self.note_served()
+
+    def note_served(self) -> None:
+        """Remember the owners' builds, code and holds, which end with their leases."""
+        self._noted_s, owners, files = self._loop.time(), self._owners(), self._files
+        if any(rank_of(one.deploy_check) is DeployRank.FAILED for one in owners):
+            files.note_served(replace(files.served, builds=[]))
+        elif sum(len(one.leases) for one in owners if one.has_passed) < self._table.shard_count:
+            return
+        elif any(one.deploy_check is not None for one in owners):
+            held = held_runs(self._table.hold_reasons())
+            files.note_served(Served(_builds_of(owners), _code_of(owners), held))
+        else:
+            files.note_served(Served())  # No file is written for workers without the setting.
+
+    # ------------------------------------------------------------ surveys
+
+    def on_survey(self, session: Session, asked: AskSurvey) -> None:
+        """Begin to answer a worker's question, in place of its earlier one."""
+        self._cancel(session)
+        answering = self._answer(session, asked, self._loop.time())
+        self._surveys[session] = self._loop.create_task(answering, name="fusee-survey")
+
+    async def _answer(self, session: Session, asked: AskSurvey, asked_s: float) -> None:
+        try:
+            async with self._surveying:
+                limit_s = min(asked.limit_ms / 1000, SURVEY_S_MAX) - (self._loop.time() - asked_s)
+                survey = await self._survey(session, asked, limit_s)
+        except RunStoreDamaged as error:
+            session.send(LookUpFailed(asked.number, str(error)))
+        else:
+            runs = sum(len(place.runs) for place in survey.places)
+            session.send(Surveyed(asked.number, survey), _SURVEYED_RUN_BYTES * runs)
+
+    async def _survey(self, session: Session, asked: AskSurvey, limit_s: float) -> Survey:
+        # The holds of an owner that has not passed may be the very faults of this build.
+        others = [one for one in self._owners() if one.has_passed or one.build != session.build]
+        shards, count = {shard for one in others for shard in one.leases}, self._table.shard_count
+        served = self._files.served
+        held = {key for key in self._table.hold_reasons() if shard_of(key[0], count) in shards}
+        held.update(served.held)
+        if others:
+            served = replace(served, code=_code_of(others))
+        survey = await survey_of(self._table, Slices(self._environment, limit_s), held, asked.only)
+        return survey.restricted_to(served.has_code)
+
+    def _cancel(self, session: Session) -> None:
+        if (task := self._surveys.pop(session, None)) is not None:
+            task.cancel()
+
+    def on_ended(self, session: Session) -> None:
+        """Forget a session. Call it before its leases end."""
+        self._cancel(session)
+        if session.leases:
+            self.note_served()
+
+    def close(self) -> None:
+        """End the reign, after all of its sessions."""
+        self._files.flush()
+
+
+def _builds_of(workers: list[Session]) -> list[str]:
+    return sorted({one.build for one in workers if one.build})
+
+
+def _code_of(workers: list[Session]) -> list[tuple[str, str]]:
+    return sorted({code for one in workers for code in one.code})

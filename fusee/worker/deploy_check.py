@@ -1,0 +1,98 @@
+"""The deploy check of a worker, on journals that it reads from its server (DC-10)."""
+
+from __future__ import annotations
+
+import asyncio
+from contextvars import Context
+from typing import TYPE_CHECKING
+
+from fusee.base.deploy_verdict import DeployState
+from fusee.base.logging import logger
+from fusee.engine.run_index import StoredRun
+from fusee.record.kinds import Status
+from fusee.wire.worker_messages import AskSurvey, DeployChecked, LookUp
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+
+    from fusee.base.deploy_verdict import DeployVerdict
+    from fusee.base.run_survey import RunKey, Survey
+    from fusee.replay.deploy_check import DeployCheck
+    from fusee.wire.worker_messages import Found, Surveyed, WaiveCheck, WorkerWelcome
+    from fusee.worker.link import ServerLink
+    from fusee.worker.run_index import RemoteIndex
+
+LOGGER = logger("fusee.worker")
+
+
+class WorkerCheck:
+    """Runs the check while there is a session, and reports to the server. It is a `RunSource`."""
+
+    def __init__(
+        self,
+        check: DeployCheck,
+        link: ServerLink,
+        index: RemoteIndex,
+        on_passed: Callable[[], None],
+    ) -> None:
+        self._check = check
+        self._link = link
+        self._index = index
+        self._on_passed = on_passed
+        self._task: asyncio.Task[None] | None = None
+        self._is_heard = False
+        """Whether the server of the present session reads verdicts."""
+        check.on_verdict = self._report
+
+    @property
+    def has_passed(self) -> bool:
+        """Whether the worker may get work although others could take it."""
+        return not self._check.verdict.rank
+
+    def begin_session(self, welcome: WorkerWelcome) -> None:
+        """Report the verdict, and go on checking. Call it before the first heartbeat."""
+        self._is_heard = welcome.knows_deploy_checks
+        if not (self._is_heard or self.has_passed):
+            LOGGER.diagnose(
+                "deploy-check-incomplete",
+                "the deploy check is skipped, because a server of release %s gives shards to every"
+                " worker; upgrade the server before its workers",
+                welcome.version,
+            )
+            self._check.waive(DeployState.SKIPPED)
+        self._report(self._check.verdict)
+        if not self.has_passed:
+            self._task = asyncio.create_task(self._check.until_passed(self), context=Context())
+
+    def end_session(self) -> None:
+        """Stop checking. The verdict stays, and the next session begins another check."""
+        if self._task is not None:
+            self._task.cancel()
+            self._task = None
+
+    def on_waived(self, waiver: WaiveCheck) -> None:
+        """Pass without the check."""
+        self.end_session()
+        self._check.waive(DeployState.ACCEPTED if waiver.is_accepted else DeployState.SKIPPED)
+
+    def _report(self, verdict: DeployVerdict) -> None:
+        if not verdict.rank:
+            self._on_passed()
+        if self._is_heard:
+            self._link.send(DeployChecked(verdict))
+
+    async def survey(self, limit_s: float, only: Collection[RunKey] = ()) -> Survey:
+        """See `RunSource.survey`."""
+        answer: Surveyed = await self._index.ask(
+            lambda number: AskSurvey(number, round(limit_s * 1000), list(only))
+        )
+        return answer.survey
+
+    async def read(self, key: RunKey) -> StoredRun | None:
+        """See `RunSource.read`."""
+        found: Found = await self._index.ask(lambda number: LookUp(number, *key))
+        run = found.state.run
+        if run is None or run.ordinal != key[1]:
+            return None
+        status = Status(run.status) if run.status else None
+        return StoredRun(*key, run.workflow, status, run.journal, run.streams)
