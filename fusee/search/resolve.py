@@ -53,6 +53,7 @@ ERROR_PATTERN = "run.error_pattern"
 HAS_LATER_RUN = "run.has_later_run"
 DISMISSED = "run.dismissed"
 QUEUE = "run.queue"
+BUILD = "run.build"
 FIELDS: Mapping[str, AttributeKind] = {
     "id": TEXT,
     "run": NUMBER,
@@ -71,6 +72,7 @@ FIELDS: Mapping[str, AttributeKind] = {
     HAS_LATER_RUN: BOOL,
     DISMISSED: BOOL,
     QUEUE: TEXT,
+    BUILD: TEXT,
 }
 """The built-in fields, each by the name that no attribute can have."""
 GROUPS = (
@@ -87,6 +89,7 @@ GROUPS = (
     HAS_LATER_RUN,
     DISMISSED,
     QUEUE,
+    BUILD,
 )
 ORDERS = ("started", "closed")
 ERRORS_ARE_ENCRYPTED = "errors cannot be searched, because payloads are encrypted"

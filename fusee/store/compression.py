@@ -60,7 +60,7 @@ class ChunkCompressor:
             # A run starts at a level only after the group has committed that level (RS-40).
             is_grown = change.start and change.groups  # Not a piece of a checkpoint.
             turns = read_stored(row) + change.journal if is_grown else change.journal
-            self._is_allowed = _level_of(row, turns) >= FormatLevel.COMPRESSED_CHUNKS
+            self._is_allowed = level_of(row, turns) >= FormatLevel.COMPRESSED_CHUNKS
             self._checked_number = row.number
         return self._is_allowed
 
@@ -87,7 +87,7 @@ class ChunkCompressor:
         self._credits[workflow] = credit
 
 
-def _level_of(row: RunRow, turns: bytes) -> int:
+def level_of(row: RunRow, turns: bytes) -> int:
     """Return the format level at which a run started, or 0 if `turns` is not its whole journal."""
     with suppress(msgspec.MsgspecError, UnicodeDecodeError):
         first, _ = first_and_last(join_journal(row.turns, turns))

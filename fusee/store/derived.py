@@ -13,7 +13,7 @@ from zlib import crc32
 
 import msgspec
 
-from fusee.store import queued_runs, rollups, summaries
+from fusee.store import queued_runs, rollups, run_builds, summaries
 from fusee.store.sqlite_version import STRICT
 
 if TYPE_CHECKING:
@@ -55,6 +55,9 @@ DERIVED = (
         summaries.update_predecessors,
     ),
     DerivedTable(rollups.NAMES, rollups.SCHEMA, rollups.fill, rollups.write, rollups.delete),
+    DerivedTable(
+        run_builds.NAMES, run_builds.SCHEMA, run_builds.fill, run_builds.write, run_builds.delete
+    ),
 )
 
 REVISION = 2

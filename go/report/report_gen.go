@@ -25,6 +25,7 @@ type RunSummary struct {
 	Error       string         `json:"error"`
 	ErrorType   string         `json:"error_type"`
 	HasLaterRun bool           `json:"has_later_run"`
+	Build       string         `json:"build"`
 }
 
 // RunInfo: One run. Times are aware and in UTC.
@@ -81,6 +82,8 @@ type RunInfo struct {
 	Queue                string             `json:"queue"`
 	Priority             int                `json:"priority"`
 	HasNextStart         bool               `json:"has_next_start"`
+	Build                string             `json:"build"`
+	Builds               []BuildChange      `json:"builds"`
 }
 
 // RunTree: The lines of a tree in depth-first order. IsCut means that the size limit was
@@ -478,6 +481,13 @@ type LaterRun struct {
 	Ordinal int       `json:"ordinal"`
 	Status  RunStatus `json:"status"`
 	BeganBy string    `json:"began_by"`
+}
+
+// BuildChange: A build has begun to run the code of a run. Position is that of the run's next
+// call.
+type BuildChange struct {
+	Position int    `json:"position"`
+	Build    string `json:"build"`
 }
 
 // Branch: One line of the tree: a run, and its link to the line above it.  Depth is 0 for the

@@ -226,6 +226,9 @@ def _print_head(info: RunInfo) -> None:
         click.echo(f"reset of {source} to position {info.reset_position}, under this new ID")
     elif info.reset_position is not None:
         click.echo(f"reset of run {info.continues} to position {info.reset_position}")
+    if info.builds:
+        changes = (f"{one.build or 'unknown'} from position {one.position}" for one in info.builds)
+        click.echo(f"build: {visible(', '.join(changes))}")
     if info.patches:
         click.echo(f"patches: {visible(', '.join(info.patches))}")
     for later in info.later_runs[1 if info.continued_as else 0 :]:

@@ -46,6 +46,8 @@ if TYPE_CHECKING:
     from fusee.journal.machine import JournalLimits
     from fusee.record.failure.report import FailureReader
 
+BUILDS_MAX = 20
+"""How many changes of its build the description of a run lists."""
 LISTED_ATTEMPTS_MAX = 20
 ATTEMPTS_CHARS_MAX = 200_000
 """How many failed attempts a description lists, and how much text their tracebacks may have."""
@@ -117,6 +119,13 @@ class LaterRun(msgspec.Struct, frozen=True):
     ordinal: int
     status: RunStatus | None = None
     began_by: Literal["start", "retry", "reset", "continue_as_new"] | None = None
+
+
+class BuildChange(msgspec.Struct, frozen=True):
+    """A build has begun to run the code of a run. `position` is that of the run's next call."""
+
+    position: int
+    build: str | None = None
 
 
 class RunInfo(msgspec.Struct, frozen=True):
@@ -211,6 +220,10 @@ class RunInfo(msgspec.Struct, frozen=True):
     """Its priority in that queue."""
     has_next_start: bool = False
     """Whether a debounced start has asked for a run that follows this one."""
+    build: str | None = None
+    """The last build that has run its code. None if that is unknown, or the code has not run."""
+    builds: list[BuildChange] = []
+    """The last 20 changes of its build, oldest first. An unknown build is None."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -269,6 +282,8 @@ class RunListRow(msgspec.Struct, frozen=True):
     """The name of that error's class, without its module."""
     has_later_run: bool = False
     """Whether a later run of the same ID exists, such as a retry of this one."""
+    build: str | None = None
+    """The last build that has run its code. None if that is unknown, or the code has not run."""
 
     @property
     def search(self) -> dict[str, Any]:
@@ -376,6 +391,8 @@ def describe_history(
         failure=_failure_reader().read(closed.payload) if closed and _failed(closed) else None,
         failed_attempts=_failed_attempts(history, turns),
         conditions=_conditions(run) if isinstance(run, RunState) and run.is_open else [],
+        build=history.last_build,
+        builds=[BuildChange(one.position, one.build) for one in history.builds[-BUILDS_MAX:]],
         **control_fields(history, turns),
         **link_fields(run.ordinal, history, turns),
     )

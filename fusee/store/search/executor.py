@@ -41,6 +41,7 @@ from fusee.search.resolve import ATTEMPT, DISMISSED, HAS_LATER_RUN, STATE, resol
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, last_expiry_us, read_transaction
+from fusee.store.run_builds import read_builds
 from fusee.store.search.held import HeldNumbers, Window, held_table
 from fusee.store.search.hold_counts import count_holds
 from fusee.store.search.overview import RollupReader
@@ -462,15 +463,24 @@ class SearchExecutor:
         ((numbers,),) = self._execute(Sql(_WITH_LATER_RUN, (asked,)))
         followed = msgspec.json.decode(numbers, type=set[int])
         summaries = read_summaries(self._connection, runs)
+        builds = read_builds(self._connection, [run.number for run in runs])
         if self.is_encrypted():  # The errors from before it was turned on are left out too.
             summaries = [replace(one, error_type="", error_text="") for one in summaries]
         return [
-            self._row(run, summary, held, has_later_run=run.number in followed)
+            self._row(
+                run, summary, held, builds.get(run.number), has_later_run=run.number in followed
+            )
             for run, summary in zip(runs, summaries, strict=True)
         ]
 
     def _row(
-        self, row: StoredRow, summary: SummaryRow, held: HoldReasons, *, has_later_run: bool
+        self,
+        row: StoredRow,
+        summary: SummaryRow,
+        held: HoldReasons,
+        build: str | None,
+        *,
+        has_later_run: bool,
     ) -> RunListRow:
         lacks_code = self.code is not None and (row.workflow, row.version) not in self.code
         reason = state = None
@@ -493,6 +503,7 @@ class SearchExecutor:
             ": ".join(filter(None, (summary.error_type, summary.error_text))) or None,
             summary.error_type or None,
             has_later_run,
+            build,
         )
 
 

@@ -27,6 +27,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.resolve import (
     ATTEMPT,
+    BUILD,
     DISMISSED,
     ERROR,
     ERROR_PATTERN,
@@ -119,6 +120,7 @@ COMPUTED = {
     ),
     HAS_LATER_RUN: f"({LATER_RUN_EXISTS})",
     DISMISSED: f"EXISTS (SELECT 1 {_OF_SUMMARY} AND is_dismissed)",
+    BUILD: "(SELECT build FROM run_builds WHERE run_builds.number = runs.number)",
     QUEUE: "(SELECT queue FROM queued_runs WHERE queued_runs.number = runs.number)",
     **{
         name: f"(SELECT {value} {_OF_SUMMARY} AND {has_one})"
@@ -255,6 +257,8 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
         return sql("SELECT number FROM summaries WHERE {}", _summary_test(condition)), is_indexed
     if condition == Compare(QueryField(DISMISSED), "=", value=True):
         return Sql("SELECT number FROM summaries WHERE is_dismissed"), False
+    if name == BUILD:
+        return sql("SELECT number FROM run_builds WHERE {}", _compared("build", condition)), True
     if name in _INDEXED:
         test = _compared(_COLUMNS[name], _stored(condition))
         return sql("SELECT number FROM runs WHERE {}", test), is_equal

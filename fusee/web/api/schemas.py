@@ -121,6 +121,7 @@ class RunSummary(msgspec.Struct, frozen=True):
     error: str | None
     error_type: str | None
     has_later_run: bool
+    build: str | None = None
 
 
 class ListResponse(msgspec.Struct, frozen=True):

@@ -26,6 +26,7 @@ pub struct RunSummary {
     pub error: Option<String>,
     pub error_type: Option<String>,
     pub has_later_run: bool,
+    pub build: Option<String>,
 }
 
 /// One run. Times are aware and in UTC.
@@ -84,6 +85,8 @@ pub struct RunInfo {
     pub queue: Option<String>,
     pub priority: i64,
     pub has_next_start: bool,
+    pub build: Option<String>,
+    pub builds: Vec<BuildChange>,
 }
 
 /// The lines of a tree in depth-first order. `is_cut` means that the size limit was reached.
@@ -428,6 +431,14 @@ pub struct LaterRun {
     pub ordinal: u64,
     pub status: Option<RunStatus>,
     pub began_by: Option<String>,
+}
+
+/// A build has begun to run the code of a run. `position` is that of the run's next call.
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct BuildChange {
+    pub position: u64,
+    pub build: Option<String>,
 }
 
 /// One line of the tree: a run, and its link to the line above it.  `depth` is 0 for the

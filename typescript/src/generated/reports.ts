@@ -23,6 +23,7 @@ export interface RunSummary {
   error: string | null;
   errorType: string | null;
   hasLaterRun?: boolean;
+  build?: string | null;
 }
 
 /** One run as `describe()` returns it. Times are aware and in UTC. */
@@ -79,6 +80,8 @@ export interface RunInfo {
   queue: string | null;
   priority?: number;
   hasNextStart?: boolean;
+  build?: string | null;
+  builds?: BuildChange[];
 }
 
 /** The lines of a tree in depth-first order. `is_cut` means that the size limit was reached. */
@@ -386,6 +389,12 @@ export interface LaterRun {
   ordinal: number;
   status: RunStatus | null;
   beganBy: "continue_as_new" | "reset" | "retry" | "start" | null;
+}
+
+/** A build has begun to run the code of a run. `position` is that of the run's next call. */
+export interface BuildChange {
+  position: number;
+  build: string | null;
 }
 
 /**

@@ -87,6 +87,7 @@ async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
             error=row.error,
             error_type=row.error_type,
             has_later_run=row.has_later_run,
+            build=row.build,
         )
         for row in page.rows
     ]

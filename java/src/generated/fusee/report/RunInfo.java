@@ -60,4 +60,6 @@ public record RunInfo(
         @JsonProperty("forked_from_ordinal") Long forkedFromOrdinal,
         @JsonProperty("queue") String queue,
         @JsonProperty("priority") long priority,
-        @JsonProperty("has_next_start") boolean hasNextStart) {}
+        @JsonProperty("has_next_start") boolean hasNextStart,
+        @JsonProperty("build") String build,
+        @JsonProperty("builds") List<BuildChange> builds) {}

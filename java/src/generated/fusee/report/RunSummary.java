@@ -26,4 +26,5 @@ public record RunSummary(
         @JsonProperty("attempt") Long attempt,
         @JsonProperty("error") String error,
         @JsonProperty("error_type") String errorType,
-        @JsonProperty("has_later_run") boolean hasLaterRun) {}
+        @JsonProperty("has_later_run") boolean hasLaterRun,
+        @JsonProperty("build") String build) {}
