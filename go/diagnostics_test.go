@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -201,4 +202,19 @@ func TestAStepThatFailsWhileItsEngineClosesRunsAgain(t *testing.T) {
 	})
 	ok(t, engine.Close())
 	returns(t, Script.Get(open(t, config), t.Name()), "stored")
+}
+
+func TestARunRecordsTheSettingBuildOrADigestOfTheExecutable(t *testing.T) {
+	t.Parallel()
+	buildOf := func(config fusee.Config) string {
+		run := start(t, open(t, config), func(*fusee.Context, int) (string, error) { return "", nil })
+		must(run.Result(t.Context()))
+		return must(run.Describe(t.Context())).Build
+	}
+	config := newConfig()
+	if runtime.GOOS == "linux" { // Only an ELF file has a digest that is cheap to read.
+		equal(t, len(buildOf(config)), 8)
+	}
+	config.Settings = map[string]any{"build": "v1"}
+	equal(t, buildOf(config), "v1")
 }

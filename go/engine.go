@@ -29,7 +29,7 @@ type Config struct {
 
 	// File is the path of a configuration file.
 	File string
-	// Settings override that file, under its names, such as "api", "cluster", "drain" and
+	// Settings override that file, under its names, such as "api", "build", "cluster", "drain" and
 	// "encryption_key_file".
 	Settings map[string]any
 
@@ -80,6 +80,9 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 		if d.check != nil {
 			open.Checked = append(open.Checked, i)
 		}
+	}
+	if path, err := os.Executable(); err == nil {
+		open.Program = []string{path} // Its digest is the default build.
 	}
 	var err error
 	open.Settings, err = encodeSettings(config.Settings)

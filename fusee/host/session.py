@@ -25,6 +25,7 @@ from fusee.host.diagnostics import begin_diagnostics
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe, fault_in
+from fusee.host.program_digest import program_build
 from fusee.host.time_skipping import SkippingClock
 from fusee.host.workflows import define, registry_of
 from fusee.io.encryption.keys import read_key_file
@@ -90,7 +91,9 @@ async def _serve(input_fd: int, output_fd: int) -> None:
             await Session(pipe, attempts, opening).run()
         else:
             _, workflows = define(pipe, attempts, opening)
-            last = _replay(Path(opening.replay), workflows, _config_of(opening))
+            config = _config_of(opening)
+            config = replace(config, build=config.build or _default_build(opening))
+            last = _replay(Path(opening.replay), workflows, config)
     except (FuseeError, OSError, ValueError, TypeError) as error:
         pipe.fail(type(error).__name__, text_of(error))
     pipe.send_last(last)
@@ -126,6 +129,10 @@ def _config_of(opening: incoming.Open) -> EngineConfig:
     if not is_server_url(loaded.config):
         cluster_of(loaded)  # Its error names where the wrong setting is.
     return loaded.config
+
+
+def _default_build(opening: incoming.Open) -> str | None:
+    return program_build(opening.program) if opening.workflows else None
 
 
 def _require_web() -> None:
@@ -201,11 +208,14 @@ class Session:
     def _create_engine(self, opening: incoming.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
         config, cluster = resolve_config(_config_of(opening), None)
         registry = registry_of(opening, workflows)
-        environment, cipher = Environment(is_host=True), resolve_cipher(None, config)
+        digest = None if config.build else _default_build(opening)
+        environment, cipher = Environment(build=digest, is_host=True), resolve_cipher(None, config)
         if self._clock is not None:
             if os.fspath(config.dir) != MEMORY:
                 raise ConfigError(f"only an engine in {MEMORY!r} can skip time")
-            environment = Environment(self._clock, park_after_s=_NEVER_S, is_host=True)
+            environment = Environment(
+                self._clock, park_after_s=_NEVER_S, build=digest, is_host=True
+            )
             config = replace(config, blocked_after=None)
         if is_server_url(config):
             from fusee.worker.backend import worker_opener  # The other modes need none of it.

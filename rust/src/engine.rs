@@ -92,7 +92,11 @@ impl<S> Config<S> {
         S: Send + Sync + 'static,
     {
         let features = vec!["batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"];
-        Self { setup: Setup::new(Arc::new(state), features), state: PhantomData }.loaded_max(1000)
+        // The digest of the executable is the default build.
+        let program = std::env::current_exe().ok().and_then(|path| Some(vec![path.to_str()?.to_owned()]));
+        Self { setup: Setup::new(Arc::new(state), features), state: PhantomData }
+            .loaded_max(1000)
+            .option("program", program)
     }
 
     pub(crate) fn option(mut self, name: &'static str, value: impl Into<Field>) -> Self {
@@ -111,7 +115,7 @@ impl<S> Config<S> {
         self.option("config", path.as_ref())
     }
 
-    /// Overrides a setting of that file, such as `"api"`, `"cluster"`, `"drain"` or `"encryption_key_file"`.
+    /// Overrides a setting of that file, such as `"api"`, `"build"`, `"cluster"` or `"encryption_key_file"`.
     pub fn setting(self, name: &str, value: impl Into<serde_json::Value>) -> Self {
         self.option("settings", Fields::default().with(name.to_owned(), value.into()))
     }

@@ -61,8 +61,8 @@ export async function replay(
   > & { workflows: readonly AnyWorkflow[] },
 ): Promise<ReplayReport> {
   // A caller may pass all the options of its engine, but a replay needs only these settings.
-  const { encryption_key_file, strict, diagnostics } = settingsOf(options);
-  const settings = { encryption_key_file, strict, diagnostics };
+  const { encryption_key_file, build, strict, diagnostics } = settingsOf(options);
+  const settings = { encryption_key_file, build, strict, diagnostics };
   const session = new Session(options, options.workflows, { replay: dir, settings });
   const report = (await session.ready.promise) as Replayed;
   await session.stopped.promise;

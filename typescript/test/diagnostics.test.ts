@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { execFileSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Context, Engine, type EngineOptions, signal, step, workflow } from "fusee";
@@ -89,18 +90,40 @@ test("a simulation takes strict, and the action of a code outranks it", async (t
   await assert.rejects(simulate(options, finish), /unawaited-failure/);
 });
 
-test("a replay takes the action of a code", async (t) => {
+test("a replay takes the build and the action of a code", async (t) => {
   const [data, exported] = [temporaryDirectory(t), join(temporaryDirectory(t), "export")];
   const charge = step("charge", (_cents: number) => {});
   const billing = (cents: number) => workflow("bill", (ctx) => ctx.step(charge, cents));
-  const engine = await open(t, { dir: data, workflows: [billing(1)] });
+  const engine = await open(t, { dir: data, workflows: [billing(1)], settings: { build: "v1" } });
   await engine.run(billing(1), "a");
   await engine.close();
   execFileSync(FUSEE, ["export", exported, "--dir", data]);
   const workflows = [billing(2)];
-  assert.deepEqual((await replay(exported, { workflows, strict: true })).different, {});
-  const report = await replay(exported, { workflows, diagnostics: { "changed-input": "error" } });
-  assert.match(String(report.different["a/1"]), /changed-input/);
+  const different = async (build: string, options: EngineOptions) =>
+    (await replay(exported, { ...options, workflows, settings: { build } })).different["a/1"];
+  assert.equal(await different("v2", { strict: true }), undefined);
+  assert.match(String(await different("v1", { strict: true })), /changed-input/);
+  const diagnostics = { "changed-by-deploy": "error" } as const;
+  assert.match(String(await different("v2", { diagnostics })), /changed-by-deploy/);
+});
+
+test("the default build is a digest of the main script's package", (t) => {
+  const folder = temporaryDirectory(t);
+  const main = `import { Engine, workflow } from ${JSON.stringify(import.meta.resolve("fusee"))};
+    const idle = workflow("idle", async () => {});
+    const engine = await Engine.open({ dir: ":memory:", workflows: [idle] });
+    await engine.run(idle, "a");
+    console.log((await engine.get("a").describe()).build);
+    await engine.close();`;
+  writeFileSync(join(folder, "package.json"), "{}");
+  mkdirSync(join(folder, "bin"));
+  writeFileSync(join(folder, "bin", "main.mjs"), main);
+  const builds = ["1", "2"].map((price) => {
+    writeFileSync(join(folder, "prices.js"), price);
+    return execFileSync(process.execPath, [join(folder, "bin", "main.mjs")], { encoding: "utf8" });
+  });
+  assert.match(builds.join(""), /^([0-9a-f]{8}\n){2}$/);
+  assert.notEqual(builds[0], builds[1]);
 });
 
 test("a run inherits the async context of open only with the option", async (t) => {

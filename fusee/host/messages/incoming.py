@@ -48,6 +48,8 @@ class Open(Message, tag="open"):
     """With this, the host opens no engine, and is a step worker."""
     diagnostics: list[DefinitionDiagnostic] = []
     """If one of them is an error, the host refuses to open."""
+    program: list[str] = []
+    """The paths of the program's own code, whose digest is the default of the setting `build`."""
     skip_time: bool = False
     replay: str | None = None
     simulation: SimulationFields | None = None

@@ -32,11 +32,12 @@ DIGEST_BYTES = 4
 _IMPORTED_AT_S = time.time()
 """A file that has changed after this may have been imported with other contents."""
 _PROBED_MAX = 20
+"""How many names of a directory show whether it has code. Each directory counts as that many."""
 _INSTALLED = ("site-packages", "dist-packages")
 _NOT_APPLICATION = frozenset(("fusee", "test", "tests"))
 
 
-class _Unknown(Exception):
+class UnknownBuild(Exception):
     """No digest is both cheap and certain."""
 
 
@@ -53,13 +54,13 @@ def source_build(functions: Iterable[Callable[..., Any]]) -> str | None:
             root, package = _place_of(function)
             packages.setdefault(root, set()).add(package)
             chosen.append(f"{function.__qualname__}:{function.__code__.co_firstlineno}\n".encode())
-    except _Unknown:
+    except UnknownBuild:
         return None
     digests = [_digest_of(root, frozenset(names)) for root, names in packages.items()]
     known = [digest for digest in digests if digest is not None]
     if not known or len(known) < len(digests):
         return None
-    return hash128(*sorted(known), *sorted(chosen))[:DIGEST_BYTES].hex()
+    return build_name([*sorted(known), *sorted(chosen)])
 
 
 def _place_of(function: Callable[..., Any]) -> tuple[str, str]:
@@ -67,11 +68,11 @@ def _place_of(function: Callable[..., Any]) -> tuple[str, str]:
     scope = getattr(function, "__globals__", {})
     file, package = scope.get("__file__"), scope.get("__package__") or ""
     if not isinstance(file, str) or function.__code__.co_filename.startswith("<"):
-        raise _Unknown  # It comes from a prompt, a notebook or `exec`.
+        raise UnknownBuild  # It comes from a prompt, a notebook or `exec`.
     if archive := getattr(scope.get("__loader__"), "archive", None):
         return archive, ""
     if not (file.endswith(".py") and os.path.isfile(file)):
-        raise _Unknown
+        raise UnknownBuild
     root, name = os.path.split(os.path.abspath(file))
     for _ in package.split(".") if package else ():
         root, name = os.path.split(root)
@@ -81,45 +82,69 @@ def _place_of(function: Callable[..., Any]) -> tuple[str, str]:
 @cache
 def _digest_of(root: str, packages: frozenset[str]) -> bytes | None:
     """Return the digest of an archive, or of the source in a directory. A process reads it once."""
+    is_installed = os.path.basename(root) in _INSTALLED  # Its neighbours are libraries.
+    modules = [name for name in packages if is_installed and name.endswith(".py")]
+    folders = sorted(packages.difference(modules)) if is_installed else [""]
+    try:
+        if not os.path.isdir(root):
+            return digest_of_files(root, [""])
+        names = files_in(
+            root, folders, (".py",), lambda name: name in packages or _is_package(root, name)
+        )
+        return digest_of_files(root, sorted(modules) + names)
+    except (OSError, UnknownBuild):
+        return None
+
+
+def build_name(digests: Iterable[bytes]) -> str:
+    """Return the name of the build whose parts have these digests."""
+    return hash128(*digests)[:DIGEST_BYTES].hex()
+
+
+def digest_of_files(root: str, names: Iterable[str]) -> bytes:
+    """Return the digest of files below `root`; the name "" is `root` itself."""
     parts: list[bytes] = []
     room = SOURCE_BYTES_MAX
-    try:
-        for name in _source_files(root, packages) if os.path.isdir(root) else [""]:
-            with open(os.path.join(root, name) if name else root, "rb", buffering=0) as file:
-                status = os.fstat(file.fileno())
-                room -= status.st_size
-                if room < 0 or status.st_mtime > _IMPORTED_AT_S:
-                    return None
-                parts += os.fsencode(f"{name}\0{status.st_size}\0"), file.readall()
-    except (OSError, _Unknown):
-        return None
+    for name in names:
+        with open(os.path.join(root, name) if name else root, "rb", buffering=0) as file:
+            room -= (size := check_unchanged(file.fileno()))
+            if room < 0:
+                raise UnknownBuild
+            parts += os.fsencode(f"{name}\0{size}\0"), file.readall()
     return hash128(*parts)
 
 
-def _source_files(root: str, packages: frozenset[str]) -> list[str]:
-    """Return the application's files, relative to `root`. Raises `_Unknown` if there are many."""
-    is_installed = os.path.basename(root) in _INSTALLED  # Its neighbours are libraries.
-    files = [name for name in packages if is_installed and name.endswith(".py")]
-    folders = sorted(packages.difference(files)) if is_installed else [""]
+def check_unchanged(descriptor: int) -> int:
+    """Return the size of a file. Raises `UnknownBuild` if it is newer than this process."""
+    status = os.fstat(descriptor)
+    if status.st_mtime > _IMPORTED_AT_S:
+        raise UnknownBuild
+    return status.st_size
+
+
+def files_in(
+    root: str, folders: list[str], suffixes: tuple[str, ...], has_code: Callable[[str], bool]
+) -> list[str]:
+    """Return the files of code in some folders and below, by their names relative to `root`."""
+    files: list[str] = []
     entry_count = 0
     while folders:
-        for name, is_folder in _entries(root, folders.pop()):
+        for name, entry in _entries(root, folders.pop()):
             entry_count += 1
-            if is_folder:
+            if entry.is_dir():
                 entry_count += _PROBED_MAX
-                if name in packages or _is_package(root, name):
-                    folders.append(name)
-            elif name.endswith(".py"):
+                folders += [name] if has_code(name) else []
+            elif name.endswith(suffixes) and entry.is_file():
                 files.append(name)
             if len(files) > FILES_MAX or entry_count > ENTRIES_MAX:
-                raise _Unknown
+                raise UnknownBuild
     return sorted(files)
 
 
-def _entries(root: str, folder: str) -> Iterator[tuple[str, bool]]:
+def _entries(root: str, folder: str) -> Iterator[tuple[str, os.DirEntry[str]]]:
     with os.scandir(os.path.join(root, folder)) as entries:
         for entry in entries:
-            yield f"{folder}/{entry.name}" if folder else entry.name, entry.is_dir()
+            yield f"{folder}/{entry.name}" if folder else entry.name, entry
 
 
 def _is_package(root: str, folder: str) -> bool:

@@ -82,6 +82,7 @@ type OpenMessage struct {
 	Schemas     []CallSchemas              `json:"schemas,omitzero"`
 	Work        *WorkFields                `json:"work,omitzero"`
 	Diagnostics []DefinitionDiagnostic     `json:"diagnostics,omitzero"`
+	Program     []string                   `json:"program,omitzero"`
 	SkipTime    bool                       `json:"skip_time,omitzero"`
 	Replay      string                     `json:"replay,omitzero"`
 	Simulation  *SimulationFields          `json:"simulation,omitzero"`

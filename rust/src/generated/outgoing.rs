@@ -282,6 +282,7 @@ impl Fields {
     pub fn ordinal(self, value: impl Into<Field>) -> Self { self.with("ordinal", value) }
     pub fn partial(self, value: impl Into<Field>) -> Self { self.with("partial", value) }
     pub fn pool(self, value: impl Into<Field>) -> Self { self.with("pool", value) }
+    pub fn program(self, value: impl Into<Field>) -> Self { self.with("program", value) }
     pub fn queues(self, value: impl Into<Field>) -> Self { self.with("queues", value) }
     pub fn read_only(self, value: impl Into<Field>) -> Self { self.with("read_only", value) }
     pub fn reason(self, value: impl Into<Field>) -> Self { self.with("reason", value) }

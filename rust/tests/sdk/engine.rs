@@ -225,3 +225,20 @@ async fn a_step_that_fails_with_a_kind_while_its_engine_closes_runs_again() -> R
     assert_eq!(open().await?.get(SCRIPT, run.id()).result().await?, 1);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_run_records_the_setting_build_or_a_digest_of_the_executable() -> Result<()> {
+    let build_of = async |config: Config| -> Result<Option<String>> {
+        const IDLE: Workflow<(), ()> = Workflow::new("idle");
+        let engine = Engine::open(config.dir(":memory:").workflow(IDLE.define(async |_, ()| Ok(())))).await?;
+        let run = engine.start(IDLE, "a", &()).await?;
+        run.result().await?;
+        Ok(run.describe().await?.build)
+    };
+    if cfg!(target_os = "linux") {
+        // Only an ELF file has a digest that is cheap to read.
+        assert_eq!(build_of(Config::new()).await?.map(|digest| digest.len()), Some(8));
+    }
+    assert_eq!(build_of(Config::new().setting("build", "v1")).await?.as_deref(), Some("v1"));
+    Ok(())
+}

@@ -224,6 +224,8 @@ export interface OpenMessage {
   work?: WorkFields;
   /** If one of them is an error, the host refuses to open. */
   diagnostics?: DefinitionDiagnostic[];
+  /** The paths of the program's own code, whose digest is the default of the setting `build`. */
+  program?: string[];
   skip_time?: boolean;
   replay?: string;
   /** Runs the engine on a simulated machine. */

@@ -17,6 +17,7 @@ import { Answers, allowsMore } from "./answers.js";
 import { Attempts } from "./attempts.js";
 import { Calls } from "./calls.js";
 import { HostProcess } from "./process.js";
+import { programPaths } from "./program.js";
 import {
   type AttemptMessage,
   type Check,
@@ -196,6 +197,7 @@ export class Session {
             features,
             protocol: PROTOCOL,
             clock: now(),
+            program: programPaths(),
             diagnostics: this.hasDiagnostics ? [...collected.values(), ...this.#found] : undefined,
             ...this.#open,
           });

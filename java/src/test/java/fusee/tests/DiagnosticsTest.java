@@ -85,6 +85,13 @@ class DiagnosticsTest extends Scripts {
     }
 
     @Test
+    void theDefaultBuildIsADigestOfTheClassPath() {
+        Run<String> run = start(strict, ctx -> mark(ctx, "a"));
+        run.result();
+        assertEquals(8, run.describe().build().length());
+    }
+
+    @Test
     void theActionOfACodeOutranksStrictAlsoInATestEngine() {
         var ignoring = builder()
                 .strict(true)
