@@ -27,7 +27,8 @@ from fusee.base.errors import (
     UnknownWorkflow,
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
-from fusee.base.logging import attach, detach
+from fusee.base.language import is_host
+from fusee.base.logging import attach, detach, logger
 from fusee.base.names import check_id
 from fusee.client.updates import with_message
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
@@ -65,6 +66,7 @@ from fusee.sdk.workflow import Workflow, Workflows
 if TYPE_CHECKING:
     from fusee.admin.health.asgi import HealthApp
     from fusee.admin.health.server import HealthServer
+    from fusee.base.diagnostics.policy import Policy
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.admin_target import OwnerTarget
     from fusee.runtime.backends.bootstrap import PendingOpen
@@ -212,15 +214,15 @@ class Engine(OpenableEngine):
             journal_bytes: A run with a larger journal is held. The default is 256 MiB.
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
             build: The name of the deployed code, such as a commit. Each run records it, so that
-                Fusee can tell a deploy from nondeterminism. The default is
+                Fusee can tell a deploy from nondeterminism (docs/builds.md). The default is
                 `FUSEE_BUILD`, and then a digest of the application's source.
             check_inputs: Hold a run whose code passes a recorded input at another position, as a
                 loop over a set does. With False, Fusee only logs a warning. The default is True.
             accept_inputs_for: The builds whose deploy has moved inputs on purpose. A replay does
                 not compare the inputs that a run had recorded before such a build took it over.
             strict: Make an error of every diagnostic that can mean a wrong result. An error holds
-                its run, or refuses its call or the opening (docs/diagnostics.md). The default is
-                False.
+                its run, or refuses its call or the opening (docs/diagnostics.md). The opening
+                also checks the workflows' source (docs/checks.md). The default is False.
             diagnostics: "ignore", "warn" or "error" for each code. This outranks `strict`.
             deploy_check: Replay the open runs before this build gets any work. If it cannot
                 continue them, a standalone engine does not open, and a replica or a worker is not
@@ -369,6 +371,7 @@ class Engine(OpenableEngine):
             self._state.systemd.report_opening()
         try:
             attach(self._state.runtime.diagnostics)
+            self._check_workflows(self._state.runtime.diagnostics.policy)
             self._serve_health()
             if self.config.ui is not False or self.config.api is not False:
                 self.frontend.open()
@@ -385,6 +388,15 @@ class Engine(OpenableEngine):
         if self._state.systemd is not None:
             self._state.systemd.report_ready()
         return self
+
+    def _check_workflows(self, policy: Policy) -> None:
+        """Apply the reliable rules of `fusee check`, if the settings ask. Raises `ConfigError`."""
+        is_asked = policy.is_strict or policy.actions  # Otherwise the catalogue need not be loaded.
+        if is_asked and not is_host() and policy.action("unsafe-workflow-code") != "ignore":
+            from fusee.lint.registered import mistakes_text
+
+            if text := mistakes_text(workflow.fn for workflow in self._registry):
+                logger("fusee").diagnose_or_refuse("unsafe-workflow-code", "%s", text)
 
     async def _open(self, runtime: Runtime) -> None:
         if not self._joins_group:

@@ -367,9 +367,9 @@ class Run(Generic[R]):
 
         Args:
             reason: Why; `describe` shows it. At most 1,000 characters.
-            accept_inputs: If the run is held as `moved-input`, stop comparing the inputs of the
-                calls that it has made so far. Its code then gets their results by position, and
-                may repeat one of those calls.
+            accept_inputs: If the run is held for a moved or changed input, stop comparing the
+                inputs of the calls that it has made so far. Its code then gets their results by
+                position, and may repeat one of those calls.
             start: If the run is held for `start-taken-as-new`, whether its start repeats one that a
                 restore has lost. With "repeat", its transactional steps return the stored results
                 of equal calls. With "new", they write again.

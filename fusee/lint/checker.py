@@ -18,12 +18,14 @@ from fusee.lint.rules import (
     shared_objects,
     step_state,
 )
-from fusee.lint.sources import Module, Project, python_files
+from fusee.lint.sources import UNREADABLE, Module, Project, python_files
 from fusee.lint.workflow_code import workflow_functions
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
+
+    from fusee.lint.workflow_code import WorkflowFunction
 
 _CHECKS = (
     calls.check,
@@ -54,9 +56,15 @@ def check_paths(paths: Iterable[Path]) -> CheckReport:
     for path in files:
         try:
             modules.append(Module(path))
-        except (OSError, SyntaxError, ValueError, RecursionError, MemoryError) as error:
+        except UNREADABLE as error:
             findings.add(_unreadable(path, error))
     functions = workflow_functions(Project(modules))
+    return CheckReport(len(files), len(functions), sorted(findings | findings_in(functions)))
+
+
+def findings_in(functions: Iterable[WorkflowFunction]) -> set[Finding]:
+    """Apply every rule to some functions, except where a comment turns it off."""
+    findings: set[Finding] = set()
     for function in functions:
         module = function.module
         findings.update(
@@ -65,7 +73,7 @@ def check_paths(paths: Iterable[Path]) -> CheckReport:
             for node, rule, message in check(function)
             if not module.is_ignored(node, rule)
         )
-    return CheckReport(len(files), len(functions), sorted(findings))
+    return findings
 
 
 def _unreadable(path: Path, error: Exception) -> Finding:

@@ -7,6 +7,7 @@ import os
 import re
 import warnings
 from collections import defaultdict
+from contextlib import suppress
 from importlib.util import decode_source
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 Scope = Function | ast.Lambda
 
+UNREADABLE = OSError, SyntaxError, ValueError, RecursionError, MemoryError
+"""What reading and parsing a file may raise."""
 _SKIPPED_DIRECTORIES = frozenset({"__pycache__", "node_modules", "site-packages"})
 _IGNORE_COMMENT = re.compile(r"#\s*fusee:\s*ignore\s*(?:\[([^\]]*)\])?", re.IGNORECASE)
 _REEXPORTS_MAX = 8
@@ -133,15 +136,34 @@ def parameters(scope: Scope) -> list[ast.arg]:
     return [*given.posonlyargs, *given.args, *given.kwonlyargs, *rest]
 
 
+def _name_of(path: Path) -> str:
+    """Return the last part of the name under which a file is imported."""
+    return path.parent.name if path.stem == "__init__" else path.stem
+
+
 class Project:
     """All files under check. It resolves a name to its definitions, also across files."""
 
-    def __init__(self, modules: list[Module]) -> None:
+    def __init__(self, modules: list[Module], others: Iterable[Path] = ()) -> None:
+        """`others` are parsed only if a name may lead to them, and skipped if that fails."""
         self.modules = modules
         self._by_name: defaultdict[str, list[Module]] = defaultdict(list)
         for module in modules:
             self._by_name[module.parts[-1]].append(module)
+        self._unparsed: defaultdict[str, list[Path]] = defaultdict(list)
+        for path in sorted(others):
+            self._unparsed[_name_of(path)].append(path)
         self._bindings: dict[ast.AST, dict[str, list[ast.AST]]] = {}
+
+    def module_at(self, path: Path) -> Module | None:
+        """Return the parsed file at a path, or None if it cannot be read."""
+        return next((one for one in self._named(_name_of(path)) if one.path == path), None)
+
+    def _named(self, name: str) -> list[Module]:
+        for path in self._unparsed.pop(name, ()):
+            with suppress(*UNREADABLE):
+                self._by_name[name].append(Module(path))
+        return self._by_name.get(name, [])
 
     def bindings(self, scope: ast.AST) -> dict[str, list[ast.AST]]:
         """Return the parameters, assignment targets, functions and classes of a scope, by name."""
@@ -197,9 +219,7 @@ class Project:
     def _imported(self, importer: Module, name: str) -> Module | None:
         """Return the file that an import means. Of several, take the one nearest the importer."""
         wanted, nearby = tuple(name.split(".")), set(importer.path.parents)
-        matches = [
-            m for m in self._by_name.get(wanted[-1], ()) if m.parts[-len(wanted) :] == wanted
-        ]
+        matches = [m for m in self._named(wanted[-1]) if m.parts[-len(wanted) :] == wanted]
         return max(matches, key=lambda m: len(set(m.path.parents) & nearby), default=None)
 
     def declared(self, module: Module, node: ast.expr) -> Iterator[tuple[Module, ast.expr]]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from fusee.lint.sources import Definition, Function, Scope, own_nodes, parameters
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterable, Iterator
 
     from fusee.lint.sources import Module, Project
 
@@ -107,6 +107,14 @@ class WorkflowFunction:
         for call in self.calls:
             yield from self.callees(call)
 
+    def certainly_reached(self) -> Iterator[tuple[Module, Scope]]:
+        """Like `reached`, without the nested functions that a helper may run as its steps."""
+        for node in self.nodes:
+            if isinstance(node, Function) and any(map(self.context_method, node.decorator_list)):
+                yield self.module, node  # It is a handler.
+        for call in self.calls:
+            yield from self.callees(call)
+
 
 def has_decorator(project: Project, module: Module, scope: Scope, name: str) -> bool:
     """Return whether a function has Fusee's decorator of this name, with or without arguments."""
@@ -135,17 +143,26 @@ def _is_context_parameter(project: Project, module: Module, parameter: ast.arg) 
 
 def workflow_functions(project: Project) -> list[WorkflowFunction]:
     """Return every function of the project that runs as workflow code."""
-    pending: list[tuple[Module, Scope]] = [
+    entries = [
         (module, node)
         for module in project.modules
         for node in module.parents
         if isinstance(node, Function)
         and any(_is_context_parameter(project, module, one) for one in parameters(node))
     ]
-    found: dict[Scope, WorkflowFunction] = {}
+    return reachable(project, entries, WorkflowFunction.reached)
+
+
+def reachable(
+    project: Project,
+    entries: Iterable[tuple[Module, Scope]],
+    reached: Callable[[WorkflowFunction], Iterable[tuple[Module, Scope]]],
+) -> list[WorkflowFunction]:
+    """Return some functions and all that `reached` leads to from there, except steps."""
+    pending, found = list(entries), dict[Scope, WorkflowFunction]()
     while pending:
         module, scope = pending.pop()
         if scope not in found and not has_decorator(project, module, scope, "step"):
             function = found[scope] = WorkflowFunction(project, module, scope)
-            pending += function.reached()
+            pending += reached(function)
     return list(found.values())

@@ -18,6 +18,16 @@ ENTRIES = (
         stops="opening",
     ),
     Diagnostic(
+        "unsafe-workflow-code",
+        "A Python workflow has a call that a replay would not repeat, such as `uuid4()` or"
+        " `open()`. The engine looks for those when it opens, with the reliable rules of"
+        " `fusee check`.",
+        "Correct the line, or end it with `# fusee: ignore[RULE]`.",
+        stops="opening",
+        is_strict=True,
+        default="ignore",
+    ),
+    Diagnostic(
         "volatile-directory",
         "The data directory is on a file system that may lose acknowledged work.",
         "Use a local disk.",
