@@ -83,6 +83,14 @@ def test_each_host_runs_a_server_and_its_workers_and_prometheus_scrapes_them(tmp
     assert targets["fusee-workers"] == [f"192.0.2.{n}:{p}" for n in (1, 2, 3) for p in (7010, 7011)]
 
 
+@pytest.mark.parametrize("chosen", [{}, {"build": "v7"}])
+def test_the_release_is_the_build_unless_the_configuration_names_one(tmp_path, chosen):
+    config, _, _ = render(tmp_path, fusee_built={"release": "4f1c09a27be3"}, fusee_config=chosen)
+
+    assert ("FUSEE_BUILD=4f1c09a27be3" in (tmp_path / "fusee.service").read_text()) != bool(chosen)
+    assert config.get("build") == chosen.get("build")
+
+
 def test_without_workers_the_application_embeds_its_replica(tmp_path):
     config, command, targets = render(tmp_path)
 
