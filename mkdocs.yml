@@ -124,6 +124,7 @@ nav:
       - docs/testing.md
       - docs/debugging.md
       - docs/checks.md
+      - docs/builds.md
   - Deploy:
       - docs/production.md
       - SECURITY.md
