@@ -116,6 +116,8 @@ class Facts:
         self.records_before: dict[str, list[int]] = defaultdict(list)
         """For each entry of a run's streams, how many records of its journal precede it."""
         self.resets: dict[str, Reset] = {}
+        self.builds: dict[str, list[str | None]] = defaultdict(lambda: [None])
+        """The build of each run: unknown at its start, and then after each change."""
         self.signal_ids: dict[str, dict[int, str]] = defaultdict(dict)
         """The signals of each run by number."""
         self._unread: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
@@ -223,6 +225,10 @@ class Facts:
                 insort(self._unread[run][record.name], record.number)
             case Closed():
                 self._once(self.closed, run, record)
+            case BuildChanged():
+                if (record.build or None) == self.builds[run][-1]:
+                    self.contradictions.append(f"{run}: {record!r} changes nothing")
+                self.builds[run].append(record.build or None)
             case Parked():
                 self.parked.add(run)
             case Described():

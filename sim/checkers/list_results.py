@@ -30,6 +30,9 @@ def mislisted(
             yield f"{run} is listed with a later run, and has none"
         if not row.has_later_run and any(other.ordinal > row.ordinal for other in rows):
             yield f"{run} is listed without a later run, and has one"
+        builds = facts.builds[run]
+        if row.build not in (builds if row.status is RunStatus.RUNNING else builds[-1:]):
+            yield f"{run} is listed with the build {row.build}, and has had {builds}"
         is_newest = row.ordinal == past.newest
         # A run that started after the request may be shown in any of its states.
         since = past.changes if is_newest else len(said) if row.ordinal < past.newest else 1

@@ -10,6 +10,7 @@ from fusee.log.segment import SegmentSizes
 from fusee.record.kinds import RETENTION_S
 from fusee.testing.world.world import Settings
 from fusee.vr.state import MS, ProtocolTiming
+from sim.builds import BUILDS
 from sim.clocks import OFF_US, draw_drift_ppm
 from sim.cluster.growth import GROWTH
 from sim.cluster.operator_errors import MISHAPS
@@ -157,4 +158,5 @@ def _settings(
         restart_us_max=random.choice([20_000, 300_000, 1_000_000]),
         park_after_s=random.choice([5.0, 0.3, 0.002]),
         memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
+        builds=BUILDS,
     )

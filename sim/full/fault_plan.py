@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import KIB, MEMORY_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.testing.world.world import Settings
+from sim.builds import BUILDS
 from sim.clocks import OFF_US, draw_drift_ppm
 
 if TYPE_CHECKING:
@@ -83,6 +84,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> EngineFaults:
             park_after_s=random.choice([5.0, 0.3, 0.002]),
             memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
             drift_ppm=draw_drift_ppm(random) * family("clock"),
+            builds=BUILDS,
         ),
         random.choice([0.005, 0.1]) if family("stall") else 0.0,
         random.choice([1, 2]) if family("store") else 0,

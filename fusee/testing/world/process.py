@@ -226,6 +226,9 @@ class Process:
             function_of=partial(self.world.function_of, self),
             has_pools=self.world.has_pools,
             python="3.x",
+            build=stream(self.world.seed, f"build {self.number}").choice(
+                self.world.settings.builds
+            ),
         )
 
     def _make_threads(self, threads_max: int, wake: Wake) -> SimThreads:

@@ -77,6 +77,8 @@ class Settings:
     drift_ppm: int = 0
     is_strict: bool = False
     diagnostics: Mapping[str, Action] | None = None
+    builds: tuple[str | None, ...] = (None,)
+    """Each process draws its default build from these."""
 
 
 class WorldWatcher:
