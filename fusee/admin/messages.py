@@ -176,6 +176,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     has_left_calls: bool = False
     """Whether it is an engine, and a server has left stored calls in its directory."""
     deploy_check: DeployVerdict | None = None
+    build: str | None = None
+    """The build of its application. None if that is unknown, and for a server."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

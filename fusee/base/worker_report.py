@@ -24,6 +24,8 @@ class WorkerInfo(msgspec.Struct, frozen=True):
     silent_ms: int
     """The time since the server last heard from it."""
     deploy_check: DeployVerdict | None = None
+    build: str | None = None
+    """The build of its application, or None if that is unknown."""
 
 
 class OlderSession(msgspec.Struct, frozen=True):

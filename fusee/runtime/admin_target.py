@@ -88,6 +88,7 @@ class OwnerTarget:
             backup_loss_age_s=None if archive is None else archive.loss_age_s,
             certificates=runtime.port_certificates(),
             deploy_check=runtime.deploy_verdict,
+            build=runtime.core.build if server is None else None,
         )
 
     def finalize_upgrade(self) -> None:

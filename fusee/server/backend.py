@@ -189,4 +189,5 @@ def _info_of(session: Session, now_ns: int) -> WorkerInfo:
         session.is_leaving,
         (now_ns - session.heard_ns) // 1_000_000,
         deploy_check=session.deploy_check,
+        build=session.build,
     )

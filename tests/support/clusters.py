@@ -80,9 +80,9 @@ class Replicas:
         self._timing = timing
         self._backup = backup
 
-    async def open(self, name: str) -> Engine:
+    async def open(self, name: str, build: str | None = None) -> Engine:
         cluster = Cluster(name, self.addresses, certificates=self._certificates)
-        around, opening = Environment(timing=self._timing), OpenProgress()
+        around, opening = Environment(timing=self._timing, build=build), OpenProgress()
         engine = Engine(
             partial(open_replicated_backend, self._directories / name, cluster, around, opening),
             Registry(self._workflows),

@@ -287,6 +287,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         key_id=report.key_id,
         missing_code=report.missing_code,
         deploy_check=report.deploy_check,
+        build=None if report.settings is None else report.settings.build,
         mode=mode_of(report.settings),
         repaired_ago_ms=_repaired_ago_ms(report),
         refused=report.refused,

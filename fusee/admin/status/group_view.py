@@ -261,6 +261,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     missing_code: tuple[str, ...] = ()
     """The workflow versions that it lacks and that open runs or schedules need."""
     deploy_check: DeployVerdict | None = None
+    build: str | None = None
+    """The build of its application, or None if that is unknown."""
     mode: str = ""
     """Whether it is an engine or a server, as `mode_of` returns it."""
 

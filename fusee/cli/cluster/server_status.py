@@ -19,6 +19,7 @@ from fusee.cli.cluster.status_output import (
     EXITS,
     JSON_FORMAT,
     deploy_notes,
+    print_builds,
     print_header,
     print_problems,
     reasons_document,
@@ -29,6 +30,7 @@ from fusee.cli.cluster.status_output import (
 from fusee.cli.cluster.worker_output import (
     checked_workers,
     print_workers,
+    worker_builds,
     worker_header,
     workers_document,
 )
@@ -146,6 +148,8 @@ def _show(
             "runs": runs_document(runs),
             "server": workers_document(report),
         }
+        if info.build is not None:
+            document["standalone"]["build"] = info.build
         if info.deploy_check is not None:
             document["deploy_check"] = info.deploy_check
         print_json(document, one_line=watches)
@@ -166,6 +170,7 @@ def _show(
                 *([] if report is None else [worker_header(report)]),
             ]
         )
+        print_builds([("", info.build)] if report is None else worker_builds(report))
         if report is not None:
             print_workers(report, is_wide=is_wide)
         if reasons:

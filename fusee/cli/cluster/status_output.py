@@ -28,6 +28,7 @@ from fusee.base.limits import MEMBERS_MAX
 from fusee.cli.cluster.worker_output import (
     checked_workers,
     print_workers,
+    worker_builds,
     worker_header,
     workers_document,
 )
@@ -92,6 +93,9 @@ def print_header(pairs: Sequence[tuple[str, str, str, str]]) -> None:
 def print_group(view: GroupView, *, is_wide: bool) -> None:
     """Print a group's status as text."""
     print_header(_header(view))
+    # A server runs no code, so only its workers have builds.
+    engines = [(one.name, one.build) for one in view.replicas if one.is_reachable]
+    print_builds(engines if view.workers is None else worker_builds(view.workers))
     click.echo()
     print_replicas(view.replicas, is_wide=is_wide)
     if view.workers is not None:
@@ -107,6 +111,19 @@ def print_group(view: GroupView, *, is_wide: bool) -> None:
         click.echo()
     for line in notes:
         click.echo(line)
+
+
+def print_builds(processes: Sequence[tuple[str, str | None]]) -> None:
+    """Print the header's line about the builds of some processes, unless all are unknown."""
+    names: dict[str | None, list[str]] = {}
+    for name, build in processes:
+        names.setdefault(build, []).append(name)
+    if any(names):
+        parts = [
+            f"{build or 'unknown'} on {', '.join(who)}" if len(names) > 1 else str(build)
+            for build, who in names.items()
+        ]
+        click.echo(f"{'build':<8}  {visible('; '.join(parts))}")
 
 
 def deploy_notes(checked: Sequence[tuple[str, DeployVerdict | None]]) -> list[str]:
@@ -454,7 +471,7 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
     numbers = ("view", "durable_op", "commit_op", "lag_ms", "lag_ops", "lag_bytes", "rtt_us")
     found |= {"role": replica.role, "status": replica.status, "flags": replica.flags}
     more = ("clock_ms", "repaired", "repaired_ago_ms", "refused", "silence_ms", "quorum_ms")
-    last = ("backoff_ms", "readable_level", "deploy_check")
+    last = ("backoff_ms", "readable_level", "deploy_check", "build")
     return found | _present(replica, (*numbers, "version", *more, *last))
 
 

@@ -70,6 +70,11 @@ def _workflows_of(worker: WorkerInfo) -> list[str]:
     return sorted(f"{name}@{version}" for name, version in worker.workflows)
 
 
+def worker_builds(report: WorkerReport) -> list[tuple[str, str | None]]:
+    """Return each worker's name and its build."""
+    return [(one.name, one.build) for one in report.workers]
+
+
 def checked_workers(report: WorkerReport | None) -> list[tuple[str, DeployVerdict | None]]:
     """Return each worker's name and the verdict of its deploy check."""
     workers = [] if report is None else report.workers
@@ -90,6 +95,7 @@ def workers_document(report: WorkerReport | None) -> dict[str, Any] | None:
             "leaving": one.is_leaving,
             "silent_ms": one.silent_ms,
             "deploy_check": one.deploy_check,
+            "build": one.build,
         }
         for one in report.workers
     ]
