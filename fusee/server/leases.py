@@ -241,22 +241,30 @@ class LeaseTable:
                 if not self.shards[shard].holder:
                     del self._borrowers[shard, session]
                     grants[shard] = self._assign(self.shards[shard], session)
-        if self._takers() and self._census.is_ready:
+        if self._takers() and self._census.is_ready and not self._awaits_holders():
             placement = self._placement()
             for shard, lease in enumerate(self.shards):
                 if not lease.holder:
                     grants[shard] = self._assign(lease, placement.assign(shard))
             owners = {n: owner for n in range(len(self.shards)) if (owner := self.owner_of(n))}
             is_settled = len(owners) == len(self.shards)  # Shards move one at a time (SV-6).
-            takers = set(self._takers())
-            if unchecked := [shard for shard, owner in owners.items() if owner not in takers]:
-                for shard in unchecked:  # All at once, because that build may be holding runs.
-                    self._revoke(shard)
-            elif is_settled and (moved := placement.next_move(owners)) is not None:
+            if is_settled and (moved := self._next_move(placement, owners)) is not None:
                 self._revoke(moved)
         if not self._is_recorded:
             self._record(grants)
         self.is_plan_due = False
+
+    def _next_move(self, placement: Placement[Session], owners: dict[int, Session]) -> int | None:
+        """Return the shard to move, first from an owner that has not passed its deploy check."""
+        takers = set(self._takers())
+        unchecked = next((shard for shard, owner in owners.items() if owner not in takers), None)
+        return placement.next_move(owners) if unchecked is None else unchecked
+
+    def _awaits_holders(self) -> bool:
+        """Return whether no taker has passed, while the last reign's holders may yet connect."""
+        if self._takers()[0].has_passed or self._clock.monotonic_ns() >= self.inherited_until_ns:
+            return False
+        return any(lease.holder and lease.session is None for lease in self.shards)
 
     def _reclaim(self) -> dict[int, tuple[Session, int]]:
         """Give reserved shards back to holders that have returned, and free the lapsed ones."""
