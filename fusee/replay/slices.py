@@ -9,8 +9,9 @@ if TYPE_CHECKING:
     from fusee.io.host.environment import Environment
 
 SLICE_S = 0.004
-SLICE_PIECES_MAX = 500
-"""This bound ends the slices on a simulated clock, which stands still while code runs."""
+PIECES_PER_TURN = 8
+"""For each turn that an iteration of the engine may take, a slice may have this many pieces. That
+bound ends the slices on a simulated clock, which stands still while code runs."""
 IDLE_PAUSE_S = 0.001
 BUSY_PAUSE_FACTOR = 4
 """While the engine works on runs, the pause after a slice is this many times as long as it."""
@@ -24,7 +25,7 @@ class Slices:
         self._time = asyncio.get_running_loop().time
         self._began_s = self._time()
         self._until_s = self._began_s + limit_s
-        self._pieces = 0
+        self._pieces, self._pieces_max = 0, PIECES_PER_TURN * environment.turns_max
 
     @property
     def is_late(self) -> bool:
@@ -34,7 +35,7 @@ class Slices:
     def has_room(self) -> bool:
         """Count a piece of work, and return whether it still belongs to the present slice."""
         self._pieces += 1
-        return self._pieces <= SLICE_PIECES_MAX and self._time() - self._began_s < SLICE_S
+        return self._pieces <= self._pieces_max and self._time() - self._began_s < SLICE_S
 
     async def pause(self) -> None:
         """End the present slice."""

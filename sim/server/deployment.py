@@ -35,6 +35,7 @@ class Deployment(SimCluster):
     ledger_class = ServerLedger
     observer_class = ServerObserver
     machine_class = ServerMachine
+    worker_class = WorkerMachine
     ledger: ServerLedger
     witness: ServerObserver
 
@@ -74,7 +75,7 @@ class Deployment(SimCluster):
         self.client = self._add_worker(CLIENT_SLOT, workers[0], Registry(()))
 
     def _add_worker(self, slot: int, settings: Settings, registry: Registry) -> WorkerMachine:
-        machine = WorkerMachine(
+        machine = self.worker_class(
             self._seed,
             slot,
             self.worker_network,

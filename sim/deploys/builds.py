@@ -1,0 +1,116 @@
+"""The builds of the deploys level, and machines whose next process runs one of them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from fusee import Context, step, workflow
+from fusee.sdk.registry import Registry
+from sim.cluster.group import SimCluster
+from sim.cluster.machine import Machine
+from sim.cluster.process import ReplicaProcess
+from sim.server.deployment import Deployment
+from sim.server.workers import WorkerMachine, WorkerProcess
+
+if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.world.process import Process
+
+RARE: Final = "gift"
+"""The item whose order waits at a place of its own."""
+
+
+@step
+async def reserve(item: str) -> str:
+    """Return the item."""
+    return item
+
+
+@step
+async def screen(item: str) -> str:
+    """Return the item. Only the code of bad builds calls this."""
+    return item
+
+
+@workflow
+async def echo(ctx: Context, text: str) -> str:
+    """End at once."""
+    return text
+
+
+@workflow
+async def order(ctx: Context, item: str) -> str:
+    """Wait for a signal that depends on the item."""
+    await ctx.step(reserve, item)
+    await ctx.wait_for("wrapped" if item.startswith(RARE) else "paid")
+    return item
+
+
+@workflow(name="order")
+async def _screens_first(ctx: Context, item: str) -> str:
+    await ctx.step(screen, item)
+    return await order.fn(ctx, item)
+
+
+@workflow(name="order")
+async def _without_gifts(ctx: Context, item: str) -> str:
+    await ctx.step(reserve, item)
+    await ctx.wait_for("paid")
+    return item
+
+
+@workflow(name="order")
+async def _raises(ctx: Context, item: str) -> str:
+    await ctx.step(reserve, item)
+    raise ValueError(f"cannot ship {item}")
+
+
+OLD, HARMLESS = "old", "harmless"
+BUILDS: Final[dict[str, Workflow[Any, Any]]] = {
+    OLD: order,
+    HARMLESS: order,
+    "reordered": _screens_first,
+    "rare-branch": _without_gifts,
+    "raising": _raises,
+    "missing-version": workflow(name="order", version="2")(order.fn),
+}
+BAD_BUILDS: Final = tuple(name for name in BUILDS if name not in (OLD, HARMLESS))
+
+
+def _with_build(kind: Any, machine: Any) -> Process:
+    process: Process = kind(machine, machine.lives, Registry([echo, BUILDS[machine.build]]))
+    process.engine.config = replace(process.engine.config, build=machine.build, deploy_check=True)
+    return process
+
+
+class DeployedReplica(Machine):
+    """The machine of a replica."""
+
+    build = OLD
+
+    def _make_process(self, registry: Registry) -> Process:
+        return _with_build(ReplicaProcess, self)
+
+
+class DeployedWorker(WorkerMachine):
+    """The machine of a worker, or with an empty registry of the client."""
+
+    build = OLD
+
+    def _make_process(self, registry: Registry) -> Any:
+        if registry.is_empty:
+            return super()._make_process(registry)
+        return _with_build(WorkerProcess, self)
+
+
+class DeployedGroup(SimCluster):
+    """A group of such replicas."""
+
+    machine_class = DeployedReplica
+
+
+class DeployedServer(Deployment):
+    """Servers with such workers."""
+
+    worker_class = DeployedWorker
