@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from ansible_collections.fusee.cluster.plugins.filter import filters
-from ansible_collections.fusee.cluster.plugins.modules.group_info import has_reached
+from ansible_collections.fusee.cluster.plugins.modules.group_info import check_states, has_reached
 from ansible_collections.fusee.cluster.plugins.plugin_utils import pki
 from ansible_collections.fusee.cluster.plugins.plugin_utils.errors import Refused
 from ansible_collections.fusee.cluster.plugins.plugin_utils.inventory import members_of
@@ -195,3 +195,19 @@ def test_an_expired_authority_signs_nothing(tmp_path):
 
     with pytest.raises(Refused, match="has expired"):
         issue(tmp_path)
+
+
+def test_only_the_deploy_checks_of_the_restarted_host_count():
+    failed, passed = {"deploy_check": {"state": "failed"}}, {"deploy_check": {"state": "passed"}}
+    group = {"replicas": [{"name": "a"}, {"name": "b", **failed}, {"name": "c", **passed}]}
+    workers = [{"name": "h1:7", **passed}, {"name": "h1:8", **failed}, {"name": "h2:7"}]
+    servers = {"replicas": [{"name": "a"}], "server": {"workers": workers}}
+
+    assert [check_states(group, name, "h1") for name in "abc"] == [
+        {"passed"},
+        {"failed"},
+        {"passed"},
+    ]
+    assert check_states(servers, "a", "h1") == {"passed", "failed"}
+    assert check_states(servers, "a", "h2") == {"passed"}
+    assert check_states(servers, "a", "h3") == {"absent"}

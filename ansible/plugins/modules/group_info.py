@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import time
 from typing import Any
 
@@ -18,14 +19,17 @@ description:
   - Other problems of the engine do not count against V(healthy). An upgrade holds runs until the
     primary has their code, a restored group is paused, and a restart may repair a failing backup.
   - V(restartable) is V(healthy) without the workers, which a new release may bring back.
+  - V(checked) is V(healthy), and needs this host's replica and workers to have passed their deploy
+    checks, if they have any. The module fails at once if one of those checks has failed.
 author: The Fusee project
 options:
   seeds: {description: Addresses of the members., type: list, elements: str, required: true}
   until:
     description: The state.
     type: str
-    choices: [listening, led, restartable, healthy]
+    choices: [listening, led, restartable, healthy, checked]
     required: true
+  replica: {description: For V(checked) the name of this host's replica., type: str, default: ""}
   timeout: {description: Seconds to wait., type: int, required: true}
   advice: {description: What to tell the operator after a timeout., type: str, required: true}
 """
@@ -40,14 +44,16 @@ EXAMPLES = """
 """
 
 
-STATES = ("listening", "led", "restartable", "healthy")
+STATES = ("listening", "led", "restartable", "healthy", "checked")
+CONNECT_S = 30
+"""How long a host's workers may take to connect. Those with names of their own are never found."""
 WORKER_REASONS = ("no_workers", "shards_reserved")
 
 
 def stops_a_play(reason: dict[str, Any], state: str) -> bool:
     """Whether a reason of the status counts against a state. Older releases send no scope."""
     if reason["code"] in WORKER_REASONS:
-        return state == "healthy"
+        return state != "restartable"
     return reason.get("scope") != "engine" and "held" not in reason["code"]
 
 
@@ -61,12 +67,23 @@ def has_reached(status: dict[str, Any], state: str) -> bool:
     return bool(status.get("primary")) and (state == "led" or not reasons)
 
 
+def check_states(status: dict[str, Any], replica: str, hostname: str) -> set[str]:
+    """Return the states of the deploy checks on one host. A process without a check has passed."""
+    own = [one for one in status.get("replicas", []) if one["name"] == replica]
+    if status.get("server"):
+        workers = status["server"]["workers"]
+        own = [one for one in workers if one["name"].rpartition(":")[0] == hostname]
+    states = {(one.get("deploy_check") or {}).get("state", "passed") for one in own}
+    return states or {"absent"}
+
+
 def main() -> None:
     """Run the module."""
     module = AnsibleModule(
         {
             "seeds": {"type": "list", "elements": "str", "required": True},
             "until": {"type": "str", "choices": list(STATES), "required": True},
+            "replica": {"type": "str", "default": ""},
             "timeout": {"type": "int", "required": True},
             "advice": {"type": "str", "required": True},
         },
@@ -76,17 +93,21 @@ def main() -> None:
     seeds = ",".join(module.params["seeds"])
     command = ["/usr/local/bin/fusee", "cluster", "status", "--seed", seeds]
     deadline = time.monotonic() + timeout
+    absent_until = time.monotonic() + min(CONNECT_S, timeout / 2)
     while True:
         output = module.run_command([*command, "-o", "json"])[1]
         status = json.loads(output) if output.strip() else {}
-        if has_reached(status, state):
+        checks = set()
+        if state == "checked":
+            checks = check_states(status, module.params["replica"], socket.gethostname())
+        awaited = {"checking", "failed", "absent" if time.monotonic() < absent_until else ""}
+        if has_reached(status, state) and not checks & awaited:
             module.exit_json(changed=False, status=status)
-        if time.monotonic() >= deadline:
+        if "failed" in checks or time.monotonic() >= deadline:
             _, output, errors = module.run_command(command)
-            module.fail_json(
-                msg=f"The group is not {state} after {timeout} s. {module.params['advice']}\n\n"
-                f"{output}{errors}"
-            )
+            late = f"The group is not {state} after {timeout} s."
+            what = "The deploy check has failed." if "failed" in checks else late
+            module.fail_json(msg=f"{what} {module.params['advice']}\n\n{output}{errors}")
         time.sleep(1)
 
 

@@ -45,23 +45,8 @@
     - name: Start the replica
       ansible.builtin.import_tasks: service.yml
   rescue:
-    - name: Stop the failed release
-      ansible.builtin.systemd_service:
-        name: fusee
-        state: stopped
-
-    - name: Restore the previous release and configuration
-      fusee.cluster.activation:
-        root: "{{ fusee_root }}"
-        release: "{{ fusee_activation.previous.release }}"
-        config: "{{ fusee_activation.previous.config }}"
-        unit: "{{ fusee_activation.previous.unit }}"
-      when: fusee_activation.previous is defined
-
-    - name: Start the previous release
-      ansible.builtin.systemd_service:
-        name: fusee
-        state: started
+    - name: Return to the previous release
+      ansible.builtin.import_tasks: previous.yml
 
     - name: Stop the play
       ansible.builtin.fail:
@@ -76,6 +61,26 @@
     until: healthy
     timeout: "{{ fusee_timeout_s }}"
     advice: Later hosts were not changed. Follow the advice below, then run this again.
+
+- name: Keep the new release only if it can continue the open runs
+  block:
+    - name: Wait for the deploy check
+      fusee.cluster.group_info:
+        seeds: "{{ fusee_seeds }}"
+        until: checked
+        replica: "{{ fusee_me.name }}"
+        timeout: "{{ fusee_timeout_s }}"
+        advice: This was the status.
+      register: fusee_checked
+  rescue:
+    - name: Return to the previous release
+      ansible.builtin.import_tasks: previous.yml
+
+    - name: Stop the play
+      ansible.builtin.fail:
+        msg: |-
+          {{ inventory_hostname }} runs its previous release and configuration again. Later hosts were not changed.
+          {{ fusee_checked.msg }}
 
 - name: Record the restart
   ansible.builtin.set_fact:
