@@ -74,7 +74,7 @@ help: ## list the targets
 demo: $(PROJECT) ## kill an engine several times while it processes orders, and check the result
 	@$(BIN)/python -m examples.checkout
 
-demo-cluster: $(CLUSTER) ## kill the primary of a group five times while it processes orders, and check the result
+demo-cluster: $(CLUSTER) ## kill the primary of a group five times and deploy a bad and a good release while it processes orders, and check the result
 	@$(BIN)/python -m cluster.local.demo
 
 demo-server: $(CLUSTER) ## kill and pause workers and their server while they process orders, and check the result

@@ -63,9 +63,10 @@ class Child:
         """Whether the process exists. A paused process counts."""
         return self._process is not None and self._process.returncode is None
 
-    async def start(self) -> None:
-        """Start the process, which must not be running."""
+    async def start(self, **variables: str) -> None:
+        """Start the process, which must not be running. `variables` also stay for later starts."""
         assert not self.is_alive, "started twice"
+        self._environment |= variables
         with self.log.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
                 *self._command,

@@ -1,6 +1,7 @@
-"""The group demo: kill the primary five times while orders flow, then check the result.
+"""The group demo: kill the primary five times and deploy twice while orders flow, then check them.
 
     python -m cluster.local.demo [--dir DIR] [--size 5] [--kills 5] [--rate 30] [--plain]
+                                 [--no-deploys]
 
 The exit code is 0 if every check passes, 1 if a check or the demo fails, and 130 on Ctrl-C.
 """
@@ -20,6 +21,7 @@ from cluster.local.failover import NoSuccessor, fail_over, kill, summary
 from cluster.local.group import Group, NotReady, local_group
 from cluster.local.judge import prove
 from cluster.local.load import Customers
+from cluster.local.rollout import roll_out
 from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
 from examples.checkout.proofs import calls_in
 
@@ -52,9 +54,9 @@ class Timeline:
 
 
 async def kill_under_load(
-    group: Group, customers: Customers, kills: int, rate: float, story: Timeline
+    group: Group, customers: Customers, kills: int, rate: float, deploys: bool, story: Timeline
 ) -> None:
-    """Place orders, and kill the current primary `kills` times."""
+    """Place orders, kill the current primary `kills` times, and perhaps deploy two releases."""
     took_ms: list[float] = []
     primary = await group.complete()
     where = "in network namespaces" if group[primary].place.enter else "on loopback ports"
@@ -72,6 +74,8 @@ async def kill_under_load(
             await group[failover.old].process.start()
         primary = await group.complete()
         story.tell(f"all replicas are back; {primary} is the primary")
+        if deploys:
+            await roll_out(group, story.tell)
     story.tell(f"{len(customers.ledger.receipts):,} orders have finished")
     story.tell(f"from SIGKILL to the new primary's first commit: {summary(took_ms)}")
 
@@ -110,10 +114,12 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
         f"the primary will be killed {given.kills} times"
     )
     async with asyncio.timeout(DEADLINE_S):
-        async with local_group(directory, size=given.size, isolated=not given.plain) as group:
+        async with local_group(
+            directory, size=given.size, isolated=not given.plain, program="cluster.local.releases"
+        ) as group:
             webs = [replica.place.web for replica in group.replicas.values()]
             customers = Customers(webs)
-            await kill_under_load(group, customers, given.kills, given.rate, story)
+            await kill_under_load(group, customers, given.kills, given.rate, given.deploys, story)
             holds = judge(customers.ledger, group.payments)
     return 0 if holds else 1
 
@@ -140,6 +146,7 @@ def main() -> int:
     parser.add_argument("--kills", type=int, default=5, help="how often to kill the primary")
     parser.add_argument("--rate", type=float, default=30, help="orders per second")
     parser.add_argument("--plain", action="store_true", help="use loopback ports, not namespaces")
+    parser.add_argument("--no-deploys", dest="deploys", action="store_false", help="only kill")
     given = parser.parse_args()
     return run_demo(given.dir, lambda directory: run(directory, given))
 

@@ -25,6 +25,7 @@ async def lifespan(app: FastAPI) -> AsyncGenerator[dict[str, Engine]]:
     async with Engine.open(
         workflows=WORKFLOWS,
         strict=True,
+        deploy_check=True,  # A release that cannot continue the open orders gets none of them.
         diagnostics={"start-input-differs": "warn"},  # The first order under an ID stands.
     ) as engine:
         yield {"engine": engine}

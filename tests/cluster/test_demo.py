@@ -18,7 +18,9 @@ BRIEF = ("--kills", "1", "--rate", "10")
 
 
 @pytest.mark.parametrize(
-    "place", [[], ["--plain", "--size", "5"]], ids=["three in namespaces", "five on loopback"]
+    "place",
+    [[], ["--plain", "--size", "5", "--no-deploys"]],
+    ids=["three in namespaces", "five on loopback"],
 )
 def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
     done = run("cluster.local.demo", "--dir", str(tmp_path), *BRIEF, *place)
@@ -26,6 +28,8 @@ def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stderr == ""
     assert "first commit after" in done.stdout
+    for line in ("release-2 stops at its first replica", "no run is held", "all 25 pre-orders"):
+        assert (line in done.stdout) == ("--no-deploys" not in place)
     assert done.stdout.count("   ok\n") == 5
 
 

@@ -1,0 +1,69 @@
+"""A replica of the shop with the deploy check, in the release that `FUSEE_BUILD` names.
+
+Each release also has pre-orders, which stay open until their product is in stock. Release 2 screens
+them in a new first step, which their journals lack. Release 3 does the same under a patch.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+from cluster.local.replica import serve
+from fusee import Cluster, Context, Engine, workflow
+
+FIRST, BAD, GOOD = "release-1", "release-2", "release-3"
+IN_STOCK = "in-stock"
+
+
+async def reserve(name: str) -> str:
+    """Reserve the product of a pre-order."""
+    return f"reserved for {name}"
+
+
+async def screen(name: str) -> bool:
+    """Look for fraud."""
+    return bool(name)
+
+
+@workflow
+async def preorder(ctx: Context) -> str:
+    """Reserve a product, and wait until it is in stock."""
+    reservation = await ctx.step(reserve, ctx.info.id)
+    await ctx.wait_for(IN_STOCK)
+    return reservation
+
+
+@workflow(name="preorder")
+async def screened_preorder(ctx: Context) -> str:
+    """Screen every pre-order first, also those that have begun without that step."""
+    await ctx.step(screen, ctx.info.id)
+    return await preorder.fn(ctx)
+
+
+@workflow(name="preorder")
+async def patched_preorder(ctx: Context) -> str:
+    """Screen only the new pre-orders."""
+    if ctx.patched("screen"):
+        await ctx.step(screen, ctx.info.id)
+    return await preorder.fn(ctx)
+
+
+PREORDERS = {FIRST: preorder, BAD: screened_preorder, GOOD: patched_preorder}
+
+
+def open_release(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:
+    """Return the engine of this process's release."""
+    build = os.environ.get("FUSEE_BUILD", FIRST)
+    return Engine.open(
+        directory,
+        workflows=[*workflows, PREORDERS[build]],
+        cluster=cluster,
+        on_stop="exit",
+        build=build,
+        deploy_check=True,
+    )
+
+
+if __name__ == "__main__":
+    serve(open_release)
