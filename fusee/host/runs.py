@@ -119,7 +119,8 @@ class Runs:
             self.first_turns.drop(message.run)  # Its code then begins again, and strays again.
             return
         run = hosted.activation.run_state
-        if run.program is hosted.activation and run.is_open:
+        is_real = core.table.remembered(run.workflow_id) is run  # A deploy check replays copies.
+        if is_real and run.program is hosted.activation and run.is_open:
             where = f" at {message.site}" if message.site else ""
             text = (
                 f"run {run.key} is held: its code called ctx{where} outside a turn, so it has"

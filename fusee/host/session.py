@@ -309,7 +309,8 @@ class Session:
             case incoming.Abort():
                 self._calls.abort(message.id)
             case incoming.Stray():
-                if (runtime := self._runtime()) is not None:  # Otherwise no run is loaded.
+                # Before that, only the deploy check can have loaded a run.
+                if (runtime := self._runtime()) is not None and runtime.was_opened:
                     runtime.pump.guarded(partial(self._runs.hold_stray, runtime.core, message))
                     runtime.pump.wake()
             case incoming.Skip():
