@@ -26,6 +26,8 @@ type Config struct {
 	Strict bool
 	// Diagnostics has the action for some codes, such as "unfinished-tasks". It outranks Strict.
 	Diagnostics map[string]Action
+	// DeployCheck gives this build no work until it has replayed a sample of the open runs.
+	DeployCheck bool
 
 	// File is the path of a configuration file.
 	File string
@@ -91,6 +93,9 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	}
 	if config.Strict {
 		open.Settings["strict"] = []byte("true")
+	}
+	if config.DeployCheck {
+		open.Settings["deploy_check"] = []byte("true")
 	}
 	if config.Diagnostics != nil {
 		open.Settings["diagnostics"], _ = wire.Marshal(config.Diagnostics) // It has only strings.

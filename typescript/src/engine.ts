@@ -32,6 +32,8 @@ export interface EngineOptions extends HostOptions {
   strict?: boolean;
   /** The action for each code, as in `{ "changed-input": "error" }`. It outranks `strict`. */
   diagnostics?: Record<string, DiagnosticAction>;
+  /** With `true`, this build gets no work until it has replayed a sample of the open runs. */
+  deployCheck?: boolean;
   /**
    * With `true`, workflows and steps see the `AsyncLocalStorage` values of the code that opens the
    * engine. With `false`, they do not. Without the option they do not either, and `open` warns of such values.
@@ -46,7 +48,7 @@ export interface EngineOptions extends HostOptions {
 /** The options that a simulation has too. */
 export const ENGINE_OPTIONS =
   "workflows queues limits config settings strict diagnostics command threads inheritAsyncContext";
-const OPTIONS = `dir ${ENGINE_OPTIONS} handleSignals`.split(" ");
+const OPTIONS = `dir ${ENGINE_OPTIONS} deployCheck handleSignals`.split(" ");
 
 function checkOpen(options: EngineOptions): void {
   // Python takes `key`. A warning is too little for data that would be stored in the clear.
@@ -68,10 +70,12 @@ export function settingsOf({
   settings,
   strict,
   diagnostics,
+  deployCheck,
 }: EngineOptions): Record<string, unknown> {
   return {
     ...settings,
     ...(strict !== undefined && { strict }),
+    ...(deployCheck !== undefined && { deploy_check: deployCheck }),
     ...(diagnostics && { diagnostics: { ...Object(settings?.diagnostics), ...diagnostics } }),
   };
 }

@@ -27,7 +27,7 @@ export class TestEngine extends Engine {
   }
 
   static override async open(
-    options: Omit<EngineOptions, "dir" | "handleSignals">,
+    options: Omit<EngineOptions, "dir" | "deployCheck" | "handleSignals">,
   ): Promise<TestEngine> {
     return new TestEngine(await openSession({ ...options, dir: ":memory:" }, { skip_time: true }));
   }

@@ -20,7 +20,8 @@ export interface Faults {
   deathsMax?: number;
 }
 
-export interface SimulateOptions extends Omit<EngineOptions, "dir" | "handleSignals"> {
+export interface SimulateOptions
+  extends Omit<EngineOptions, "dir" | "deployCheck" | "handleSignals"> {
   workflows: readonly AnyWorkflow[];
   /** The first seed. The default is 0. The variable `FUSEE_TEST_SEED` chooses a single one instead. */
   seed?: number;
