@@ -125,6 +125,11 @@ impl<S> Config<S> {
         self.setting("strict", is_strict)
     }
 
+    /// Gives this build no work until it has replayed a sample of the open runs.
+    pub fn deploy_check(self, is_checked: bool) -> Self {
+        self.setting("deploy_check", is_checked)
+    }
+
     /// Sets the action for a diagnostic's code, such as `"unfinished-tasks"`. It outranks [`Self::strict`].
     pub fn diagnostic(self, code: &str, action: Action) -> Self {
         let action = format!("{action:?}").to_lowercase();

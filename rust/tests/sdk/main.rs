@@ -5,6 +5,7 @@ mod support;
 
 mod cancellation;
 mod client;
+mod deploy_check;
 mod diagnostics;
 mod engine;
 mod errors;

@@ -164,6 +164,11 @@ public final class Engine extends Client implements AutoCloseable {
             return setting("strict", isStrict);
         }
 
+        /** Gives this build no work until it has replayed a sample of the open runs. It is off by default. */
+        public Builder deployCheck(boolean isChecked) {
+            return setting("deploy_check", isChecked);
+        }
+
         /** Sets the action for one code, such as {@code forgotten-wait}. It outranks {@link #strict}. */
         public Builder diagnostic(String code, DiagnosticAction action) {
             var actions = settings.getOrDefault("diagnostics", new Json("{}")).as(ObjectNode.class);
