@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from fusee.record.failure.recorded import FailureInfo
 
 _OF_THE_PROCESS = (kinds.Parked, kinds.Resumed, kinds.StepWriter, kinds.BuildChanged)
+_OF_THE_LANGUAGE = (kinds.ErrorSeen, kinds.MapLimited)
 _LEFT_OUT = {
     *("at_us", "first_started_us", "started_us", "order"),
     *("python", "fusee", "format_level", "by"),
@@ -72,7 +73,7 @@ class Journals:
                 undelivered[record.position] = self._json_of(delivered)
             elif isinstance(record, kinds.Delivered) and record.position in undelivered:
                 journal.append(undelivered.pop(record.position))
-            elif not isinstance(record, _OF_THE_PROCESS):
+            elif not isinstance(record, _OF_THE_PROCESS + _OF_THE_LANGUAGE):
                 if isinstance(record, kinds.Closed):
                     journal += [{**one, "delivered": False} for one in undelivered.values()]
                 journal.append(self._json_of(record))

@@ -95,6 +95,7 @@ if TYPE_CHECKING:
     from fusee.engine.reports.list_types import BulkResult, QueueInfo
     from fusee.record.codec.payload import register_type
     from fusee.record.failure.encode import is_error
+    from fusee.record.failure.old_names import alias_error
     from fusee.record.failure.snapshot import Snapshot
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import (
@@ -250,6 +251,7 @@ __all__ = [
     "WorkflowTerminated",
     "WorkflowTimedOut",
     "acting_as",
+    "alias_error",
     "current_context",
     "current_step",
     "is_error",
@@ -274,6 +276,7 @@ _HOMES = {
         "BulkResult",
     ),
     "fusee.record.failure.encode": ("is_error",),
+    "fusee.record.failure.old_names": ("alias_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),
     "fusee.runtime.config": (

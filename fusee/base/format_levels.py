@@ -185,6 +185,8 @@ class FormatLevel(IntEnum):
     """A run records how many items of a map may be in progress."""
     ADDED_RESULTS = 7
     """A step that has returned nothing replays as None, whatever it is declared to return."""
+    OUTPUTS = 7
+    """A run records an agent's output if its validation has generated a value."""
     SEEN_ERRORS = 7
     """A run records the classes as which its code first saw an error."""
     DECIDED_STARTS = 7

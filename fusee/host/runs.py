@@ -24,6 +24,7 @@ from fusee.engine.run_state import Hold
 from fusee.host.attempts import Closures
 from fusee.host.batches import BATCHED_KINDS, RESULTS_MAX, RESULTS_MIN, Batch, next_results
 from fusee.host.codecs import NULL
+from fusee.host.error_classes import review_classes
 from fusee.host.first_turns import FirstTurns
 from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.messages import commands, events, incoming, outgoing, terms
@@ -161,6 +162,8 @@ class HostedRun:
         self._pending: dict[int, Op[Any]] = {}
         self._ids: dict[int, int] = {}
         """The IDs of the pending operations, by position."""
+        self._failed: list[int] = []
+        """The positions whose errors are on their way to the program, oldest first."""
         self._ahead: tuple[int, list[incoming.Commands]] | None = None
         """The operation whose result the program has got ahead, and the place of its answer."""
         self._offer: Offer | None = None
@@ -351,6 +354,8 @@ class HostedRun:
                 self._hold(answer.hold)
         elif receipt is not None and isinstance(event, events.Delivery):
             self._effects.review(receipt, event, answer)
+        if type(event) is events.Result and event.asks_classes:
+            review_classes(self.activation, self._failed.pop(0), answer.commands)
         return answer.commands
 
     def _new_answer(self, event: events.AnyEvent) -> incoming.Commands | None:
@@ -561,7 +566,8 @@ class HostedRun:
         if op.kind in BATCHED_KINDS and op.position != PARKED:
             self._batched_id = operation
         if error is not None:
-            event.error = error_of(error)
+            event.error, event.asks_classes = error_of(error), True
+            self._failed.append(op.position)
             if not self._ends:  # The workflow and its handlers have ended.
                 text = "%s has failed after the workflow's end, so nothing awaits it: %s"
                 self._context.log.diagnose(

@@ -54,6 +54,7 @@ from fusee.record.kinds import (
     NamespaceChosen,
     OpKind,
     Outcome,
+    OutputRead,
     ParentNotified,
     Parked,
     Patched,
@@ -157,9 +158,12 @@ class History(msgspec.Struct):
     """By position, how many outcomes the code had received at each read of the time (J-21)."""
     map_limits: dict[str, int] = {}
     """The size of each `MapLimited`, by its key."""
+    outputs: dict[bytes, bytes] = {}
+    """The payload of each `OutputRead`, by its key."""
     errors_seen: dict[int, ErrorSeen] = {}
     reviews: dict[object, int] = {}
-    """By codec, how many outcomes in a row the replay has reviewed without a correction."""
+    """By codec, how many outcomes in a row the replay has reviewed without a correction; and by
+    missing error class, how often the replay has met it."""
     builds: list[BuildSpan] = []
     """In order. What precedes the first of them was recorded by an unknown build (J-18)."""
 
@@ -335,6 +339,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.values[record.position] = record.payload
         case MapLimited():
             history.map_limits[record.key] = record.size
+        case OutputRead():
+            history.outputs[record.key] = record.payload
         case ErrorSeen():
             history.errors_seen[record.position] = record
         case Reset():

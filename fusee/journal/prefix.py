@@ -39,6 +39,7 @@ from fusee.record.kinds import (
     MessageScheduled,
     OpKind,
     Outcome,
+    OutputRead,
     Patched,
     Queued,
     QueueStage,
@@ -59,7 +60,7 @@ if TYPE_CHECKING:
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import AnyRecord
 
-_DECISIONS = Patched | ValueRead | MapLimited | ErrorSeen
+_DECISIONS = Patched | ValueRead | MapLimited | OutputRead | ErrorSeen
 _OF_CODE = Scheduled | Immediate | Delivered | StatusText | TurnWritten | _DECISIONS
 _CALLS_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _ENDS_OUTSIDE = (*_CALLS_FUNCTION, OpKind.CHILD, OpKind.SEND, OpKind.CANCEL)

@@ -428,6 +428,17 @@ class MapLimited(Record, frozen=True, tag=95):
     at_us: int
 
 
+class OutputRead(Record, frozen=True, tag=97):
+    """An agent's output as its validation has made it (J-26). From format level 7 on (K-4).
+
+    `key` is a digest of the model's answer, and a count of the validations of that answer.
+    """
+
+    key: bytes
+    payload: bytes
+    at_us: int
+
+
 class ErrorSeen(Record, frozen=True, tag=96):
     """The classes as which the code first saw an operation's error (J-25). From level 7 on.
 
@@ -1117,6 +1128,7 @@ AnyRecord = (
     | ValueRead
     | BuildChanged
     | MapLimited
+    | OutputRead
     | ErrorSeen
     | Finishing
     | StepDropped

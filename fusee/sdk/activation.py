@@ -79,7 +79,7 @@ from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 
     from fusee.base.remote_versions import RemoteVersions
     from fusee.engine.program import PendingItems, PendingOp
@@ -115,6 +115,13 @@ class RunServices(Protocol):
 
     remote_versions: RemoteVersions
     """The workflow versions that only other workers have."""
+
+    early_modules: Container[str]
+    """The modules that were imported when the engine opened."""
+
+    def build(self) -> str | None:
+        """Return the build of the application, or None if it is unknown."""
+        ...
 
     def find_workflow(
         self, name: str, version: str | None, passed: str | None = None
@@ -412,7 +419,7 @@ class Activation:
             return False
         finally:
             replayed_module.reset(token)
-        return True
+        return self.machine.mismatch is None  # The code must not get an error of another class.
 
     def _after_turn(self) -> None:
         """Check whether the code has ended or is stuck, and log errors that were not awaited."""
@@ -575,6 +582,14 @@ class Activation:
         else:
             self.said = self.said or []
             self.said.append(finding)
+
+    def build(self) -> str:
+        """See `ErrorReceiver.build`."""
+        return self.services.build() or ""
+
+    def had_module(self, name: str) -> bool:
+        """See `PythonReceiver.had_module`."""
+        return name in self.services.early_modules
 
     def warn_of_old_clock(self, ahead_us: int) -> None:
         """See `ValueRecorder.warn_of_old_clock`. A schedule plans in real time anyway (TM-8)."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Container
 from contextlib import suppress
 from contextvars import Context
 from threading import get_ident
@@ -69,6 +70,7 @@ class Loader:
         self._loop, self._thread_id = loop, get_ident()
         self._registry = registry
         self._core_of = core_of
+        self.early_modules: Container[str] = frozenset(sys.modules)
         self.entropy = entropy
         self.python = python
         self.public_url = public_url
@@ -108,6 +110,10 @@ class Loader:
             return self._registry.newest(name, passed)
         except UnknownWorkflow:
             return None
+
+    def build(self) -> str | None:
+        """Return the build of the application, or None if it is unknown."""
+        return self._core_of().build
 
     def is_worker(self) -> bool:
         """Return whether the runs of other IDs may be in other processes."""

@@ -18,16 +18,15 @@ from fusee.loop.tasks import OperationFuture, WorkflowFuture, set_exception, set
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.codec.payload import Codec
 from fusee.record.codec.plan import JsonSource
-from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import OP_TRAITS, OpKind, Outcome
 from fusee.sdk.ops.continue_as_new import UnseenSignals
+from fusee.sdk.ops.error_classes import PythonReceiver, read_error
 from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepOptions, StepSpec
 
 if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
-    from fusee.journal.machine import Machine
 
 T = TypeVar("T")
 
@@ -42,12 +41,11 @@ NO_DEFAULT: Any = object()
 """Marks a wait without a default, whose timeout raises `TimeoutError`."""
 
 
-class OpOwner(Protocol):
+class OpOwner(PythonReceiver, Protocol):
     """The activation that an operation belongs to."""
 
     loop: WorkflowLoop
     format_level: int
-    machine: Machine
     run_state: RunState
 
     def op_cancelled(self, op: Op[Any]) -> None:
@@ -209,11 +207,10 @@ class Op(OperationFuture[T]):
             if self.default is NO_DEFAULT:
                 return True, TimeoutError(f"no signal '{self.name}' came in time")
             return False, self.default
-        failed = arrival.outcome is _FAILURE
+        if arrival.outcome is _FAILURE:
+            return True, read_error(self.owner, arrival)
         if arrival.value is not UNDECODED:
-            return failed, arrival.value
-        if failed:
-            return True, decode_failure(arrival.payload)
+            return False, arrival.value
         if self.codec is None:
             return False, None
         try:

@@ -156,7 +156,7 @@ class _Translator:
                 yield events.Crashed(*head, record.crashes)
             case kinds.Stalled():
                 pass  # Simulated engines blame no run, so this changes nothing.
-            case kinds.BuildChanged():
+            case kinds.BuildChanged() | kinds.ErrorSeen():
                 pass  # Every build has the same code.
             case kinds.Patched():
                 yield events.Patched(*head, record.patch_id)

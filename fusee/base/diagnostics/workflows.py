@@ -288,6 +288,31 @@ REPLAYS = (
         per="workflow",
     ),
     Diagnostic(
+        "lost-error-class",
+        "A run first saw an error as a class that another build has moved, renamed or removed, or"
+        " whose fields no longer fit. Its replay would get another class, and might take another"
+        " branch.",
+        "Restore the class, or map its old name to the new class: with `fusee.alias_error` in"
+        " Python, and by registering it under that name in other languages. If no code tells that"
+        ' class from others, give this code the action "warn".',
+        stops="run",
+        is_strict=True,
+        default="error",
+        is_of_replay=True,
+        per="workflow",
+    ),
+    Diagnostic(
+        "missing-error-class",
+        "A recorded error has a class that the code seems to have lost. That is not proven, for"
+        " example because a build is unknown, or because the run started below format level 7.",
+        "If a deploy has moved the class, map its old name as for `lost-error-class`, and check"
+        " which branch the run has taken. Otherwise import the class with the workflow.",
+        stops="run",
+        is_strict=True,
+        is_of_replay=True,
+        per="workflow",
+    ),
+    Diagnostic(
         "varying-default",
         "A stored value lacks a field whose default differs each time, so each replay gives the"
         " code another value.",

@@ -138,6 +138,14 @@ class MapLimit(Command, tag="map_limit"):
     size: Annotated[int, Meta(ge=1, le=1 << 32)]
 
 
+class ErrorClasses(Command, tag="error_classes"):
+    """Says as which of its own classes the program restores the error of this turn's result."""
+
+    restored: Annotated[list[str], Meta(max_length=100)] = []
+    late: Annotated[list[str], Meta(max_length=100)] = []
+    """Those of the names that were registered only after the program opened the engine."""
+
+
 class Patched(Command, tag="patched"):
     """Records the answer about a patch."""
 
@@ -255,5 +263,6 @@ End = Return | Fail | Cancelled | Continue
 AnyCommand = (
     (Step | Sleep | Wait | AwaitCompletion | StartChild | ChildStarted | Send | CancelRun)
     | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log | Diagnose)
-    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | MapLimit | Handled | Answer | End)
+    | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | Handled | Answer | End)
+    | (MapLimit | ErrorClasses)
 )

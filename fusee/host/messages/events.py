@@ -64,6 +64,8 @@ class Result(Delivery, tag="result"):
     """The timeout of a `wait` has passed."""
     number: int | None = None
     """The number of the signal that a `wait` has got, for the command `unread`."""
+    asks_classes: bool = False
+    """The program should begin its answer with the command `error_classes`."""
 
 
 class HandlerCall(Delivery):

@@ -42,6 +42,8 @@ ENCRYPTED = frozenset(
         "NextStart.headers",
         "NextStart.input",
         "NextStart.memo",
+        "OutputRead.key",
+        "OutputRead.payload",
         "Scheduled.input",
         "SignalReceived.payload",
         "SignalReceived.reason",

@@ -31,6 +31,7 @@ from fusee.record.codec.plan import class_name
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.failure.libraries import validation_error
 from fusee.record.failure.new_fields import new_defaults, warn_of_rename
+from fusee.record.failure.old_names import aliased_class
 from fusee.record.failure.recorded import (
     BASES_ATTRIBUTE,
     EXACT_VERSION,
@@ -353,7 +354,7 @@ def _allocate(
 
 def find_class(name: str) -> type[Exception] | None:
     """Return the exception class "module:qualname" of a module imported already, or None."""
-    return find_recorded(name, _find_class_exactly)
+    return aliased_class(name) or find_recorded(name, _find_class_exactly)
 
 
 def _find_class_exactly(name: str) -> type[Exception] | None:
@@ -399,7 +400,7 @@ def _spellings(name: str) -> list[tuple[str, str]]:
             pairs = [("builtins", name)]
     find = find_object if write_level() >= FormatLevel.EXACT_FAILURES else find_exactly
     for module, qualname in list(pairs):
-        found = find(f"{module}:{qualname}")
+        found = aliased_class(f"{module}:{qualname}") or find(f"{module}:{qualname}")
         if isinstance(found, type):
             real, _, real_qualname = class_name(found).partition(":")
             pairs.append((real, real_qualname))

@@ -418,6 +418,7 @@ type Event struct {
 	Error       *Error            `json:"error,omitzero"`
 	TimedOut    bool              `json:"timed_out,omitzero"`
 	Number      int               `json:"number,omitzero"`
+	AsksClasses bool              `json:"asks_classes,omitzero"`
 	Name        string            `json:"name,omitzero"`
 	Handler     int               `json:"handler,omitzero"`
 	Reason      string            `json:"reason,omitzero"`
@@ -988,24 +989,6 @@ func (m *UnreadCommand) SetSite(value string) {
 	m.Site = value
 }
 
-// Records how many items of a map may be in progress from now on.
-type MapLimitCommand struct {
-	Type tagOfMapLimitCommand `json:"type"`
-	Key  string               `json:"key"`
-	Size int                  `json:"size"`
-	Site string               `json:"site,omitzero"`
-}
-
-type tagOfMapLimitCommand struct{}
-
-func (tagOfMapLimitCommand) MarshalText() ([]byte, error) {
-	return []byte("map_limit"), nil
-}
-
-func (m *MapLimitCommand) SetSite(value string) {
-	m.Site = value
-}
-
 // The end of a handler.
 type HandledCommand struct {
 	Type      tagOfHandledCommand `json:"type"`
@@ -1110,6 +1093,42 @@ func (tagOfContinueCommand) MarshalText() ([]byte, error) {
 }
 
 func (m *ContinueCommand) SetSite(value string) {
+	m.Site = value
+}
+
+// Records how many items of a map may be in progress from now on.
+type MapLimitCommand struct {
+	Type tagOfMapLimitCommand `json:"type"`
+	Key  string               `json:"key"`
+	Size int                  `json:"size"`
+	Site string               `json:"site,omitzero"`
+}
+
+type tagOfMapLimitCommand struct{}
+
+func (tagOfMapLimitCommand) MarshalText() ([]byte, error) {
+	return []byte("map_limit"), nil
+}
+
+func (m *MapLimitCommand) SetSite(value string) {
+	m.Site = value
+}
+
+// Says as which of its own classes the program restores the error of this turn's result.
+type ErrorClassesCommand struct {
+	Type     tagOfErrorClassesCommand `json:"type"`
+	Restored []string                 `json:"restored,omitzero"`
+	Late     []string                 `json:"late,omitzero"`
+	Site     string                   `json:"site,omitzero"`
+}
+
+type tagOfErrorClassesCommand struct{}
+
+func (tagOfErrorClassesCommand) MarshalText() ([]byte, error) {
+	return []byte("error_classes"), nil
+}
+
+func (m *ErrorClassesCommand) SetSite(value string) {
 	m.Site = value
 }
 

@@ -87,6 +87,7 @@ pub struct Event {
     pub error: Option<Box<Error>>,
     pub timed_out: bool,
     pub number: u64,
+    pub asks_classes: bool,
     pub name: String,
     pub handler: u64,
     pub reason: String,

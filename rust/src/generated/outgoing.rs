@@ -209,11 +209,6 @@ pub fn unread_command(number: impl Into<Field>) -> Fields {
     Fields::tagged("unread").with("number", number)
 }
 
-/// Records how many items of a map may be in progress from now on.
-pub fn map_limit_command(key: impl Into<Field>, size: impl Into<Field>) -> Fields {
-    Fields::tagged("map_limit").with("key", key).with("size", size)
-}
-
 /// The end of a handler.
 pub fn handled_command(handler: impl Into<Field>) -> Fields {
     Fields::tagged("handled").with("handler", handler)
@@ -244,6 +239,16 @@ pub fn continue_command() -> Fields {
     Fields::tagged("continue")
 }
 
+/// Records how many items of a map may be in progress from now on.
+pub fn map_limit_command(key: impl Into<Field>, size: impl Into<Field>) -> Fields {
+    Fields::tagged("map_limit").with("key", key).with("size", size)
+}
+
+/// Says as which of its own classes the program restores the error of this turn's result.
+pub fn error_classes_command() -> Fields {
+    Fields::tagged("error_classes")
+}
+
 impl Fields {
     pub fn after(self, value: impl Into<Field>) -> Self { self.with("after", value) }
     pub fn all_restarts(self, value: impl Into<Field>) -> Self { self.with("all_restarts", value) }
@@ -271,6 +276,7 @@ impl Fields {
     pub fn id(self, value: impl Into<Field>) -> Self { self.with("id", value) }
     pub fn input(self, value: impl Into<Field>) -> Self { self.with("input", value) }
     pub fn key(self, value: impl Into<Field>) -> Self { self.with("key", value) }
+    pub fn late(self, value: impl Into<Field>) -> Self { self.with("late", value) }
     pub fn level(self, value: impl Into<Field>) -> Self { self.with("level", value) }
     pub fn limits(self, value: impl Into<Field>) -> Self { self.with("limits", value) }
     pub fn loaded_max(self, value: impl Into<Field>) -> Self { self.with("loaded_max", value) }
@@ -288,6 +294,7 @@ impl Fields {
     pub fn reason(self, value: impl Into<Field>) -> Self { self.with("reason", value) }
     pub fn replay(self, value: impl Into<Field>) -> Self { self.with("replay", value) }
     pub fn replays(self, value: impl Into<Field>) -> Self { self.with("replays", value) }
+    pub fn restored(self, value: impl Into<Field>) -> Self { self.with("restored", value) }
     pub fn retired(self, value: impl Into<Field>) -> Self { self.with("retired", value) }
     pub fn retry(self, value: impl Into<Field>) -> Self { self.with("retry", value) }
     pub fn retry_after(self, value: impl Into<Field>) -> Self { self.with("retry_after", value) }

@@ -429,6 +429,8 @@ export interface ResultEvent {
   timed_out?: boolean;
   /** The number of the signal that a `wait` has got, for the command `unread`. */
   number?: number;
+  /** The program should begin its answer with the command `error_classes`. */
+  asks_classes?: boolean;
   /** On replay, what the schema did with the value when the run first got it. */
   effect?: Effect;
 }
@@ -540,13 +542,14 @@ export type Command =
   | OnUpdateCommand
   | DeferUpdatesCommand
   | UnreadCommand
-  | MapLimitCommand
   | HandledCommand
   | AnswerCommand
   | ReturnCommand
   | FailCommand
   | CancelledCommand
-  | ContinueCommand;
+  | ContinueCommand
+  | MapLimitCommand
+  | ErrorClassesCommand;
 
 /** What a schema of the program has done with a value. */
 export type Effect = "none" | "order" | "refusal" | "value";
@@ -842,14 +845,6 @@ export interface UnreadCommand {
   site?: string;
 }
 
-/** Records how many items of a map may be in progress from now on. */
-export interface MapLimitCommand {
-  type: "map_limit";
-  key: string;
-  size: number;
-  site?: string;
-}
-
 /** The end of a handler. */
 export interface HandledCommand {
   type: "handled";
@@ -894,6 +889,23 @@ export interface ContinueCommand {
   type: "continue";
   input?: Json;
   version?: string;
+  site?: string;
+}
+
+/** Records how many items of a map may be in progress from now on. */
+export interface MapLimitCommand {
+  type: "map_limit";
+  key: string;
+  size: number;
+  site?: string;
+}
+
+/** Says as which of its own classes the program restores the error of this turn's result. */
+export interface ErrorClassesCommand {
+  type: "error_classes";
+  restored?: string[];
+  /** Those of the names that were registered only after the program opened the engine. */
+  late?: string[];
   site?: string;
 }
 

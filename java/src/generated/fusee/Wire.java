@@ -73,6 +73,7 @@ final class Wire {
         @JsonProperty("error") Failure error;
         @JsonProperty("timed_out") boolean timedOut;
         @JsonProperty("number") long number;
+        @JsonProperty("asks_classes") boolean asksClasses;
         @JsonProperty("name") String name;
         @JsonProperty("handler") long handler;
         @JsonProperty("reason") String reason;
@@ -527,13 +528,6 @@ final class Wire {
         UnreadCommand site(String value) { put("site", value); return this; }
     }
 
-    static final class MapLimitCommand extends Message {
-        MapLimitCommand() { put("type", "map_limit"); }
-        MapLimitCommand key(String value) { put("key", value); return this; }
-        MapLimitCommand size(long value) { put("size", value); return this; }
-        MapLimitCommand site(String value) { put("site", value); return this; }
-    }
-
     static final class HandledCommand extends Message {
         HandledCommand() { put("type", "handled"); }
         HandledCommand handler(long value) { put("handler", value); return this; }
@@ -573,6 +567,20 @@ final class Wire {
         ContinueCommand input(Json value) { put("input", value); return this; }
         ContinueCommand version(String value) { put("version", value); return this; }
         ContinueCommand site(String value) { put("site", value); return this; }
+    }
+
+    static final class MapLimitCommand extends Message {
+        MapLimitCommand() { put("type", "map_limit"); }
+        MapLimitCommand key(String value) { put("key", value); return this; }
+        MapLimitCommand size(long value) { put("size", value); return this; }
+        MapLimitCommand site(String value) { put("site", value); return this; }
+    }
+
+    static final class ErrorClassesCommand extends Message {
+        ErrorClassesCommand() { put("type", "error_classes"); }
+        ErrorClassesCommand restored(List<String> value) { put("restored", value); return this; }
+        ErrorClassesCommand late(List<String> value) { put("late", value); return this; }
+        ErrorClassesCommand site(String value) { put("site", value); return this; }
     }
 
     static final class RetryFields extends Message {
