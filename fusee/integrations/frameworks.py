@@ -12,6 +12,7 @@ from importlib import import_module, metadata
 
 import fusee
 from fusee.base.logging import diagnose_definition, logger
+from fusee.sdk.ops.agent_outputs import recorded_output as recorded_output  # noqa: PLC0414
 
 SUPPORTED = {
     "pydantic-ai": ("pydantic-ai-slim", (2, 82), (2, 84)),

@@ -67,8 +67,9 @@ def private_uses(source):
 @pytest.mark.style
 @pytest.mark.parametrize("path", sorted(sources()), ids=lambda path: str(path.relative_to(ROOT)))
 def test_the_integrations_use_only_public_names_of_fusee(path):
-    # Diagnostics have no public interface, so one module reports them for both integrations.
+    # Diagnostics and recorded outputs have no public interface, so one module offers them to both.
     allowed = ["fusee.base.logging.diagnose_definition", "fusee.base.logging.logger"]
+    allowed.append("fusee.sdk.ops.agent_outputs.recorded_output")
     assert private_uses(path.read_text()) == (allowed if path.name == "frameworks.py" else [])
 
 

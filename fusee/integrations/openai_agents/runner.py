@@ -33,6 +33,7 @@ from fusee.integrations.frameworks import MODEL_RETRY
 from fusee.integrations.openai_agents.mcp_servers import adapt_server_classes, prepare_server
 from fusee.integrations.openai_agents.model import StepModel, StepProvider, build_schemas
 from fusee.integrations.openai_agents.order import current_order
+from fusee.integrations.openai_agents.outputs import prepare_output
 from fusee.integrations.openai_agents.scope import CURRENT, DurabilityError, Options, Scope
 from fusee.integrations.openai_agents.session import StepSession
 from fusee.integrations.openai_agents.tools import (
@@ -123,6 +124,7 @@ def _prepare(agent: Agent[Any]) -> None:
             f"the sandbox of agent '{agent.name}' would not survive a restart; run it in a step"
         )
     prepare_tools(agent.tools)
+    prepare_output(agent.output_type)
     for server in agent.mcp_servers:
         prepare_server(server)
 

@@ -17,7 +17,7 @@ from pydantic_ai.models import infer_model
 from pydantic_ai.toolsets import DynamicToolset, ExternalToolset, FunctionToolset
 
 import fusee
-from fusee.integrations.frameworks import MODEL_RETRY
+from fusee.integrations.frameworks import MODEL_RETRY, recorded_output
 from fusee.integrations.pydantic_ai.agent import adapt_agent, adapt_mcp_toolset, adapt_providers
 from fusee.integrations.pydantic_ai.approvals import Waiter
 from fusee.integrations.pydantic_ai.backend import Backend
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from pydantic_ai.capabilities import WrapRunHandler
     from pydantic_ai.messages import AgentStreamEvent
     from pydantic_ai.models import Model
+    from pydantic_ai.output import OutputContext
 
 Deps = TypeVar("Deps")
 AnyLimit = fusee.Limit | fusee.RateLimit
@@ -199,6 +200,18 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         self.get_run_clock()  # Another capability may have answered in this one's place.
         with durable_exec.replay_scope(is_replaying=_is_replaying):
             return await super().wrap_run(ctx, handler=handler)
+
+    async def wrap_output_validate(
+        self, ctx: RunContext[Deps], *, output_context: OutputContext, output: Any, handler: Any
+    ) -> Any:
+        """Give a replay the values that the first validation has generated, such as a new ID."""
+        value: Any = await handler(output)
+        if ctx.partial_output:
+            return value
+        if output_context.has_function and type(value) is dict:  # The arguments of that function.
+            arguments = cast("dict[str, Any]", value).items()
+            return {name: recorded_output([name, output], one) for name, one in arguments}
+        return recorded_output(output, value, output_context.output_type)
 
     def external_event_waiter(self) -> Waiter:
         """Return the waiter that turns an approval into a completion."""

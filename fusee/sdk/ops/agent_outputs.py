@@ -1,0 +1,83 @@
+"""Record what the validation of an agent's output has generated, for each replay (J-26).
+
+A framework validates the model's recorded answer in workflow code, and so again on replay. A
+default factory or a validator would then give the output another ID or another time.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, TypeVar
+from weakref import WeakKeyDictionary
+
+import msgspec
+
+from fusee.base.checksum import hash128
+from fusee.base.errors import DecodeError, PayloadError
+from fusee.base.format_levels import FormatLevel
+from fusee.loop.evict import Evicted
+from fusee.record.codec.payload import codec_for
+from fusee.record.kinds import OutputRead
+from fusee.sdk.context import current_context
+from fusee.sdk.ops.patches import is_past_journal
+
+if TYPE_CHECKING:
+    from fusee.record.codec.payload import Codec
+
+T = TypeVar("T")
+_WHERE = "the output of an agent"
+_COUNTS = WeakKeyDictionary[object, Counter[bytes]]()
+"""For each workflow's loop, how often its code has validated each answer."""
+
+
+def recorded_output(answer: object, output: T, annotation: Any = None) -> T:
+    """Return an agent's output as its run first got it. Outside workflow code, return `output`.
+
+    `answer` is what the framework has validated, as JSON text or as plain values.
+    """
+    context = current_context()
+    if context is None:
+        return output
+    activation = context._activation  # pyright: ignore[reportPrivateUsage]
+    codec = _codec_of(annotation, output)
+    if codec is None or activation.is_in_query or not activation.check_may_record("an agent"):
+        return output
+    text = answer if isinstance(answer, str) else msgspec.json.encode(answer, enc_hook=repr)
+    sent = text.encode(errors="replace") if isinstance(text, str) else text
+    counts, digest = _COUNTS.setdefault(activation.loop, Counter()), hash128(sent)
+    counts[digest] += 1
+    machine, key = activation.machine, digest + counts[digest].to_bytes(4)
+    if machine.history is not None and key in machine.history.outputs:
+        try:
+            recorded: T = codec.decode_stored(machine.history.outputs[key])
+        except DecodeError as error:
+            machine.mismatch = DecodeError(f"the journal recorded what no longer fits: {error}")
+            raise Evicted from None
+        return recorded
+    if is_past_journal(activation) and activation.services.group_level() >= FormatLevel.OUTPUTS:
+        # If the output cannot be stored, or would change when it is read again, a replay validates.
+        with suppress(PayloadError):
+            data = codec.encode(output)
+            if not _has_all_of(sent, data) and codec.encode(codec.decode_stored(data)) == data:
+                machine.out.append(OutputRead(key, data, machine.now_us))
+    return output
+
+
+def _codec_of(annotation: Any, output: object) -> Codec | None:
+    """Return the codec of the declared type, or else that of the output's own class."""
+    for candidate in (annotation, type(output)):
+        with suppress(PayloadError):
+            if candidate is not None:
+                codec = codec_for(candidate, where=_WHERE)
+                codec.encode(output)
+                return codec
+    return None
+
+
+def _has_all_of(sent: bytes, data: bytes) -> bool:
+    """Return whether an answer has the whole output, perhaps under the framework's own key."""
+    with suppress(msgspec.DecodeError, RecursionError):
+        output = msgspec.json.decode(data or b"null")
+        return msgspec.json.decode(sent) in (output, {"response": output})
+    return False
