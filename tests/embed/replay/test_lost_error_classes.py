@@ -15,7 +15,7 @@ from fusee.record.kinds import ErrorSeen
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 
-pytestmark = pytest.mark.since_level(7, "an older run does not record its classes")
+with_record = pytest.mark.since_level(7, "an older run does not record its classes")
 CLASS = "class Declined(Exception): pass"
 SHIM = """
 def __getattr__(name):
@@ -128,6 +128,7 @@ def caused(error):
         pytest.param({"new": CLASS}, {"wraps": lambda e: ExceptionGroup("", [e])}, id="a member"),
     ],
 )
+@with_record
 @in_loop
 async def test_a_lost_class_holds_the_run_until_it_has_an_alias(shop, files, options, caplog):
     await shop.begin(**options)
@@ -140,6 +141,7 @@ async def test_a_lost_class_holds_the_run_until_it_has_an_alias(shop, files, opt
     assert not shop.shipped
 
 
+@with_record
 @in_loop
 async def test_a_class_whose_converter_refuses_the_recorded_fields_is_lost(shop):
     def source(field):
@@ -161,6 +163,7 @@ fusee.register_type(
         pytest.param(SHIM, f"{CLASS}\nfrom . import old", id="by __getattr__"),
     ],
 )
+@with_record
 @in_loop
 async def test_a_class_that_is_reachable_under_its_old_name_is_found(shop, old, new, caplog):
     await shop.begin()
@@ -178,6 +181,7 @@ async def test_a_class_that_is_reachable_under_its_old_name_is_found(shop, old, 
         (None, "b", {}, "missing-error-class"),
     ],
 )
+@with_record
 @in_loop
 async def test_an_accepted_or_unproven_loss_is_a_warning(
     shop, first, second, settings, code, caplog
@@ -188,7 +192,6 @@ async def test_an_accepted_or_unproven_loss_is_a_warning(
     assert codes(caplog) == [code]
 
 
-@pytest.mark.since_level(3, "an older failure finds no class of a script")
 @in_loop
 async def test_a_moved_class_is_a_warning_for_a_run_of_any_level(shop, caplog):
     await shop.begin(None)
@@ -261,6 +264,7 @@ async def test_a_local_class_and_a_built_in_one_are_not_recorded(shop):
     assert not await shop.begin(make=lambda: Local, wraps=caused)
 
 
+@with_record
 @in_loop
 async def test_a_fork_keeps_what_its_source_has_seen(shop):
     await shop.begin()
