@@ -119,7 +119,7 @@ def _review(
         why, is_certain = f"the module {module} no longer has that class", True
     elif seen is not None and not moved_classes.exists(module):
         why, is_certain = f"the module {module} no longer exists", True
-    elif namesake := moved_classes.namesake_of(name):
+    elif (was_early or seen is None) and (namesake := moved_classes.namesake_of(name)):
         why, is_certain = f"the code imports {namesake} instead", was_early
     elif was_early:
         why, is_certain = f"the code no longer imports the module {module}", False
