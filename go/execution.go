@@ -41,6 +41,7 @@ type execution struct {
 	recorded   wire.Recorded
 	operations map[int]*promise
 	lastID     int
+	maps       map[int]int      // How many maps have begun since the operation lastID.
 	failed     map[int]*promise // Those whose error the code has not got, by their order.
 
 	yield      chan struct{}
@@ -60,6 +61,7 @@ type execution struct {
 	next     *wire.ContinueCommand
 
 	putBackHandlers []*promise // The calls of handlers for signals from putBack.
+	acceptsEdits    bool       // The run has format level 7, so a deploy may change its limits and empty results.
 	isNextCancelled bool       // There is a cancellation that the code had not got at ContinueAsNew.
 }
 
@@ -83,7 +85,7 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		at := time.UnixMicro(start.ScheduledAt).In(time.FixedZone("", start.Offset))
 		x.info.Schedule = ScheduledStart{start.Name, at, start.IsManual}
 	}
-	x.ctx = &Context{x}
+	x.ctx, x.acceptsEdits = &Context{x}, begin.FormatLevel >= 7
 	_ = json.Unmarshal(begin.ID, &x.info.ID) // The host has written a string.
 	return x
 }
@@ -188,6 +190,9 @@ func (x *execution) deliver(event *wire.Event) {
 	original := x.originals[id]
 	delete(x.originals, id)
 	x.mu.Unlock()
+	if event.AsksClasses {
+		x.commands = append(x.commands, &wire.ErrorClassesCommand{Restored: registeredNamesIn(event.Error)})
+	}
 	p := x.operations[id]
 	switch {
 	case p == nil:

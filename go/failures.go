@@ -190,6 +190,16 @@ func isRegistered(link *wire.Error) bool {
 	return ok
 }
 
+// registeredNamesIn returns the names in a chain that have a registered sentinel or type.
+func registeredNamesIn(chain *wire.Error) (names []string) {
+	for link := chain; link != nil; link = link.Cause {
+		if isRegistered(link) {
+			names = append(names, link.Type)
+		}
+	}
+	return names
+}
+
 func wrappedBy(err error) (wrapped []error) {
 	switch err := err.(type) {
 	case interface{ WrappedErrors() []error }: // Such lists predate errors.Join.

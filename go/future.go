@@ -1,10 +1,13 @@
 package fusee
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"fusee.invalid/fusee/internal/wire"
 )
@@ -82,6 +85,8 @@ type Future[T any] struct {
 	p     *promise
 	name  string
 	value T
+
+	takesNull bool // A step may have returned nothing before a deploy gave it a result.
 }
 
 // AnyFuture is a [Future] or a [Child] of any type.
@@ -97,6 +102,10 @@ func (f *Future[T]) Get() (T, error) {
 
 func (f *Future[T]) get() (T, error) {
 	err := f.p.await()
+	if f.takesNull && string(f.p.value) == "null" {
+		f.value, _ = decode[T](f.p.value) // If the type refuses null, this is its zero value.
+		f.p.value = nil
+	}
 	if err == nil && f.p.value != nil {
 		f.value = readRecorded[T](f.p.x, f.p.value, "the type for the recorded result of", f.name)
 		f.p.value = nil
@@ -294,21 +303,57 @@ func Map[I, O any](ctx *Context, items []I, limit int, call func(*Context, I) (O
 	} else if limit < 1 {
 		x.refuse("a Map with the limit %d, which must be at least 1 or fusee.Unlimited", limit)
 	}
-	results, next := make([]O, len(items)), 0
-	work := func(ctx *Context) (_ None, err error) {
+	results, next, size := make([]O, len(items)), 0, min(limit, len(items))
+	nextSize := func() int { return size }
+	if len(items) > 1 {
+		nextSize = x.mapLimit(size)
+	}
+	var work func(*Context) (None, error)
+	workWith := func(count int) error {
+		workers := make([]*promise, count)
+		for i := range workers {
+			workers[i] = startTask(x, work).p
+		}
+		return x.all(workers)
+	}
+	work = func(ctx *Context) (_ None, err error) {
 		for next < len(items) && err == nil {
 			i := next
 			next++
 			if results[i], err = call(ctx, items[i]); err == nil {
 				err = x.current.cancelled
 			}
+			if err == nil && next < len(items) {
+				// After a deploy, this worker ends for a lower limit, or starts others for a higher one.
+				more := nextSize() - size
+				if size += max(more, -1); more < 0 {
+					return None{}, nil
+				} else if more > 0 {
+					err = workWith(more + 1)
+				}
+			}
 		}
 		next = len(items)
 		return None{}, err
 	}
-	workers := make([]*promise, min(limit, len(items)))
-	for i := range workers {
-		workers[i] = startTask(x, work).p
+	size = nextSize()
+	return results, workWith(size)
+}
+
+// mapLimit returns a function that gives a map its limit for each decision. A replay gets the
+// recorded one.
+func (x *execution) mapLimit(wanted int) func() int {
+	name, decisions, size := fmt.Sprint(x.lastID, ".", x.maps[x.lastID]), 0, 0
+	x.maps = map[int]int{x.lastID: x.maps[x.lastID] + 1}
+	return func() int {
+		key := name + "." + strconv.Itoa(decisions)
+		decisions++
+		if recorded, ok := x.recorded.MapLimits[key]; ok {
+			size = recorded
+		} else if size != wanted && x.turn.Patches == nil && x.acceptsEdits {
+			size = wanted
+			x.give(&wire.MapLimitCommand{Key: key, Size: size})
+		}
+		return cmp.Or(size, wanted)
 	}
-	return results, x.all(workers)
 }

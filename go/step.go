@@ -43,7 +43,7 @@ func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode,
 	if command.Input, err = encoded(values.EncodeInput(input)); err != nil {
 		return &Future[O]{p: x.refused(err, command.Name)}
 	}
-	return &Future[O]{p: x.begin(command, code), name: command.Name}
+	return &Future[O]{p: x.begin(command, code), name: command.Name, takesNull: x.acceptsEdits && code != nil}
 }
 
 func codeOf[I, O any](function func(context.Context, I) (O, error)) stepCode {

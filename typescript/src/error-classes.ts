@@ -115,6 +115,11 @@ export function registeredClass(name: string): ErrorClass | undefined {
   return registeredHere.get(name) ?? registeredAnywhere.get(name);
 }
 
+/** Returns the names that are registered by now. */
+export function registeredNames(): Set<string> {
+  return new Set(registeredAnywhere.keys());
+}
+
 /** Returns a common error class of JavaScript, or one of Fusee. */
 export function standardClass(name: string): ErrorClass | undefined {
   return standard.get(name);

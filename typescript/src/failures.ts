@@ -44,6 +44,7 @@ const MEMBERS_MAX = 1000;
 const DATA_BYTES_MAX = 63 * 1024;
 /** Of a step worker's error, it keeps 32 KiB for the stack and the fields together. */
 export const TRACEBACK_BYTES_MAX = 31 * 1024;
+const CLASSES_MAX = 100;
 const TEXT_MAX = 16_384;
 /** The field that names the nearest known base of a class that is not known itself. */
 const BASE = "$base";
@@ -230,6 +231,18 @@ export function errorOf(failure: Failure): Error {
   }
   if (registeredClass(className)) explainPrivateFields(error);
   return error;
+}
+
+/** Returns the registered names under which `errorOf` restores an error, its causes and its members. */
+export function classNamesOf(failure: Failure): string[] {
+  const { type, data, cause } = withoutTraceback(failure);
+  const { [BASE]: base, errors } = (data ?? {}) as Record<string, Json>;
+  const isGroup = Array.isArray(errors) && (type === "AggregateError" || base === "AggregateError");
+  const parts = [...(cause ? [cause] : []), ...(isGroup ? (errors as unknown as Failure[]) : [])];
+  const own = [type, base].filter(
+    (it) => typeof it === "string" && registeredClass(it),
+  ) as string[];
+  return [...new Set([...own, ...parts.flatMap(classNamesOf)])].slice(0, CLASSES_MAX);
 }
 
 /** Returns the error of an engine's answer. */

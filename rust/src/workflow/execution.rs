@@ -92,6 +92,10 @@ pub(super) struct State {
     /// The tasks whose code has ended, and which may still wait for tasks below them.
     pub ending: Vec<Id>,
 
+    /// The run has format level 7, so a deploy may change the limits of its maps.
+    pub accepts_edits: bool,
+    /// An operation, and how many maps have begun while it was the last one.
+    pub maps: (u64, u64),
     pub last_operation: u64,
     /// By the host's ID, the promise of each pending operation.
     pub operations: BTreeMap<u64, Id>,
@@ -111,7 +115,8 @@ impl Execution {
         begin.recorded.now.reverse();
         begin.recorded.random.reverse();
         begin.recorded.uuid.reverse();
-        let state = RefCell::new(State { recorded: take(&mut begin.recorded), ..State::default() });
+        let (recorded, accepts_edits) = (take(&mut begin.recorded), begin.format_level >= 7);
+        let state = RefCell::new(State { recorded, accepts_edits, ..State::default() });
         let (last_site, ready, woken) = (Cell::new(workflow.site), RefCell::default(), RefCell::default());
         let execution = Rc::new(Self { number, session, info, last_site, ready, woken, state });
         execution.spawn(Role::Main, None, (workflow.run)(take(&mut begin.input)), workflow.site);

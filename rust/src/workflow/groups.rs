@@ -1,6 +1,7 @@
 //! Tasks and shields, and the calls that wait for several tasks.
 
 use super::Ctx;
+use super::map_limit::MapLimit;
 use super::operation::Task;
 use super::scheduler::Role;
 use crate::diagnostics::lock;
@@ -83,8 +84,10 @@ impl<S: 'static> Ctx<S> {
         if limit == 0 && items.len() > 0 {
             execution.refuse("a map with the limit 0", site);
         }
+        let mut limit = MapLimit::new(limit, items.len());
         self.supervise(Group::of([]).collect(move |running| {
-            let Some(item) = (running < limit).then(|| items.next()).flatten() else { return Ok(None) };
+            let has_room = items.len() > 0 && running < limit.next(&execution, site);
+            let Some(item) = has_room.then(|| items.next()).flatten() else { return Ok(None) };
             ctx.take_cancellation()?;
             let function = function.clone();
             Ok(Some(

@@ -6,6 +6,7 @@ mod context;
 mod execution;
 mod groups;
 mod handle;
+mod map_limit;
 mod messages;
 pub mod operation;
 mod polls;

@@ -6,6 +6,7 @@ mod support;
 mod cancellation;
 mod client;
 mod deploy_check;
+mod deploys;
 mod diagnostics;
 mod engine;
 mod errors;

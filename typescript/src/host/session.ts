@@ -4,6 +4,7 @@ import type { AsyncResource } from "node:async_hooks";
 import { deferred } from "../deferred.js";
 import { type AnyWorkflow, nameOf } from "../definitions.js";
 import { collected, hosts, print, printAlone } from "../diagnostics.js";
+import { registeredNames } from "../error-classes.js";
 import { ConfigError, EngineStopped } from "../errors.js";
 import { errorOfApi } from "../failures.js";
 import { wireOptions } from "../options.js";
@@ -64,6 +65,7 @@ const UNINHERITED_CONTEXT = {
 const keyOf = (name: string, version: string): string => JSON.stringify([name, version]);
 
 export class Session {
+  readonly earlyErrors = registeredNames();
   readonly calls = new Calls((message) => this.host.send(message));
   readonly host: HostProcess;
   /** Resolves when the engine is open, or when a replay has its report. */

@@ -11,7 +11,7 @@ import { isPromise } from "node:util/types";
 import type { AnyWorkflow } from "../definitions.js";
 import { isFirst } from "../diagnostics.js";
 import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
-import { errorOf, failureOf } from "../failures.js";
+import { classNamesOf, errorOf, failureOf } from "../failures.js";
 import type { Begin, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
 import { queueMicrotask, whenSettled } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
@@ -38,6 +38,8 @@ const CLEANUP_PATCH = "fusee-cleanup";
 const CLOCK_PATCH = "fusee-clock";
 /** A run below this format level may return to an SDK that cannot replay such a time. */
 const CLOCK_LEVEL = 6;
+/** From this format level on, a deploy may change a run's reads of the time and its maps' limits. */
+const EDITS_LEVEL = 7;
 /** The operations that count as cleanup. A timer or a wait may have lost a race, and never end. */
 const CLEANUP_TYPES = ["step", "send", "cancel_run"];
 
@@ -52,6 +54,8 @@ export interface Answer {
 interface Surroundings {
   readonly inherited: AsyncResource | undefined;
   readonly hasDiagnostics: boolean;
+  /** The names of the error classes that were registered when the session began. */
+  readonly earlyErrors: ReadonlySet<string>;
   diagnose(code: string, text: string, subject: string): void;
 }
 
@@ -108,6 +112,8 @@ export class Execution {
   /** Present once a step has failed. */
   #failures: UnawaitedFailures | undefined;
   #lastId = 0;
+  /** How many maps have begun since the last operation. */
+  #maps = 0;
   #isReadOnly = false;
   #isDead = false;
   /** Whether the code has made no call since its promise callbacks last ran out. */
@@ -260,6 +266,11 @@ export class Execution {
         break;
       case "result":
         this.steps.settle(event.id);
+        if (event.error && event.asks_classes) {
+          const restored = classNamesOf(event.error);
+          const late = restored.filter((name) => !this.#session.earlyErrors.has(name));
+          this.#commands?.push({ type: "error_classes", restored, late });
+        }
         if (this.#operations.get(event.id)?.type === "wait" && !event.error && !event.timed_out) {
           this.#receiveSignal(event, () => this.#settle(event));
         } else {
@@ -334,6 +345,26 @@ export class Execution {
     const value = this.patched(name);
     if (value) this.now();
     return value;
+  }
+
+  get acceptsEdits(): boolean {
+    return (this.begin.format_level ?? 0) >= EDITS_LEVEL;
+  }
+
+  /** Returns a function that gives a map its limit for each decision. A replay gets the recorded one. */
+  mapLimit(wanted: number): () => number {
+    const name = `${this.#lastId}.${this.#maps++}`;
+    let [decisions, size] = [0, 0];
+    return () => {
+      const key = `${name}.${decisions++}`;
+      const recorded = this.begin.recorded?.map_limits?.[key];
+      if (recorded) size = recorded;
+      else if (size !== wanted && !this.turn.patches && this.acceptsEdits) {
+        size = wanted;
+        this.command({ type: "map_limit", key, size });
+      }
+      return size || wanted;
+    };
   }
 
   /** Calls a query handler, a validator or a predicate, which may neither wait nor change the run. */
@@ -441,6 +472,7 @@ export class Execution {
     this.scopes.noteOperation();
     this.continuation?.noteCall(command.type);
     const id = ++this.#lastId;
+    this.#maps = 0;
     this.record(Object.assign(command, { id }));
     const wait = this.scopes.wait(signal, () => this.#operations.delete(id));
     const { cancel } = wait;
@@ -516,7 +548,8 @@ export class Execution {
     }
     // Only a predicate is read-only within a turn. It may run often, so the turn records one time.
     this.#isReadOnly = false;
-    this.#predicateTime ??= this.patched(CLOCK_PATCH) ? this.draw("now", clock) : clock();
+    const isRecorded = () => this.patched(CLOCK_PATCH) || this.acceptsEdits;
+    this.#predicateTime ??= isRecorded() ? this.draw("now", clock) : clock();
     this.#isReadOnly = true;
     return this.#predicateTime;
   }

@@ -301,13 +301,20 @@ export class Scopes {
     const scope = new Scope(this.#execution, this.current);
     const earlier = scope.cancellation;
     const results = new Array<Result>(items.length);
-    let next = 0;
-    const work = async () => {
+    const wanted = Math.min(concurrency, items.length);
+    const limit = items.length > 1 ? this.#execution.mapLimit(wanted) : () => wanted;
+    let [next, size] = [0, limit()];
+    const work = async (): Promise<void> => {
       try {
         while (next < items.length) {
           const index = next++;
           results[index] = await code(items[index] as Item, index);
           if (scope.cancellation !== earlier) throw scope.cancellation;
+          const more = next < items.length ? limit() - size : 0;
+          // After a deploy, this worker ends for a lower limit, or starts others for a higher one.
+          size += Math.max(more, -1);
+          if (more > 0) await Promise.all(Array.from({ length: more + 1 }, work));
+          if (more !== 0) return;
         }
       } catch (error) {
         next = items.length;
@@ -317,8 +324,7 @@ export class Scopes {
         if (isFirst && this.#execution.mayAct()) scope.cancel("another item of ctx.map has failed");
       }
     };
-    const length = Math.min(concurrency, items.length);
-    const workers = places.run(scope, () => Array.from({ length }, work));
+    const workers = places.run(scope, () => Array.from({ length: size }, work));
     void Promise.all(workers).then(() => result.resolve(results));
     return result.promise;
   }

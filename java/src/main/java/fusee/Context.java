@@ -16,10 +16,10 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.IntSupplier;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
@@ -319,22 +319,39 @@ public final class Context {
         }
         var inputs = new ArrayList<>(items);
         var results = new ArrayList<O>(Collections.nCopies(inputs.size(), null));
-        var next = new AtomicInteger();
-        Runnable worker = () -> {
-            try {
-                for (int i = next.getAndIncrement(); i < inputs.size(); i = next.getAndIncrement()) {
-                    results.set(i, function.apply(inputs.get(i)));
-                    if (isCancelled() && next.get() < inputs.size()) {
-                        throw execution.scheduler.current.takeCancellation();
+        int wanted = Math.min(limit, inputs.size());
+        IntSupplier limits = inputs.size() > 1 ? execution.beginMap(wanted)::next : () -> wanted;
+        var workers = new Runnable() {
+            int next;
+            int size = limits.getAsInt();
+
+            void start(int count) {
+                all(IntStream.range(0, count).mapToObj(i -> fork(this)).toList());
+            }
+
+            @Override
+            public void run() {
+                int more = 0;
+                try {
+                    while (next < inputs.size() && more == 0) {
+                        int i = next++;
+                        results.set(i, function.apply(inputs.get(i)));
+                        if (isCancelled() && next < inputs.size()) {
+                            throw execution.scheduler.current.takeCancellation();
+                        }
+                        more = next < inputs.size() ? limits.getAsInt() - size : 0;
                     }
+                } finally {
+                    next = more == 0 ? inputs.size() : next;
                 }
-            } finally {
-                next.set(inputs.size());
+                // After a deploy, this worker ends for a lower limit, or starts others for a higher one.
+                size += Math.max(more, -1);
+                if (more > 0) {
+                    start(more + 1);
+                }
             }
         };
-        all(IntStream.range(0, Math.min(limit, inputs.size()))
-                .mapToObj(i -> fork(worker))
-                .toList());
+        workers.start(workers.size);
         return results;
     }
 

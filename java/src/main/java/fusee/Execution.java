@@ -56,12 +56,17 @@ final class Execution {
     Iterator<Long> recordedNow;
     Iterator<Double> recordedRandom;
     Iterator<String> recordedUuid;
+    Map<String, Long> recordedLimits;
+
+    /** Whether the run has format level 7, so that a deploy may change its limits and its empty results. */
+    final boolean acceptsEdits;
 
     /** The command that continues the run as new, once the code has asked for that. */
     Message next;
 
     private List<Message> commands = new ArrayList<>();
     private long lastId;
+    private int mapsSinceLastId;
     private long lastSettled;
     private boolean isInTurn;
     private String held;
@@ -70,6 +75,7 @@ final class Execution {
         this.session = session;
         this.codec = session.setup.codec();
         this.number = number;
+        this.acceptsEdits = begin.formatLevel >= 7;
         var schedule = Optional.ofNullable(begin.schedule)
                 .map(start -> new Context.ScheduledStart(
                         start.name,
@@ -107,6 +113,7 @@ final class Execution {
                 recordedNow = event.recorded.now.iterator();
                 recordedRandom = event.recorded.random.iterator();
                 recordedUuid = event.recorded.uuid.iterator();
+                recordedLimits = event.recorded.mapLimits;
                 scheduler.main = scheduler.spawnRoot(() -> runWorkflow(event.input));
             }
             case "result" -> deliver(event);
@@ -192,6 +199,9 @@ final class Execution {
         // After an early turn, the host may still run this step again, so only the last one's code goes.
         steps.remove(lastSettled);
         lastSettled = Long.parseLong(event.id);
+        if (event.asksClasses) {
+            reportClasses(event.error);
+        }
         Task<?> task = operations.get(lastSettled);
         if (task == null) {
             return;
@@ -201,6 +211,23 @@ final class Execution {
         } else {
             task.settle(event);
         }
+    }
+
+    private void reportClasses(Wire.Failure error) {
+        Failures failures = session.setup.failures();
+        add(new Wire.ErrorClassesCommand().restored(failures.restorableNames(error)));
+        // An older run has no record of its classes. But a local step's exception has had its class.
+        if (!acceptsEdits && turn.message.replaying && steps.containsKey(lastSettled)) {
+            failures.missingClass(error)
+                    .ifPresent(name -> report(
+                            "missing-error-class",
+                            "has an error of the class " + name + ", which no longer exists, so the code may take"
+                                    + " another branch; register its successor under that name"));
+        }
+    }
+
+    MapLimit beginMap(int limit) {
+        return new MapLimit(this, lastId + "." + mapsSinceLastId++, limit);
     }
 
     boolean awaits(Wire.Event result) {
@@ -236,6 +263,7 @@ final class Execution {
             }
             caller.outcome.lastSignal = null;
             task.id = ++lastId;
+            mapsSinceLastId = 0;
             operations.put(task.id, task);
             give(command.put("id", task.id));
             if (code != null) {

@@ -13,6 +13,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -24,6 +25,8 @@ final class Failures {
     private static final int DATA_BYTES_MAX = 63 << 10;
 
     private static final Pattern FRAME = Pattern.compile("\tat (?:\\S*/)?(\\S+)\\.([^.(]+)\\(([^:)]*):?(\\d{1,9})?\\)");
+
+    private static final Pattern CLASS_NAME = Pattern.compile("[a-z][\\w.]*\\.[A-Z][\\w$]*");
 
     /** Wraps a step's exception with a decision about its retries. The record leaves the wrapper out. */
     static final class Verdict extends RuntimeException {
@@ -189,6 +192,36 @@ final class Failures {
         own = own == null ? new ApplicationException(failure.type, failure.message, cause) : own;
         own.recorded = failure;
         return withStack(own, failure);
+    }
+
+    /** Returns the names in a chain whose copies have their own classes, apart from the JDK's. */
+    List<String> restorableNames(Wire.Failure chain) {
+        return linksOf(chain).filter(this::isRestorable).map(link -> link.type).toList();
+    }
+
+    private boolean isRestorable(Wire.Failure link) {
+        Class<?> type = link.type.startsWith("java.") ? null : classOf(link.type);
+        if (type == null) {
+            return false;
+        }
+        try {
+            ExceptionState.OF.get(type).read(link, null, codec);
+            return true;
+        } catch (ReflectiveOperationException | IOException | RuntimeException | LinkageError e) {
+            return false;
+        }
+    }
+
+    /** Returns the first name in a chain that is the full name of a class which does not exist. */
+    Optional<String> missingClass(Wire.Failure chain) {
+        return linksOf(chain)
+                .map(link -> link.type)
+                .filter(name -> CLASS_NAME.matcher(name).matches() && !Sites.isOwn(name) && classOf(name) == null)
+                .findFirst();
+    }
+
+    private static Stream<Wire.Failure> linksOf(Wire.Failure chain) {
+        return Stream.iterate(chain, Objects::nonNull, link -> link.cause);
     }
 
     private Class<?> classOf(String name) {
