@@ -110,7 +110,8 @@ def namesake_of(name: str) -> str:
     pending: list[type] = [Exception]
     visited = set[int]()
     while pending:
-        for cls in cast("list[type]", type.__subclasses__(pending.pop())):
+        children: list[type] = type.__subclasses__(pending.pop())
+        for cls in children:
             if id(cls) in visited:
                 continue
             visited.add(id(cls))
