@@ -80,13 +80,14 @@ class Replicas:
         self._timing = timing
         self._backup = backup
 
-    async def open(self, name: str, build: str | None = None) -> Engine:
+    async def open(self, name: str, build: str | None = None, **settings: Any) -> Engine:
         cluster = Cluster(name, self.addresses, certificates=self._certificates)
         around, opening = Environment(timing=self._timing, build=build), OpenProgress()
+        health = self.health.get(name, False)
         engine = Engine(
             partial(open_replicated_backend, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
-            EngineConfig(drain=0.2, health=self.health.get(name, False), backup=self._backup),
+            EngineConfig(drain=0.2, health=health, backup=self._backup, **settings),
             environment=around,
             opening=opening,
             joins_group=True,
