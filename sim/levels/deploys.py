@@ -11,6 +11,7 @@ import traceback
 from dataclasses import dataclass
 from typing import Final
 
+import fusee.replay.deploy_check  # noqa: F401  # pyright: ignore[reportUnusedImport]
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.seeds import stream
