@@ -231,9 +231,10 @@ async def test_a_map_in_progress_takes_a_new_limit_for_its_remaining_items(limit
     async with opened(mapping(limit), part, log=world.log) as world:
         run, most = world.engine.get("flow", "w"), 0
         await world.settle()
-        while world.core.table.latest_open("w") and world.skip():
-            pending = world.run_of("w").program.pending
-            most = max(most, len(pending)) if max(pending) > 4 else most
+        while (info := await run.describe()).status == "running":
+            if info.journal_operations > 4:
+                most = max(most, len(info.pending))
+            world.advance(1)
             await world.settle()
 
         assert await run.result() == [f"part-{n}" for n in range(12)]
