@@ -83,7 +83,9 @@ def _source_of(module: str) -> ast.Module | None:
     return None
 
 
-_parsed = lru_cache(maxsize=8)(ast.parse)
+@lru_cache(maxsize=8)
+def _parsed(source: str) -> ast.Module:
+    return ast.parse(source)
 
 
 def may_be_made_later(name: str) -> bool:
