@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
 
 LOGGER = logger("fusee")
-"""How many warnings are remembered, so that further readers do not repeat them."""
 
 
 def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:

@@ -41,8 +41,6 @@ if TYPE_CHECKING:
     _Read = Callable[[bytes | memoryview], Any]
 
 T = TypeVar("T")
-
-"""How many different warnings about changed classes one codec gives."""
 _OBJECT_MARK = b'{"$fusee":["object",'
 _read_plain = msgspec.json.Decoder().decode
 
