@@ -1,6 +1,0 @@
-DESCRIPTION = "Reading ends with a run that continues as new (IT-9)."
-MODULE = "fusee.engine.streams.read"
-FRAGMENT = "if not may_go_on and not is_chain(table, workflow_id, ordinal, ordinal + 1):"
-INSTEAD = "if may_go_on or not is_chain(table, workflow_id, ordinal, ordinal + 1):"
-LEVEL = "streams"
-SCENARIO = "readers_resume_from_offsets"
