@@ -51,12 +51,45 @@ async def planner(ctx: Context) -> None:
     )
 
 
-WORKFLOWS = [fallback, piece, assembly, echo, planner]
+async def double(number: int) -> int:
+    return 2 * number
+
+
+async def notify() -> None:
+    pass
+
+
+async def count_notified() -> int:
+    return 1
+
+
+@workflow(retention=app.KEPT)
+async def edited(ctx: Context) -> list[object]:
+    ctx.now()
+    doubled = await ctx.map(double, range(5), max_parallel=4)
+    await ctx.step("notify", notify)
+    await ctx.wait_for(app.go)
+    return [doubled]
+
+
+@workflow(name="edited", retention=app.KEPT)
+async def edited_later(ctx: Context) -> list[object]:
+    """The same workflow after a deploy with each harmless edit."""
+    doubled = await ctx.map(double, range(5), max_parallel=2)
+    ctx.now()
+    notified = await ctx.step("notify", count_notified)
+    await ctx.wait_for(app.go)
+    return [doubled, notified]
+
+
+WORKFLOWS = [fallback, piece, assembly, echo, planner, edited]
+LATER_WORKFLOWS = [*WORKFLOWS[:-1], edited_later]
 
 
 async def record_runs(engine):
     await at_rest(await engine.start(fallback, "mixed-bases"))
     await engine.run(planner, "planner")
+    await at_rest(await engine.start(edited, "edited"))
 
     await at_rest(await engine.start(fallback, "decided"))
     core = engine.runtime.core
@@ -75,6 +108,10 @@ def infos_of(infos):
 
 async def check_runs_finish(engine):
     assert await finish(engine.get(fallback, "mixed-bases")) == [True, "late then"]
+
+    deployed = engine.get(edited_later, "edited")
+    assert await finish(deployed) == [[0, 2, 4, 6, 8], None]
+    assert [one.build for one in (await deployed.describe()).builds] == ["fixture", "later"]
 
     decided = await engine.get(fallback, "decided").describe()
     assert [event.detail for event in decided.control_events] == ["start=repeat"]

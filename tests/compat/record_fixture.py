@@ -132,9 +132,9 @@ async def write_level_5(kind, place):
             os.kill(os.getpid(), signal.SIGKILL)
 
 
-async def write_runs_of(runs, kind, place):
+async def write_runs_of(runs, kind, place, **settings):
     key = level_4_runs.KEY if kind.startswith("encrypted") else None
-    async with Engine.open(place / kind, workflows=runs.WORKFLOWS, key=key) as engine:
+    async with Engine.open(place / kind, workflows=runs.WORKFLOWS, key=key, **settings) as engine:
         await runs.record_runs(engine)
         if key is None:
             os.kill(os.getpid(), signal.SIGKILL)
@@ -149,7 +149,7 @@ async def write(kind, place):
         await write_runs_of(level_6_runs, kind, place)
         return
     if kind in ("level-7", "encrypted-7"):
-        await write_runs_of(level_7_runs, kind, place)
+        await write_runs_of(level_7_runs, kind, place, build="fixture")
         return
     if kind in ("level-5", "encrypted-5"):
         await write_level_5(kind, place)

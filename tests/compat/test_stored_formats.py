@@ -212,7 +212,8 @@ async def test_the_runs_of_level_6_finish(stored, kind):
 @in_loop
 async def test_the_runs_of_level_7_finish(stored, kind):
     key = level_4_runs.KEY if kind == "encrypted-7" else None
-    async with Engine.open(stored / kind, workflows=level_7_runs.WORKFLOWS, key=key) as engine:
+    workflows = level_7_runs.LATER_WORKFLOWS
+    async with Engine.open(stored / kind, workflows=workflows, key=key, build="later") as engine:
         await level_7_runs.check_runs_finish(engine)
 
 
