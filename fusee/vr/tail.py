@@ -154,6 +154,8 @@ class LogTail:
 
     def damaged(self) -> list[Entry]:
         """Return the entries whose body is damaged."""
+        if not self._damaged:  # Every tick asks.
+            return []
         return [entry for entry in self._damaged if entry.place is BodyState.DAMAGED]
 
     def _recompute(self) -> None:
