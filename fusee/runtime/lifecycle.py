@@ -148,7 +148,8 @@ class Runtime:
             from fusee.replay.deploy_files import DeployFiles  # A late import (LI-1).
 
             directory = self.backend.directory
-            self._deploy_files = DeployFiles(directory and directory.path, self.environment)
+            path = None if directory is None else directory.path
+            self._deploy_files = DeployFiles(path, self.environment)
         return self._deploy_files
 
     def port_certificates(self) -> PortCertificates:

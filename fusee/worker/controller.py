@@ -122,7 +122,7 @@ class WorkerController:
             messages.DueRuns: self._on_found,
             messages.LookUpFailed: self._on_found,
             messages.Surveyed: self._on_found,
-            messages.WaiveCheck: lambda said: self._check and self._check.on_waived(said),
+            messages.WaiveCheck: self._on_waived,
             messages.RoutedCall: routed.on_call,
             messages.AdminCall: routed.on_admin_call,
             messages.Forget: routed.on_forget,
@@ -273,6 +273,10 @@ class WorkerController:
         self._has_served = True
         self._declare()
         self.shards.gain(grant)
+
+    def _on_waived(self, said: messages.WaiveCheck) -> None:
+        if self._check is not None:
+            self._check.on_waived(said)
 
     def _on_hangs(self, hangs: messages.Hangs) -> None:
         if isinstance(guard := self._core.crash_guard, CrashLoopGuard):  # Else it is closing.

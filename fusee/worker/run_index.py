@@ -209,9 +209,12 @@ class RemoteIndex(NothingStored):
         If the session ends, this never returns.
         """
         answered: asyncio.Future[Any] = self._loop.create_future()
-        self._link.send(
-            question(self._expect(lambda one: answered.done() or answered.set_result(one)))
-        )
+
+        def on_answer(answer: Any) -> None:
+            if not answered.done():
+                answered.set_result(answer)
+
+        self._link.send(question(self._expect(on_answer)))
         if isinstance(answer := await answered, LookUpFailed):
             raise RunStoreDamaged(answer.text)
         return answer
