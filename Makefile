@@ -307,6 +307,7 @@ sim-fixed-features: $(DEV)
 	@$(SWARM) --level streams --seeds 0:6
 	@$(SWARM) --level streams_cluster --seeds 0:3
 	@$(SWARM) --level streams_server --seeds 0:4
+	@$(SWARM) --level deploys --seeds 4:12
 
 MINUTES ?= 60
 sim-all: $(DEV) ## simulate every level with new seeds, for MINUTES=60 in all
