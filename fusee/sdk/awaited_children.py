@@ -17,7 +17,7 @@ _JOINS = {
     ("asyncio.tasks", "_wait"),
     ("asyncio.taskgroups", "__aexit__"),
     ("fusee.loop.task_group", "exit_group"),
-    ("fusee.sdk.context", "_map_items"),
+    ("fusee.sdk.ops.map_items", "map_items"),
 }
 """These coroutines wait for a plain future, which only the end of another future completes."""
 
