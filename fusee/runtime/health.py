@@ -82,6 +82,7 @@ class HealthMonitor:
             is_storage_full=runtime.core.storage_full,
             is_disk_hung=backend.is_disk_hung(),
             leads=controller.leads,
+            build=runtime.core.build,
             has_runs=controller.leads if shards is None else bool(shards),
             has_quorum=backend.node.may_act_until_ns > self._clock.monotonic_ns(),
             lag_ms=0.0 if status is None else self._lag_ms(status, controller),

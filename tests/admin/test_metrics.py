@@ -41,6 +41,7 @@ OF_A_REPLICA = {
     "lag_bytes": "fusee_replication_lag_bytes",
     "lag_ms": "fusee_replication_lag_seconds",
     "version": "fusee_build_info",
+    "build": "fusee_build_info",
     "clock_ms": "fusee_clock_offset_seconds",
     "repaired": "fusee_repair_operations_total",
     "repaired_ago_ms": "fusee_repair_timestamp_seconds",

@@ -94,6 +94,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a write to its log has not returned for seconds."""
     server_trouble: str | None = None
     """Why a worker or client has no session with its server, or ""; None for other engines."""
+    build: str | None = None
+    """The build of the application, or None if it is unknown."""
     deploy_check: DeployVerdict | None = None
     """None without the setting. It names no run, because the health port asks for no login."""
     has_runs: bool = False

@@ -169,9 +169,9 @@ _PEER = ("peer",)
 _REPLICA = (
     Metric(
         "fusee_build_info",
-        "Always 1. The label is the Fusee version.",
-        lambda _: {(__version__,): 1},
-        ("version",),
+        "Always 1. The labels are the Fusee version and the application's build.",
+        lambda vitals: {(__version__, vitals.build or ""): 1},
+        ("version", "build"),
     ),
     Metric(
         "fusee_replica_info",
