@@ -46,7 +46,9 @@ def test_the_run_goes_on_with_a_warning(after):
     assert deploy([1, 3, 7, 0], after) == "settled"
 
     assert sent == [1, 3, 7, *after[4:]]
-    assert ["have finished with equal outcomes" in line for line in warned] == [True]
+    reordered, *others = warned
+    assert "have finished with equal outcomes" in reordered
+    assert ["[changed-input]" in line for line in others] == [True] * (after[2] == 14)
 
 
 def test_a_loop_that_is_half_done_is_still_held_before_it_repeats_a_call():

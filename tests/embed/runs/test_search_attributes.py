@@ -28,7 +28,7 @@ async def shop(ctx: Context) -> None:
 @workflow(name="shop")
 async def another_shop(ctx: Context) -> None:
     await ctx.step(nothing)
-    ctx.now()
+    ctx.uuid4()
     await ctx.step(nothing)
 
 
@@ -69,7 +69,7 @@ async def test_other_code_at_its_position_holds_the_run() -> None:
         info = await again.engine.get(another_shop, "a").describe()
         assert info.held == "nondeterminism"
         assert info.held_text is not None
-        first = "the journal recorded set_search() here but the code called now()"
+        first = "the journal recorded set_search() here but the code called uuid4()"
         assert info.held_text.startswith(first)
 
 
