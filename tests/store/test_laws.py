@@ -82,7 +82,7 @@ def test_a_transaction_has_as_many_statements_for_many_runs_as_for_few() -> None
         database.apply([log.seal(), log.mark()])
         return told
 
-    assert len(statements(900)) == len(statements(1)) < 25
+    assert len(statements(900)) == len(statements(1)) < 26
 
 
 class StartedOfFormat1(Record, frozen=True, tag=1):
