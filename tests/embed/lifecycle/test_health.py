@@ -148,7 +148,8 @@ async def test_without_a_quorum_nobody_is_ready_and_nobody_is_killed(tmp_path):
         assert (await ask(health[last], "/livez"))[0] == 200
         said = json.loads((await ask(health[last], "/status.json"))[1])
         assert said["replica"] == last
-        assert said["probes"] == dict.fromkeys(PROBES, False) | {"livez": True, "startupz": True}
+        passing = dict.fromkeys(("livez", "startupz", "deployz"), True)
+        assert said["probes"] == dict.fromkeys(PROBES, False) | passing
 
 
 @pytest.mark.real
