@@ -44,6 +44,12 @@ def _seeds_of(context: click.Context, parameter: click.Parameter, text: str | No
 )
 @click.option("--with-written", is_flag=True, help="With --seeds, check the scenarios too.")
 @click.option(
+    "--one-kill",
+    is_flag=True,
+    envvar="CONFORMANCE_ONE_KILL",
+    help="Check only the middle kill point of each scenario, which is several times quicker.",
+)
+@click.option(
     "--mode",
     "modes",
     type=click.Choice(list(MODES)),
@@ -58,6 +64,7 @@ def check_command(
     without: tuple[str, ...],
     seeds: range | None,
     with_written: bool,
+    one_kill: bool,
     modes: tuple[str, ...],
     command: tuple[str, ...],
 ) -> None:
@@ -67,6 +74,8 @@ def check_command(
         for one in (scenario.read_all() if seeds is None or with_written else ())
         if only in one.name and not any(text in one.name for text in without)
     ]
+    for one in written if one_kill else ():
+        one.kills = one.kills[len(one.kills) // 2 :][:1]
     if not (seeds or any(MODES[name].suits(one) for one in written for name in modes)):
         raise click.UsageError("no scenario is selected")
     seeds = seeds or range(0)

@@ -23,7 +23,6 @@ class ConformanceTest extends Scripts {
         return output(expectedCode, new ProcessBuilder(command).directory(new File("..")));
     }
 
-    @Tag("standalone")
     @Test
     void theScenariosGivePythonsJournals() throws Exception {
         check(0, "--mode", "standalone");
