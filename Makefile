@@ -156,6 +156,16 @@ test-slow-system: $(DEV)
 test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
 	@$(PYTEST) $(COMPAT_TESTS)
 
+# CI runs the two halves of test-compat: the first always, and the slow tests of older releases in rotation.
+.PHONY: test-compat-quick test-compat-slow
+QUICK_COMPAT := not slow or dbf1cead
+
+test-compat-quick: $(DEV)
+	@$(PYTEST) -k '$(QUICK_COMPAT)' $(COMPAT_TESTS)
+
+test-compat-slow: $(DEV)
+	@$(PYTEST) -k 'not ($(QUICK_COMPAT))' $(COMPAT_TESTS)
+
 test-sim: $(DEV) ## run the simulator's scenarios, and the quick tests of its levels and checkers
 	@$(FAST_PYTEST) -m 'not slow' tests/sim
 
@@ -277,8 +287,9 @@ sim-fresh: $(DEV)
 	@$(SWARM) --level full --seeds fresh --minutes 1
 	@$(SWARM) --level store --seeds fresh --minutes 0.5
 
-sim-quick: $(DEV) ## simulate four fixed seeds at every level
-	@$(SWARM) --level all --seeds 1000:1004
+SEEDS ?= 1000:1002
+sim-quick: $(DEV) ## simulate two fixed seeds at every level, or SEEDS=FIRST:END
+	@$(SWARM) --level all --seeds $(SEEDS)
 
 sim-fixed: sim-fixed-groups sim-fixed-features
 
@@ -395,7 +406,7 @@ go-race: $(DEV)
 
 # fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
 go-checks: $(DEV)
-	@cd go/internal/conformance && $(GO_TEST) -run $(GO_SLOW_TESTS)
+	@cd go/internal/conformance && $(GO_TEST)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
 
@@ -408,7 +419,7 @@ test-java: $(DEV) ## lint and test the Java SDK against the real host, with the 
 	@$(MAVEN) -Plint spotless:check test
 
 test-java-slow: $(DEV) build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
-	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=standalone
+	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=none
 	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
 	@$(BIN)/python -m pytest -q tests/bench/java_checks.py
 
@@ -446,7 +457,7 @@ rust-feature-tests:
 	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: traces:: frozen --test-threads 4
 
 rust-modes:
-	@$(RUST_CHECK) --mode server --mode group -- $(RUST_INTERPRETER)
+	@$(RUST_CHECK) -- $(RUST_INTERPRETER)
 	@$(RUST_CHECK) --seeds 0:20 -- $(RUST_INTERPRETER)
 
 rust-checks:

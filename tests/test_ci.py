@@ -83,7 +83,7 @@ def test_all_runs_every_stage_once_and_alone(checkout):
     assert started(done) == [*ALWAYS, *ROTATING, "release", "newest-agents"]
     assert "FAILED" not in done.stdout
     assert "at once" not in done.stdout
-    for target in ("test", "docs", "tla", "sim-quick", "sim-fresh", "test-ansible", "test-s3"):
+    for target in ("test", "docs", "tla", "test-real", "sim-fresh", "test-ansible", "test-s3"):
         assert done.stdout.count(f"\n{target}: line 100\n") == 1
 
 
@@ -101,8 +101,15 @@ def test_a_plain_run_has_the_checks_of_every_change_and_the_share_that_it_lists(
     done = checkout.run()
 
     assert started(done) == ALWAYS + checkout.share()
-    for target in ("test", "test-compat", "sim-quick", "test-typescript", "test-real", "demo"):
-        assert f"make {target}" in [STAGES[name].command for name in ALWAYS]
+    for target in (
+        "test",
+        "test-compat-quick",
+        "sim-quick",
+        "test-typescript",
+        "test-real",
+        "demo",
+    ):
+        assert ["make", target] in [STAGES[name].command.split()[:2] for name in ALWAYS]
 
 
 @pytest.mark.parametrize("name", ["s3", "newest-agents"])
@@ -159,7 +166,8 @@ def test_successive_commits_reach_every_stage_although_one_part_keeps_changing(c
 
     assert {name for share in shares for name in share} == set(ROTATING)
     for share in shares:
-        assert sum(STAGES[name].minutes for name in share) <= TABLE["SHARE_MINUTES"]
+        minutes = sum(STAGES[name].minutes for name in share)
+        assert minutes <= TABLE["STAGE_MINUTES_MAX" if len(share) == 1 else "SHARE_MINUTES"]
 
 
 def test_a_run_names_the_covering_stages_that_it_omits(checkout):
@@ -172,7 +180,7 @@ def test_a_run_names_the_covering_stages_that_it_omits(checkout):
 
 
 def test_the_stages_of_a_run_usually_take_at_most_forty_five_minutes():
-    assert sum(STAGES[name].minutes for name in ALWAYS) + TABLE["SHARE_MINUTES"] <= 45
+    assert sum(STAGES[name].minutes for name in ALWAYS) + TABLE["STAGE_MINUTES_MAX"] <= 45
 
 
 def test_every_path_that_a_stage_covers_exists():

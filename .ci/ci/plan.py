@@ -16,7 +16,8 @@ def choose_share(
     """Return stages that fit into `minutes`: those that cover a changed path, then the others.
 
     Both kinds are taken in the order of `stages`, starting at the index `rotation`. The stage at
-    that index always runs. Otherwise, steady changes to one part could keep it out for ever.
+    that index always runs, even if it does not fit. Otherwise, steady changes to one part could
+    keep it out for ever.
     """
     start = rotation % len(stages)
     due, *others = [*stages[start:], *stages[:start]]

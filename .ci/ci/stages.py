@@ -24,21 +24,27 @@ class Stage(NamedTuple):
         return any(f"{path}/".startswith(prefixes) for path in changed)
 
 
-SHARE_MINUTES = 7.0
-"""The time that one run gives to the rotating stages. No such stage may take longer."""
+SHARE_MINUTES = 4.0
+"""The time that one run fills with rotating stages. The one that is due may take longer."""
+
+STAGE_MINUTES_MAX = 7.0
+"""The most that a rotating stage may take."""
 
 SETUP = Stage("setup", 1.5, ".ci/setup")
 
+_ONE_KILL = "CONFORMANCE_ONE_KILL=1"
+"""Each SDK's slow stage checks all kill points of the conformance suite."""
+
 ALWAYS = (
-    Stage("test", 11.0, "make test"),
-    Stage("compat", 3.0, "make test-compat"),
-    Stage("fixed-seeds", 3.1, "make sim-quick"),
-    Stage("typescript", 2.8, "make test-typescript"),
-    Stage("go", 3.0, "make test-go"),
-    Stage("java", 2.7, "make test-java"),
-    Stage("rust", 2.0, "make test-rust"),
-    Stage("processes", 4.3, "make test-real"),
-    Stage("demo", 0.3, "make demo"),
+    Stage("test", 12.7, "make test"),
+    Stage("compat", 3.0, "make test-compat-quick"),
+    Stage("fixed-seeds", 2.2, "make sim-quick"),
+    Stage("typescript", 4.0, f"make test-typescript {_ONE_KILL}"),
+    Stage("go", 1.8, f"make test-go {_ONE_KILL}"),
+    Stage("java", 2.1, f"make test-java {_ONE_KILL}"),
+    Stage("rust", 2.3, f"make test-rust {_ONE_KILL}"),
+    Stage("processes", 6.9, "make test-real"),
+    Stage("demo", 0.2, "make demo"),
 )
 
 _REPLAY = "fusee/engine fusee/journal fusee/loop fusee/sdk tests/embed"
@@ -51,6 +57,8 @@ _HOSTED = "bench/engines conformance fusee/host protocol"
 
 ROTATING = (
     Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
+    Stage("more-seeds", 2.5, "make sim-quick SEEDS=1002:1004", _SIMULATED),
+    Stage("older-releases", 2.5, "make test-compat-slow", f"tests/compat fusee/wire {_DURABILITY}"),
     Stage("manual", 0.8, "make docs", "docs mkdocs.yml"),
     Stage("actionlint", 0.3, ".ci/actionlint", ".github .ci/actionlint"),
     Stage("slow-engine", 4.2, "make test-slow-engine", f"{_REPLAY} fusee/store tests/engine"),
@@ -83,8 +91,8 @@ ROTATING = (
         "make test-typescript-frameworks",
         "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
     ),
-    Stage("typescript-slow", 3.0, "make test-typescript-slow", f"typescript {_HOSTED}"),
-    Stage("go-slow", 3.0, "make test-go-slow", f"go examples/go_shop {_HOSTED}"),
+    Stage("typescript-slow", 4.0, "make test-typescript-slow", f"typescript {_HOSTED}"),
+    Stage("go-slow", 4.0, "make test-go-slow", f"go examples/go_shop {_HOSTED}"),
     Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
     Stage(
         "slow-system",
@@ -94,8 +102,8 @@ ROTATING = (
     ),
     Stage("python-3.11", 0.5, "make test-pythons test-traced VERSIONS=3.11", _INTERPRETER),
     Stage("python-3.12", 4.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
-    Stage("java-slow", 4.0, "make test-java-slow", f"java {_HOSTED}"),
-    Stage("rust-slow", 5.0, "make test-rust-slow", f"rust tests/rust {_HOSTED}"),
+    Stage("java-slow", 5.0, "make test-java-slow", f"java {_HOSTED}"),
+    Stage("rust-slow", 6.0, "make test-rust-slow", f"rust tests/rust {_HOSTED}"),
     Stage("sdk-examples", 4.0, "make test-sdk-examples", "examples java rust"),
     Stage("sdk-demos", 5.0, "make test-sdk-demos", "cluster/local examples fusee/host java rust"),
     Stage("released-sdks", 5.0, "make test-released-sdks", "conformance fusee/host protocol"),
@@ -130,5 +138,5 @@ ON_REQUEST = (
     Stage("release", 10.0, "make release"),
     Stage("newest-agents", 1.5, "make test-newest-agents"),
 )
-"""Only `all` or their names run these. The first takes longer than a share, and a new release of
+"""Only `all` or their names run these. The first takes too long to rotate, and a new release of
 another project can fail the second."""
