@@ -70,7 +70,7 @@ class Loader:
         self._loop, self._thread_id = loop, get_ident()
         self._registry = registry
         self._core_of = core_of
-        self.early_modules: Container[str] = frozenset(sys.modules)
+        self.early_modules: Container[str] = tuple(sys.modules)  # Small, and only errors read it.
         self.entropy = entropy
         self.python = python
         self.public_url = public_url
