@@ -37,11 +37,11 @@ _ONE_KILL = "CONFORMANCE_ONE_KILL=1"
 
 ALWAYS = (
     Stage("test", 12.7, "make test"),
-    Stage("compat", 3.0, "make test-compat-quick"),
-    Stage("fixed-seeds", 2.2, "make sim-quick"),
+    Stage("compat", 2.9, "make test-compat-quick"),
+    Stage("fixed-seeds", 2.7, "make sim-quick"),
     Stage("typescript", 4.0, f"make test-typescript {_ONE_KILL}"),
-    Stage("go", 1.8, f"make test-go {_ONE_KILL}"),
-    Stage("java", 2.1, f"make test-java {_ONE_KILL}"),
+    Stage("go", 1.9, f"make test-go {_ONE_KILL}"),
+    Stage("java", 2.3, f"make test-java {_ONE_KILL}"),
     Stage("rust", 2.3, f"make test-rust {_ONE_KILL}"),
     Stage("processes", 6.9, "make test-real"),
     Stage("demo", 0.2, "make demo"),
@@ -57,11 +57,11 @@ _HOSTED = "bench/engines conformance fusee/host protocol"
 
 ROTATING = (
     Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
-    Stage("more-seeds", 2.5, "make sim-quick SEEDS=1002:1004", _SIMULATED),
+    Stage("more-seeds", 2.7, "make sim-quick SEEDS=1002:1004", _SIMULATED),
     Stage("older-releases", 2.5, "make test-compat-slow", f"tests/compat fusee/wire {_DURABILITY}"),
     Stage("manual", 0.8, "make docs", "docs mkdocs.yml"),
     Stage("actionlint", 0.3, ".ci/actionlint", ".github .ci/actionlint"),
-    Stage("slow-engine", 4.2, "make test-slow-engine", f"{_REPLAY} fusee/store tests/engine"),
+    Stage("slow-engine", 6.4, "make test-slow-engine", f"{_REPLAY} fusee/store tests/engine"),
     Stage("eviction", 0.4, "make test-evict", _REPLAY),
     Stage("server", 0.5, "make test-server", "fusee/client fusee/server fusee/worker tests/embed"),
     Stage("levels", 0.6, "make test-levels", f"{_REPLAY} fusee/base/format_levels.py"),
