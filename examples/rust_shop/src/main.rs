@@ -6,7 +6,8 @@ mod payments;
 mod routes;
 
 use checkout::{CHECKOUT, checkout};
-use fusee::{Action, Config, Engine};
+use fusee::options::Action;
+use fusee::{Config, Engine};
 use payments::Payments;
 use std::error::Error;
 use std::time::Duration;
