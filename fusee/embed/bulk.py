@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal, check_reason
 from fusee.client import bulk
-from fusee.embed.run_list import matching
+from fusee.client.match import matching
 from fusee.sdk.messages import signal_of
 
 if TYPE_CHECKING:

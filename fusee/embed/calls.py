@@ -10,10 +10,11 @@ from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
 from fusee.client.actor import attributed
+from fusee.client.match import matching
 from fusee.embed.completions import CompletionCalls
 from fusee.embed.limits import Limits
 from fusee.embed.run_handle import Run
-from fusee.embed.run_list import RunList, matching
+from fusee.embed.run_list import RunList
 from fusee.record.codec.payload import codec_for
 from fusee.sdk.messages import SignalSender, UpdateSender, signal_of, update_of
 from fusee.wire.calls import StartMessage

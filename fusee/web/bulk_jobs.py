@@ -15,7 +15,7 @@ from fusee.admin.messages import Refusal, RefusalKind
 from fusee.api.requests import ShowRequest, SignalRequest
 from fusee.base.errors import FuseeError, Overloaded
 from fusee.client import bulk
-from fusee.engine.reports.list_types import BulkResult
+from fusee.engine.reports.list_types import BulkResult, ListRequest
 from fusee.engine.reports.unread_signal import signal_warning
 
 if TYPE_CHECKING:
@@ -112,7 +112,11 @@ class BulkJobs:
         return self._jobs.get(key)
 
     async def select(
-        self, key: Hashable, caller: Caller, template: Request[Any], runs: str | bulk.Selection
+        self,
+        key: Hashable,
+        caller: Caller,
+        template: Request[Any],
+        runs: ListRequest | bulk.Selection,
     ) -> BulkJob:
         """Return a new job for a query or a selection, or the running one that has this key.
 
@@ -121,8 +125,8 @@ class BulkJobs:
         async with self._selecting:
             if (job := self._jobs.get(key)) is not None and job.is_running:
                 return job
-            if isinstance(runs, str):
-                runs = await bulk.select(caller, template, runs, runs_max=RUNS_MAX)
+            if isinstance(runs, ListRequest):
+                runs = await bulk.select(caller, template, runs.query, runs.keys, RUNS_MAX)
             if (job := self._jobs.get(key)) is not None and job.is_running:
                 return job  # Its confirmation has come meanwhile.
             self._jobs.pop(key, None)

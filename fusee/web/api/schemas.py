@@ -53,12 +53,18 @@ class WaitParameters(Input, frozen=True):
     wait: Wait = "30s"
 
 
+MatchText = Annotated[
+    str, Meta(description="Search attributes that the runs must have, as a JSON object.")
+]
+
+
 class ListParameters(Input, frozen=True):
     """Selects a page of runs."""
 
     query: Annotated[str, Meta(description="A filter, such as status = 'running'.")] = ""
     limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
     cursor: Annotated[str, Meta(description="The cursor of the previous page.")] | None = None
+    match: MatchText | None = None
 
 
 class ReasonBody(Input, frozen=True):

@@ -1,16 +1,19 @@
-"""Search attributes as a client sends them with a start or a schedule."""
+"""Search attributes as a client sends them with a start, a schedule or a search."""
 
 from __future__ import annotations
 
 from datetime import datetime
 from typing import TYPE_CHECKING, Annotated, Any
 
+import msgspec
 from msgspec import Meta
 
+from fusee.client.match import matching
 from fusee.sdk.ops.search import SearchKey
 from fusee.web.api.schemas import Input
 
 if TYPE_CHECKING:
+    from fusee.engine.reports.list_types import ListRequest
     from fusee.sdk.ops.search import SearchChange
 
 Time = Annotated[datetime, Meta(tz=True)]
@@ -22,10 +25,21 @@ class TimeValue(Input, frozen=True):
     time: Time
 
 
-Search = Annotated[
-    dict[str, str | int | float | bool | list[str] | TimeValue],
-    Meta(description="The initial search attributes, by name."),
-]
+_Attributes = dict[str, str | int | float | bool | list[str] | TimeValue]
+Search = Annotated[_Attributes, Meta(description="The initial search attributes, by name.")]
+Match = Annotated[_Attributes, Meta(description="Search attributes that the runs must have.")]
+
+
+def search_of(query: str, match: Match | str | None) -> ListRequest:
+    """Return a query narrowed by `match`, which a URL has as JSON text. Raises `ValueError`."""
+    try:
+        attributes = msgspec.json.decode(match, type=Match) if isinstance(match, str) else match
+    except msgspec.DecodeError as error:
+        raise ValueError(
+            f'match must be a JSON object of search attributes, such as {{"Total": 5}}: {error}'
+        ) from None
+    # A cursor and a repeated bulk call need the same query, whatever the order of a client's keys.
+    return matching(query, sorted(changes_of(attributes), key=lambda change: change.name))
 
 
 def changes_of(search: Search | None) -> list[SearchChange]:

@@ -16,6 +16,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id
 from fusee.client import bulk
+from fusee.engine.reports.list_types import ListRequest
 from fusee.record.failure.recorded import text_of
 from fusee.search.expressions import Compare, QueryField, narrowed
 from fusee.search.expressions import text_of as query_text
@@ -132,14 +133,14 @@ class _Wanted(NamedTuple):
         given = {"do": self.action.name, "query": self.query, "run": self.ticked, **more}
         return f"./{page}?{urlencode(given, doseq=True)}"
 
-    def runs(self) -> str | bulk.Selection:
+    def runs(self) -> ListRequest | bulk.Selection:
         """Return the query or the selection. Raises `ValueError`."""
         if self.ticked:
             return bulk.selection_of(map(_ref_of, self.ticked))
         # The user sees the count before anything happens, so a list without a condition will do.
         if (search := parse(self.query)).where is None:
-            return query_text(narrowed(search, [Compare(QueryField("run"), ">", 0)]))
-        return self.query
+            return ListRequest(query_text(narrowed(search, [Compare(QueryField("run"), ">", 0)])))
+        return ListRequest(self.query)
 
     def template(self, request_id: str, signal: tuple[str, bytes] = ("", b"")) -> Request[Any]:
         """Return the request that each run gets."""

@@ -14,9 +14,10 @@ from fusee.base.errors import EngineStopped
 from fusee.base.names import check_id
 from fusee.client import bulk
 from fusee.client.actor import acting_as
-from fusee.engine.reports.list_types import BulkFailure
+from fusee.engine.reports.list_types import BulkFailure, ListRequest
 from fusee.web.api.route import ApiCall, ApiRoute, wait_s_of
 from fusee.web.api.schemas import Input, Ordinal, ReasonBody, Wait
+from fusee.web.api.search_values import Match, search_of
 from fusee.web.identity import Role
 from fusee.web.values import payload_of
 
@@ -35,10 +36,11 @@ class BulkRun(Input, frozen=True):
 
 
 class BulkBody(ReasonBody, frozen=True):
-    """The runs of a bulk call: either `query` or `runs`."""
+    """The runs of a bulk call: either `runs`, or those of `query` and `match`."""
 
     query: Annotated[str, Meta(description="A filter. For all runs, write run > 0.")] | None = None
     runs: list[BulkRun] | None = None
+    match: Match | None = None
 
 
 class BulkSignalBody(BulkBody, frozen=True):
@@ -114,7 +116,7 @@ async def _run(call: ApiCall[BulkParameters, Any], template: Request[Any]) -> Bu
     """Begin a call, or find the one that an equal request has begun, and wait for it."""
     body: BulkBody = call.body
     wait_s, runs = wait_s_of(call.parameters.wait), _runs_of(body)
-    if isinstance(runs, str):
+    if isinstance(runs, ListRequest):
         call.identity.require(Role.READ)
     key = hash128(msgspec.msgpack.encode((call.identity.name, call.key, template, runs)))
     job = call.bulk_jobs.find(key) or await call.bulk_jobs.select(key, call.target, template, runs)
@@ -129,11 +131,12 @@ async def _run(call: ApiCall[BulkParameters, Any], template: Request[Any]) -> Bu
     return BulkResponse(job.is_finished, **asdict(job.result), warning=job.warning)
 
 
-def _runs_of(body: BulkBody) -> str | bulk.Selection:
-    if body.query is not None and body.runs is None:
-        return body.query
-    if body.query is not None or body.runs is None:
-        raise ValueError('give either "query" or "runs"')
+def _runs_of(body: BulkBody) -> ListRequest | bulk.Selection:
+    is_search = body.query is not None or body.match is not None
+    if is_search and body.runs is None:
+        return search_of(body.query or "", body.match)
+    if is_search or body.runs is None:
+        raise ValueError('give either "query" or "runs"; "match" narrows or replaces a query')
     named = (bulk.RunRef(check_id(one.id, what="workflow ID"), one.run) for one in body.runs)
     return bulk.selection_of(named)
 

@@ -20,11 +20,13 @@ from fusee.web.api.schemas import (
     Input,
     ListParameters,
     ListResponse,
+    MatchText,
     ResultResponse,
     RunParameters,
     RunSummary,
     WaitParameters,
 )
+from fusee.web.api.search_values import search_of
 from fusee.web.identity import Role
 
 if TYPE_CHECKING:
@@ -42,6 +44,7 @@ class CountParameters(Input, frozen=True):
     """Selects the runs to count."""
 
     query: Annotated[str, Meta(description="A filter, perhaps with GROUP BY.")] = ""
+    match: MatchText | None = None
 
 
 class JournalParameters(RunParameters, frozen=True):
@@ -73,8 +76,9 @@ class JournalResponse(msgspec.Struct, frozen=True):
 async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
     """List the runs that match a query, newest first."""
     wanted = call.parameters
+    search = search_of(wanted.query, wanted.match)
     page = await call.target.call(
-        requests.ListRunsRequest(wanted.query, wanted.limit, wanted.cursor)
+        requests.ListRunsRequest(search.query, wanted.limit, wanted.cursor, search.keys)
     )
     runs = [
         RunSummary(
@@ -96,7 +100,8 @@ async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
 
 async def count_runs(call: ApiCall[CountParameters, None]) -> CountResponse:
     """Count the runs that match a query."""
-    count = await call.target.call(requests.CountRunsRequest(call.parameters.query))
+    search = search_of(call.parameters.query, call.parameters.match)
+    count = await call.target.call(requests.CountRunsRequest(search.query, search.keys))
     return CountResponse(count.total, [GroupCount(*group) for group in count.groups.items()])
 
 
