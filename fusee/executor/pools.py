@@ -60,6 +60,7 @@ from fusee.engine.permits import key_digest
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.run_state import AttemptState
 from fusee.engine.streams.writes import REFUSALS, count_of, take_items
+from fusee.executor.unstorable import mark_unstorable
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.plan import JsonSource
@@ -633,7 +634,11 @@ def _error_in(failure: StepFailure) -> Exception:
 
 def _value_in(attempt: Attempt, result: StepResult) -> Any:
     """Return the value of an outcome. Raises `DecodeError`, which names the wrong field."""
-    return read_or_untag(partial(_decoded, spec_of(attempt.spec.fn)), payload_in(result.value))
+    try:
+        return read_or_untag(partial(_decoded, spec_of(attempt.spec.fn)), payload_in(result.value))
+    except (PayloadError, RecursionError) as error:
+        mark_unstorable(error, attempt.task.name)
+        raise
 
 
 def _decoded(spec: StepSpec, payload: bytes) -> Any:

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
 from fusee.executor import worker as step_worker
 from fusee.executor.attempt import MayNotAct
+from fusee.executor.unstorable import unstorable_text
 from fusee.executor.worker import (
     CLOSING,
     ENDED,
@@ -289,7 +290,7 @@ class ProcessPool:
             )
         elif reply is not None:
             attempt.saw_stop = reply.saw_stop
-            value, error = _read(reply)
+            value, error = _read(reply, attempt.task.name)
         attempt.saw_stop |= was_refused  # The function may not know that an item was dropped.
         job.on_done(value, error)
 
@@ -341,11 +342,11 @@ def _load_request(function: Callable[..., Any], /, *args: Any, **kwargs: Any) ->
     return Load(call, sys.argv, main_module, getattr(main, "__file__", None))
 
 
-def _read(reply: WorkerReply) -> tuple[Any, BaseException | None]:
+def _read(reply: WorkerReply, step: str) -> tuple[Any, BaseException | None]:
     """Return what the function returned, or what it raised."""
     if reply.failure:
         return None, decode_failure(reply.failure)
     try:
         return pickle.loads(reply.value), None
     except Exception as error:
-        return None, DecodeError(f"the step ran, but its result cannot be read: {repr_of(error)}")
+        return None, DecodeError(unstorable_text(step, f"it cannot be read: {repr_of(error)}"))

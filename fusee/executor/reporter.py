@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.errors import EncodeError, PayloadTooLarge
+from fusee.base.errors import EncodeError, PayloadTooLarge, StepFailed
 from fusee.base.exceptions import add_note
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_WARN
@@ -14,6 +14,7 @@ from fusee.base.logging import logger
 from fusee.engine.heartbeats import record_details
 from fusee.engine.ops.step import fail_attempt, finish_attempt, repeat_attempt
 from fusee.engine.program import OpResult
+from fusee.executor.unstorable import is_unstorable, mark_unstorable, unstorable_text
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Outcome
 
@@ -48,12 +49,8 @@ class Reporter:
             else:
                 payload, value = codec.roundtrip(value)
         except (EncodeError, PayloadTooLarge, MemoryError) as error:
-            add_note(
-                error,
-                f"step '{task.name}' ran and its effects happened; only its result could not be "
-                "recorded, so it is not run again",
-            )
-            self.fail(attempt, error, is_final=True)
+            add_note(error, "its effects happened, so it is not run again")
+            self.fail(attempt, mark_unstorable(error, task.name))
             return
         if len(payload) > PAYLOAD_BYTES_WARN:
             text = large_payload(f"the result of step '{task.name}'", len(payload))
@@ -72,8 +69,18 @@ class Reporter:
         self.flush_details(attempt)
         if attempt.timed_since_ns is not None and not is_final:
             self._end_sample(attempt, attempt.timed_since_ns)
+        if is_unstorable(error):
+            is_final = True
+            self._diagnose_unstorable(attempt, error)
         with self.stopping_on_error():
             fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
+
+    def _diagnose_unstorable(self, attempt: Attempt, error: BaseException) -> None:
+        name, text = attempt.task.name, str(error)
+        if self._core.encryption.encrypts:  # The reason may quote a part of the value.
+            kind = error.type if isinstance(error, StepFailed) else type(error).__name__
+            text = unstorable_text(name, f"{kind} (encryption hides its message)")
+        attempt.take_finding(Finding("unstorable-result", text, name, logger="fusee"))
 
     def timed_out(self, attempt: Attempt, error: Exception) -> None:
         """Fail an attempt at a timeout, or report its result if it has committed (DB-13)."""

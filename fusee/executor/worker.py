@@ -29,6 +29,7 @@ from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
 from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
+from fusee.executor.unstorable import unstorable_text
 from fusee.io.host.fork import keep_from_children
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.record.failure.encode import encode_failure
@@ -291,7 +292,7 @@ def _import_main(load: Load) -> None:
 def _call(function: Callable[[], Any], step: _WorkerStep) -> WorkerReply:
     token = CURRENT.set(step)
     try:
-        return WorkerReply(_pickled(function()), saw_stop=step.saw_stop)
+        return WorkerReply(_pickled(function(), step.name), saw_stop=step.saw_stop)
     except BaseException as error:  # SystemExit too: it fails the attempt, and ends nothing.
         return WorkerReply(failure=encode_failure(error), saw_stop=step.saw_stop)
     finally:
@@ -302,13 +303,12 @@ def _call(function: Callable[[], Any], step: _WorkerStep) -> WorkerReply:
                 stream.flush()
 
 
-def _pickled(value: Any) -> bytes:
+def _pickled(value: Any, step: str) -> bytes:
     try:
         return pickle.dumps(value)
     except Exception as error:
-        raise EncodeError(
-            f"the step ran, but its result cannot leave the step process: {repr_of(error)}"
-        ) from error
+        reason = f"it cannot leave the step process: {repr_of(error)}"
+        raise EncodeError(unstorable_text(step, reason)) from error
 
 
 def _die_with_parent() -> None:

@@ -20,11 +20,12 @@ from msgspec import Raw
 from fusee.api.step_documents import delayed
 from fusee.base.clock import FOREVER_NS
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.errors import FuseeError
+from fusee.base.errors import FuseeError, PayloadError
 from fusee.base.names import check_name
 from fusee.engine.ops.step import is_lost
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.eager_task import CallbackTask
+from fusee.executor.unstorable import mark_unstorable, unstorable_text
 from fusee.host.diagnostics import report
 from fusee.host.messages import outgoing, terms
 from fusee.host.messages.incoming import Diagnostic
@@ -130,7 +131,7 @@ class Attempts:
                 raise asyncio.CancelledError
             if not finish.expired:
                 attempt.saw_stop |= finish.partial
-                value = value_of(finish, self.codecs)
+                value = value_of(finish, self.codecs, message.name)
                 if offer is not None:
                     offer.counts = not (attempt.saw_stop or is_lost(attempt.task))
                 return value
@@ -258,10 +259,16 @@ class Attempts:
             self._pipe.send(running.answers.popleft())
 
 
-def value_of(finish: Finish, codecs: Codecs) -> Any:
+def value_of(finish: Finish, codecs: Codecs, step: str) -> Any:
     """Return the value with which a function has ended, or raise its error."""
     if finish.error is None:
-        return codecs.checked(finish.value)
+        try:
+            return codecs.checked(finish.value)
+        except PayloadError as refusal:
+            mark_unstorable(refusal, step)
+            raise
+    if finish.unstorable:
+        finish.error.message = unstorable_text(step, finish.error.message)
     error = exception_of(finish.error)
     if finish.non_retryable:
         vars(error)["non_retryable"] = True

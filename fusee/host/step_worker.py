@@ -119,7 +119,7 @@ class HostedStepWorker:
         job.saw_stop |= finish.partial or (job.is_closing and job.is_stop_requested)
         codecs = self._attempts.codecs
         try:
-            return returned(job, codecs.value.encode(value_of(finish, codecs)))
+            return returned(job, codecs.value.encode(value_of(finish, codecs, job.name)))
         except PayloadError as error:
             return unrecorded(job, error)
         except Exception as error:

@@ -28,12 +28,14 @@ from fusee.base.errors import (
     DecodeError,
     KeyMissing,
     NonRetryable,
+    PayloadError,
     StepCancelled,
 )
 from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
 from fusee.engine.streams.writes import RESTART
 from fusee.executor.attempt import Attempt, StillInDoubt
+from fusee.executor.unstorable import mark_unstorable
 from fusee.integrations.connection import (
     code_of,
     from_stored,
@@ -208,7 +210,11 @@ class TransactionalCall:
             if (finding := attempt.task.finding) is not None:  # Its next call must find it again.
                 raise NonRetryable(finding.message)
             level, codec = attempt.task.started.format_level, attempt.spec.result
-            payload, value = call_at_level(level, codec.roundtrip, value)
+            try:
+                payload, value = call_at_level(level, codec.roundtrip, value)
+            except PayloadError as error:
+                mark_unstorable(error, attempt.name).add_note("its transaction was rolled back")
+                raise
             result = self._to_stored(payload)
             if not await self._store(connection, result):
                 raise NonRetryable(

@@ -21,6 +21,7 @@ from fusee.api.step_documents import (
 from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.executor.attempt import ObservedStep, may_be_incidental, refused_write
+from fusee.executor.unstorable import mark_unstorable
 from fusee.record.codec.payload import too_large
 from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.encode import encode_failure
@@ -180,6 +181,5 @@ def with_items(job: Job, outcome: bytes) -> bytes:
 
 def unrecorded(job: Job, error: Exception) -> bytes:
     """Return the outcome of a function whose result cannot be recorded."""
-    note = f"step '{job.call.step}' ran and its effects happened; only its result could not be"
-    add_note(error, f"{note} recorded, so it is not run again")
-    return outcome_of(job, error=error.with_traceback(None))
+    add_note(error, "its effects happened, so it is not run again")
+    return outcome_of(job, error=mark_unstorable(error, job.name).with_traceback(None))

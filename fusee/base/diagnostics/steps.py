@@ -19,6 +19,17 @@ ENTRIES = (
         stops="run",
     ),
     Diagnostic(
+        "unstorable-result",
+        "A step's function has run, but its result cannot be stored, because of its type or its"
+        " size. The step fails although its effects have happened.",
+        "Change the result as the message says, or register a converter. If the run is held, the"
+        " step runs again with the same key after the deploy.",
+        stops="run",
+        is_strict=True,
+        per="workflow",
+        again_s=600,
+    ),
+    Diagnostic(
         "recorded-input-used",
         "An unfinished step runs again with its recorded input, although the code now passes"
         " another. One idempotency key always has one input.",

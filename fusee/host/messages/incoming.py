@@ -120,6 +120,7 @@ class Finish(Message, tag="finish"):
     partial: bool = False
     expired: bool = False
     clock: float | None = None
+    unstorable: bool = False
 
 
 class Call(Message, tag="call"):

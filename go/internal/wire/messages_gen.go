@@ -195,6 +195,7 @@ type FinishMessage struct {
 	Partial      bool               `json:"partial,omitzero"`
 	Expired      bool               `json:"expired,omitzero"`
 	Clock        float64            `json:"clock,omitzero"`
+	Unstorable   bool               `json:"unstorable,omitzero"`
 }
 
 type tagOfFinishMessage struct{}

@@ -296,6 +296,7 @@ export interface FinishMessage {
   partial?: boolean;
   expired?: boolean;
   clock?: number;
+  unstorable?: boolean;
 }
 
 /** A request to the HTTP API. */

@@ -209,6 +209,7 @@ final class Wire {
         FinishMessage partial(boolean value) { put("partial", value); return this; }
         FinishMessage expired(boolean value) { put("expired", value); return this; }
         FinishMessage clock(double value) { put("clock", value); return this; }
+        FinishMessage unstorable(boolean value) { put("unstorable", value); return this; }
     }
 
     static final class CallMessage extends Message {
