@@ -8,6 +8,7 @@ import pytest
 
 from fusee import Engine, NoQuorum, Overloaded, WebConfig
 from fusee.client import bulk
+from fusee.engine.reports.list_types import ListRequest
 from fusee.web import bulk_jobs
 from tests.embed.runs.test_bulk import inbox, started
 from tests.support.aio import in_loop
@@ -116,7 +117,7 @@ async def test_a_job_reports_its_progress_and_what_has_interrupted_it():
     async with Engine.open(":memory:", workflows=[inbox]) as engine:
         await started(engine, bulk.REQUESTS_MAX + 10)
         caller, template = Unreliable(engine, bulk.REQUESTS_MAX + 3), bulk.control("pause", "", "k")
-        job = await bulk_jobs.BulkJobs().select("k", caller, template, "run > 0")
+        job = await bulk_jobs.BulkJobs().select("k", caller, template, ListRequest("run > 0"))
 
         job.begin(caller, template)
         while job.result.done < bulk.REQUESTS_MAX:
