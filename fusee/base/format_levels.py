@@ -193,11 +193,13 @@ class FormatLevel(IntEnum):
     """An operator's retry can say whether the start of a run repeats one from before a restore."""
     BUILDS = 7
     """A run records which build of the application runs its code."""
+    ORDINARY_VALUES = 7
+    """Payloads may have naive datetimes, NaN, infinities, and keys without annotation."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
 NEWEST_LEVEL: Final[int] = max(FormatLevel).value
-NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.EXACT_PAYLOADS.value
+NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.ORDINARY_VALUES.value
 """The last level that changed how values are encoded.
 
 Only runs below it need `call_at_level`. A later level that changes an encoding must raise this too.
@@ -215,9 +217,10 @@ _writer = _Writer()
 def write_level() -> int:
     """Return the highest level whose encodings the calling code may write.
 
-    In workflow code, and while the outcome of a step is encoded, this is the level of the run. For
-    a client's start, signal or query it is the level that the group has committed. Everywhere else
-    it is `NEWEST_LEVEL`. Decoders never ask: they read every level.
+    In workflow code, and while the error of a step is encoded, this is the level of the run. For a
+    client's call it is the level that the group has committed, and so it is for a step's result,
+    unless the run started below level 3. Everywhere else it is `NEWEST_LEVEL`. Decoders never ask:
+    they read every level.
 
     The result does not distinguish the levels from `NEWEST_CODEC_LEVEL` on. For a later addition,
     ask the log for its level.
@@ -232,6 +235,11 @@ def call_at_level(level: int, function: Callable[P, T], /, *args: P.args, **kwar
         return function(*args, **kwargs)
     finally:
         _writer.level = before
+
+
+def with_exact_payloads(level: int) -> int:
+    """Return the level for a kind of value that was never written without its details."""
+    return max(level, FormatLevel.EXACT_PAYLOADS)
 
 
 def level_needed(feature: str, level: int) -> str:

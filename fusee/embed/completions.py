@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from fusee.api.completion_values import encode_error, encode_value
 from fusee.api.requests import CompleteRequest, HeartbeatRequest
+from fusee.base.format_levels import call_at_level, with_exact_payloads
 from fusee.record.completion_token import parse_token
 from fusee.sdk.current import encode_details
 
@@ -32,7 +33,9 @@ class CompletionCalls:
             EncodeError: The value cannot be stored.
             RunHeld: The run is held, so its code cannot check the value. The token stays valid.
         """
-        await self._client().call(CompleteRequest(parse_token(token), encode_value(value)))
+        client, parsed = self._client(), parse_token(token)
+        payload = call_at_level(with_exact_payloads(client.format_level), encode_value, value)
+        await client.call(CompleteRequest(parsed, payload))
 
     async def fail(self, token: str, error: Exception | str) -> None:
         """Make a `ctx.await_completion` raise an exception, and return once that is durable.

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol
 from msgspec.structs import replace
 
 from fusee.api.run_options import RunOptions
+from fusee.base.format_levels import call_at_level, with_exact_payloads
 from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
 from fusee.sdk.schedules.calendar import rules_of
 from fusee.sdk.workflow import Workflow
@@ -167,12 +168,13 @@ class Schedules:
                 options,
                 queue=workflow.queue._as_default(RunOptions(queue=options.queue)).queue,  # pyright: ignore[reportPrivateUsage]
             )
+        level = with_exact_payloads(self._engine._client().format_level)  # pyright: ignore[reportPrivateUsage]
         definition = replace(
             options,
             timing=replace(options.timing, rules=rules_of(when)),
             workflow=workflow.name,
             passed_version=workflow.version,
-            input=workflow.signature.check(args, kwargs),
+            input=call_at_level(level, workflow.signature.check, args, kwargs),
         )
         return await self._client().put(name, replace(self._options, definition=definition))
 

@@ -8,7 +8,11 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import EncodeError, PayloadTooLarge, StepFailed
 from fusee.base.exceptions import add_note
-from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
+from fusee.base.format_levels import (
+    NEWEST_CODEC_LEVEL,
+    FormatLevel,
+    call_at_level,
+)
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.heartbeats import record_details
@@ -45,6 +49,8 @@ class Reporter:
         level = task.started.format_level
         try:
             if level < NEWEST_CODEC_LEVEL:
+                if level >= FormatLevel.EXACT_PAYLOADS:  # A new kind of result changes no replay.
+                    level = self._core.log.format_level
                 payload, value = call_at_level(level, codec.roundtrip, value)
             else:
                 payload, value = codec.roundtrip(value)

@@ -916,12 +916,11 @@ class Activation:
         self.cancelled.append(op)  # pyright: ignore[reportArgumentType]
 
 
-class LegacyActivation(Activation):
+class OlderActivation(Activation):
     """The code of a run that started below `NEWEST_CODEC_LEVEL`, and keeps its level's rules."""
 
     def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
-        self.loop.semantics = semantics_of(self.format_level, self.machine.facts.python)
         call_at_level(self.format_level, super().begin, input_payload)
 
     def deliver(self, arrival: OpResult) -> None:
@@ -931,6 +930,15 @@ class LegacyActivation(Activation):
     def query(self, name: str, payload: bytes) -> bytes:
         """Answer a query from the code's current state."""
         return call_at_level(self.format_level, super().query, name, payload)
+
+
+class LegacyActivation(OlderActivation):
+    """The code of a run that started below format level 3, whose loop and steps differ too."""
+
+    def begin(self, input_payload: bytes) -> None:
+        """Run the code from its first line until it waits for something."""
+        self.loop.semantics = semantics_of(self.format_level, self.machine.facts.python)
+        super().begin(input_payload)
 
     def call_step(
         self,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import PayloadMismatch, UnknownWorkflow
-from fusee.base.format_levels import NEWEST_CODEC_LEVEL
+from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel
 from fusee.base.remote_versions import RemoteVersions
 from fusee.base.version import __version__
 from fusee.engine.ops.message import stage
@@ -20,7 +20,7 @@ from fusee.engine.run_state import Hold
 from fusee.record.codec.signature import UNVALIDATED_RELEASE
 from fusee.record.kinds import Started
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.sdk.activation import Activation, LegacyActivation
+from fusee.sdk.activation import Activation, LegacyActivation, OlderActivation
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -82,7 +82,10 @@ class Loader:
         workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
             return _no_code(self._registry, run, facts)
-        kind = LegacyActivation if facts.format_level < NEWEST_CODEC_LEVEL else Activation
+        kind = Activation
+        if facts.format_level < NEWEST_CODEC_LEVEL:
+            is_legacy = facts.format_level < FormatLevel.RUN_SEMANTICS
+            kind = LegacyActivation if is_legacy else OlderActivation
         activation, chain = kind(workflow, machine, run, self), self._registry.interceptors
         if chain is not None and chain.of_runs and facts.workflow != SCHEDULE_WORKFLOW:
             activation.interceptors = chain

@@ -134,7 +134,7 @@ class Query(Generic[I, O]):
         """The codecs of the query's input and of its answer."""
         given, answer = type_arguments(self, 2)
         where = f"query '{self.name}'"
-        return codec_for(given, where=where), codec_for(answer, where=where)
+        return codec_for(given, where=where), codec_for(answer, where=where, is_result=True)
 
     def encode(self, value: I, /) -> bytes:
         """Return the payload of an input. Raises `EncodeError`, `PayloadTooLarge`."""
@@ -168,7 +168,9 @@ class Update(Generic[I, O]):
         """The codecs of the update's input and of its result."""
         given, result = type_arguments(self, 2)
         where = f"update '{self.name}'"
-        return codec_for(given, where=where), codec_for(result, where=f"result of {where}")
+        return codec_for(given, where=where), codec_for(
+            result, where=f"result of {where}", is_result=True
+        )
 
     def encode_input(self, value: I, /) -> bytes:
         """Return the payload of an input. Raises `EncodeError`, `PayloadTooLarge`."""

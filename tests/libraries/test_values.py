@@ -1,7 +1,7 @@
 """Values of numpy, Django, SQLModel and other libraries arrive unchanged, or are refused."""
 
 import enum
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any, Optional
 
@@ -9,6 +9,7 @@ import httpx
 import numpy as np
 import pydantic
 import pytest
+import pytz
 import sqlalchemy
 from dateutil import tz
 from django.utils.datastructures import MultiValueDict
@@ -43,6 +44,9 @@ NUMBERS = np.array([1, 2, 4])
         (float, np.float32(0.1), 0.10000000149011612),
         (float, NUMBERS.sum(), 7.0),
         (int | float, np.int8(1), 1),
+        (Any, np.float32("inf"), float("inf")),
+        (datetime, np.datetime64("2026-06-01T12", "ns"), datetime(2026, 6, 1, 12)),
+        (Any, [np.timedelta64(2, "D"), np.datetime64("NaT", "s")], [timedelta(2), None]),
         (str, np.array(["a"])[0], "a"),
         (list[int], list(NUMBERS), [1, 2, 4]),
         (dict[int, float], {np.int64(1): np.float16(0.5)}, {1: 0.5}),
@@ -67,7 +71,6 @@ def test_a_numpy_scalar_keeps_its_class_where_that_is_the_annotation(value):
         (int, np.float64(1), ["expected int"]),
         (int, np.timedelta64(1, "ns"), ["timedelta64"]),
         (Any, np.datetime64(1, "ns"), ["datetime64"]),
-        (Any, np.float32("nan"), ["NaN"]),
         (float, np.int64(2**53 + 1), ["not exactly a float"]),
         (list[int], NUMBERS, ["tolist"]),
     ],
@@ -81,7 +84,15 @@ def test_an_older_run_still_has_numpy_integers_refused():
         call_at_level(1, arrived, int, np.int64(1))
 
 
-# ---------------------------------------------------------------- Django and dateutil
+# ---------------------------------------------------------------- Django and time zones
+
+
+def test_a_zone_of_pytz_arrives_as_the_zone_info_of_its_name():
+    repeated = pytz.timezone("Europe/Berlin").localize(datetime(2026, 10, 25, 2, 30), is_dst=False)
+
+    live = arrived(datetime, repeated)
+
+    assert (live.isoformat(), live.tzinfo.key) == ("2026-10-25T02:30:00+01:00", "Europe/Berlin")
 
 
 @pytest.mark.parametrize("text", [mark_safe("<b>hi</b>"), Markup("<b>hi</b>")])

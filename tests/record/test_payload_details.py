@@ -288,7 +288,7 @@ def with_note(base, *args):
     return value
 
 
-class Unknown(enum.StrEnum):
+class Unknown(enum.Enum):
     MEMBER = "member"
 
 
@@ -374,9 +374,7 @@ def holders_of(make):
     return Plain, Model
 
 
-@pytest.mark.parametrize(
-    "make", [io.StringIO, itertools.count, object, lambda: datetime.min + timedelta(1), Seasons]
-)
+@pytest.mark.parametrize("make", [io.StringIO, itertools.count, object, Seasons])
 def test_opaque_state_is_refused_although_the_class_makes_it_again(make):
     for cls in holders_of(make):
         refused(cls, cls(), "_state")

@@ -32,14 +32,13 @@ def test_an_instant_survives_or_is_refused_by_name(moment, whole, annotation):
     try:
         data, live = codec.roundtrip(value)
     except EncodeError as error:
-        named = "timezone" in str(error) or "UTC form" in str(error)
+        named = "UTC form" in str(error)
         assert named
         return
-    assert moment.tzinfo is not None
     for got in (live, codec.decode(data)):
         back = got[0] if isinstance(got, list) else got["a"] if isinstance(got, dict) else got
         assert type(back) is datetime
-        assert back - moment.astimezone(UTC) == timedelta(0)
+        assert back - (moment.astimezone(UTC) if moment.tzinfo else moment) == timedelta(0)
         assert back.microsecond == moment.microsecond or moment.utcoffset().microseconds
 
 

@@ -17,6 +17,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import EncodeError, PayloadTooLarge
+from fusee.base.format_levels import call_at_level
 from fusee.record.codec.payload import codec_for
 from tests.support.payload_classes import (
     Cat,
@@ -43,25 +44,12 @@ def generator():
 @pytest.mark.parametrize(
     ("annotation", "value", "words"),
     [
-        (float, math.nan, ["NaN"]),
-        (float, math.inf, ["infinity"]),
-        (float | None, math.nan, ["NaN"]),
-        (Any, [{"a": math.nan}], ["NaN", "[0]['a']"]),
-        (list[float], [1.0, math.inf], ["[1]"]),
         (float, 2**63 + 1, ["int"]),
         (float, 10**309, ["int"]),
-        (dict[float, int], {math.nan: 1}, ["key"]),
-        (datetime, datetime(2020, 1, 1), ["timezone"]),
-        (Any, datetime(2020, 1, 1), ["timezone"]),
-        (Page[int], Page([], at=datetime(2020, 1, 1)), ["at", "timezone"]),
         (time, time(1, tzinfo=ZoneInfo("Europe/Paris")), ["zone"]),
-        (Money, Money(amount=Decimal(1), rate=math.nan), ["NaN"]),
-        (Money, Money(amount=Decimal(1), at=datetime(2020, 1, 1)), ["timezone"]),
         (str, "\ud800", ["surrogate"]),
         (Any, {"a": ["\ud800"]}, ["surrogate"]),
         (Any, {"\ud800": 1}, ["surrogate"]),
-        (dict, {1: 2}, ["key 1", "dict[int"]),
-        (Any, {(1, 2): 2}, ["key (1, 2)"]),
         (dict[str, int], {1: 2}, ["key 1"]),
         (Any, generator(), ["generator", "list"]),
         (list[int], generator(), ["generator", "list"]),
@@ -95,6 +83,28 @@ def generator():
 )
 def test_what_would_change_is_refused_with_the_fix(annotation, value, words):
     refused(annotation, value, *words)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "words"),
+    [
+        (float, math.nan, ["NaN"]),
+        (float, math.inf, ["infinity"]),
+        (float | None, math.nan, ["NaN"]),
+        (Any, [{"a": math.nan}], ["NaN", "[0]['a']"]),
+        (list[float], [1.0, math.inf], ["[1]"]),
+        (dict[float, int], {math.nan: 1}, ["key"]),
+        (datetime, datetime(2020, 1, 1), ["timezone"]),
+        (Any, datetime(2020, 1, 1), ["timezone"]),
+        (Page[int], Page([], at=datetime(2020, 1, 1)), ["at", "timezone"]),
+        (Money, Money(amount=Decimal(1), rate=math.nan), ["NaN"]),
+        (Money, Money(amount=Decimal(1), at=datetime(2020, 1, 1)), ["timezone"]),
+        (dict, {1: 2}, ["key 1", "dict[int"]),
+        (Any, {(1, 2): 2}, ["key (1, 2)"]),
+    ],
+)
+def test_level_6_refuses_what_level_7_has_added(annotation, value, words):
+    call_at_level(6, refused, annotation, value, *words)
 
 
 def test_recursion_is_refused():

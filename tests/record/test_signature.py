@@ -1,5 +1,4 @@
 import functools
-import math
 from collections.abc import AsyncIterator, Awaitable
 from dataclasses import dataclass
 from decimal import Decimal
@@ -169,10 +168,10 @@ def test_a_call_that_does_not_fit_the_workflow_is_refused_before_it_starts(args,
             assert word in str(caught.value)
 
 
-def test_int_for_float_is_fine_and_nan_is_named():
+def test_int_for_float_is_fine_unless_it_would_be_rounded():
     assert WORKFLOW.decode_call(WORKFLOW.check((Order(1, []),), {"price": 2}))[1] == {"price": 2.0}
-    with pytest.raises(EncodeError, match="NaN"):
-        WORKFLOW.check((Order(1, []),), {"price": math.nan})
+    with pytest.raises(EncodeError, match="not exactly a float"):
+        WORKFLOW.check((Order(1, []),), {"price": 2**63 + 1})
 
 
 def test_a_wrong_call_of_a_step_is_a_type_error_that_shows_the_signature():

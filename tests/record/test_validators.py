@@ -12,6 +12,7 @@ from pydantic import AfterValidator, BaseModel, Field, FutureDatetime, field_val
 
 from fusee import Engine, Signal, workflow
 from fusee.base.errors import DecodeError, PayloadMismatch
+from fusee.base.format_levels import call_at_level
 from fusee.record.codec.payload import codec_for
 from fusee.record.codec.plan import JsonSource
 from fusee.record.codec.signature import CallSignature
@@ -135,7 +136,7 @@ def test_plain_json_is_validated_but_a_delivered_signal_does_not_expire():
 def test_a_refusal_names_the_field_and_the_fix():
     naive = Box[list[datetime]](item=[PAST.replace(tzinfo=None)])
 
-    refused(type(naive), naive, "at item[0]", "datetime.now(UTC)")
+    call_at_level(6, refused, type(naive), naive, "at item[0]", "datetime.now(UTC)")
 
 
 @in_loop

@@ -13,7 +13,15 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from fusee.record.codec.exact import KEY, split_details, with_details, writes_exactly
+from fusee.record.codec.equivalents import is_converting
+from fusee.record.codec.exact import (
+    KEY,
+    plain_tree,
+    split_details,
+    with_details,
+    writes_exactly,
+    writes_ordinary_values,
+)
 from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, describe
 from fusee.record.codec.scalars import (
     NUMBER,
@@ -23,6 +31,7 @@ from fusee.record.codec.scalars import (
     as_builtin,
     as_object,
     check_no_attributes,
+    is_non_finite_text,
     kind_of,
     write,
 )
@@ -32,6 +41,7 @@ if TYPE_CHECKING:
 
 ARRAY: frozenset[str] = frozenset(("array",))
 OBJECT: frozenset[str] = frozenset(("object",))
+_EQUAL_KEYS = "two keys would become the same text in JSON; use a list of pairs"
 
 
 def lower_items(item: Plan, values: Iterable[Any]) -> list[Any]:
@@ -75,10 +85,10 @@ class _ItemsPlan(Plan):
     def accepts(self, value: Any) -> bool:
         return isinstance(value, self.accepted)
 
-    def _check_subclass(self, value: Any) -> None:
-        if not isinstance(value, self.accepted):
-            raise self.mismatch(value)
+    def _checked(self, value: Any) -> Any:
+        items: Any = value if isinstance(value, self.accepted) else self.converted(value)
         check_no_attributes(value, self.label)
+        return items
 
 
 class ListPlan(_ItemsPlan):
@@ -88,7 +98,7 @@ class ListPlan(_ItemsPlan):
 
     def lower(self, value: Any) -> Any:
         if type(value) not in self.accepted:
-            self._check_subclass(value)
+            value = self._checked(value)
         if {*map(type, value)} <= self.item.plain:
             return value
         out = lower_items(self.item, value)
@@ -106,7 +116,7 @@ class SetPlan(_ItemsPlan):
 
     def lower(self, value: Any) -> Any:
         if type(value) not in self.accepted:
-            self._check_subclass(value)
+            value = self._checked(value)
         items = list(value)
         if not {*map(type, items)} <= self.item.plain:
             try:
@@ -155,7 +165,7 @@ class TuplePlan(Plan):
 
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
-            raise self.mismatch(value)
+            value = self.converted(value)
         check_no_attributes(value, self.label)
         if len(value) != len(self.items):
             raise TypeMismatch(f"expected {self.label}, got a tuple of {len(value)}")
@@ -186,7 +196,7 @@ class TuplePlan(Plan):
 def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
     """Return the dict that an instance of a subclass of dict stands for. Raises `PlanError`."""
     if not isinstance(value, dict):
-        raise plan.mismatch(value)
+        return cast("dict[Any, Any]", plan.converted(value))
     members = cast("dict[Any, Any]", value)
     if not writes_exactly():
         return members
@@ -200,10 +210,35 @@ def plain_dict(plan: Plan, value: Any) -> dict[Any, Any]:
     return plain
 
 
+def with_keys(plan: Plan, keys: Iterable[Any], lowered_values: list[Any]) -> Any:
+    """Return a dict whose keys have no annotation: as JSON has it, and with the keys as details."""
+    lowered = [plan.lower(key) for key in keys]
+    plain = dict(zip(map(_key_text, lowered), lowered_values, strict=True))
+    if len(plain) < len(lowered):
+        raise PlanError(_EQUAL_KEYS)
+    return with_details(plain, {"keys": lowered})
+
+
+def _key_text(lowered: Any) -> str:
+    plain = plain_tree(msgspec.json.decode(write(lowered)))
+    if kind_of(plain) == "object":
+        plain = plain[KEY][-1]
+    return plain if isinstance(plain, str) else write(plain).decode()
+
+
+def lift_keys(plan: Plan, raw: Any) -> list[Any]:
+    """Return the keys of a JSON object, which `with_keys` may have written."""
+    members, details = as_object(raw, "a dict"), split_details(raw)[1] or {}
+    keys = lift_items(plan, details.get("keys", [*members]), "the keys of a dict")
+    if len(keys) != len(members):
+        raise PlanError("the stored keys of a dict do not match its items")
+    return keys
+
+
 class DictPlan(Plan):
     """A dict. JSON keys are strings, and the annotation converts them to ints, enums or dates."""
 
-    __slots__ = ("key", "key_type", "takes_any_text", "value")
+    __slots__ = ("key", "key_type", "takes_any_text", "untyped_keys", "value")
 
     def __init__(self, label: str, key: Plan, key_type: Any, value: Plan) -> None:
         super().__init__(label, OBJECT)
@@ -212,6 +247,8 @@ class DictPlan(Plan):
         """The type that msgspec converts keys to; None if they are strings."""
         self.takes_any_text = False
         """Whether the keys are strings without a constraint, which only msgspec would check."""
+        self.untyped_keys: Plan | None = None
+        """If the keys have no annotation: the plan of those that are not strings."""
         self.value = value
         if isinstance(key, Choice) and "int" in key.kinds:  # msgspec reads the key "2" as a number.
             texts = (text for text in key.values if type(text) is str)
@@ -229,18 +266,29 @@ class DictPlan(Plan):
             members = plain_dict(self, value)
         keys: Iterable[Any] = members
         if not {*map(type, members)} <= self.key.plain:
-            keys = [self._lower_key(key) for key in members]
+            try:
+                keys = [self._lower_key(key) for key in members]
+            except PlanError:
+                if self.untyped_keys is None or not writes_ordinary_values():
+                    raise
+                return with_keys(self.untyped_keys, members, self._lower_values(members))
         values: Iterable[Any] = members.values()
         if not {*map(type, values)} <= self.value.plain:
             values = self._lower_values(members)
         elif keys is members and KEY not in members:
             return members
         out = dict(zip(keys, values, strict=True))
+        if len(out) < len(members):
+            raise PlanError(_EQUAL_KEYS)
         # A user's dict that looks like a tag is wrapped in one, which the reader takes off.
         return out if split_details(out)[1] is None else with_details(out, {})
 
     def _lower_key(self, key: Any) -> Any:
         try:
+            if self.untyped_keys is not None and not isinstance(key, str):
+                raise self.key.mismatch(key)  # Such a key keeps its type.
+            if self.key_type is None and type(key) is int and is_converting.get():
+                return str(key)
             lowered = self.key.lower(key)
         except PlanError as error:
             error.text = (
@@ -248,6 +296,8 @@ class DictPlan(Plan):
                 "for example dict[int, ...], or convert them to str"
             )
             raise error from None
+        if kind_of(lowered) == "float":
+            return split_details(lowered)[0]
         if split_details(lowered)[1] is not None:
             raise PlanError(
                 f"the key {key!r:.80} would lose its time zone or its class; convert the keys to "
@@ -270,7 +320,10 @@ class DictPlan(Plan):
     def lift(self, raw: Any) -> Any:
         members = as_object(raw, self.label)
         out: dict[Any, Any] = {}
-        for key, item in zip(self._lift_keys(members), members.values(), strict=False):
+        keys = self._lift_keys(members)
+        if members is not raw and self.untyped_keys is not None:
+            keys = lift_keys(self.untyped_keys, raw)
+        for key, item in zip(keys, members.values(), strict=False):
             try:
                 out[key] = self.value.lift(item)
             except PlanError as error:
@@ -328,10 +381,12 @@ class UnionPlan(Plan):
         objects = [member for member in self.members if member.kinds == OBJECT]
         if isinstance(value, dict) and len(objects) == 1:
             return objects[0].lower(value)  # Its error names the key that does not fit.
-        raise TypeMismatch(f"expected {self.label}, got {describe(value)}")
+        return self.lower(self.converted(value))
 
     def lift(self, raw: Any) -> Any:
         kind, plain = kind_of(raw), split_details(raw)[0]
+        if kind not in self.by_kind and "float" in self.by_kind and is_non_finite_text(plain):
+            kind = "float"
         if kind not in self.by_kind:
             raise TypeMismatch(f"expected {self.label}, got {kind}")
         others, last = self.by_kind[kind]

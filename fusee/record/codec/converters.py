@@ -9,6 +9,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from fusee.record.codec.exact import writes_ordinary_values
 from fusee.record.codec.plan import Plan, PlanError, class_name, class_of
 
 if TYPE_CHECKING:
@@ -90,11 +91,23 @@ def plain_class(cls: Any) -> type | None:
 def from_numpy(value: Any) -> Any:
     """Return the builtin value that equals a numpy scalar. Any other value is returned as it is."""
     cls = class_of(value)
-    builtin = plain_class(cls) if cls.__module__ == "numpy" else None
-    if builtin is None:
+    if cls.__module__ != "numpy":
+        return value
+    if cls.__name__ in ("datetime64", "timedelta64") and writes_ordinary_values():
+        return _from_numpy_time(value)
+    if (builtin := plain_class(cls)) is None:
         return value
     item = value.item()
     return item if type(item) is builtin else value  # A longdouble has no equal float.
+
+
+def _from_numpy_time(value: Any) -> Any:
+    """Return a date, a naive datetime, a timedelta, or None for NaT."""
+    item = value.item()
+    if type(item) is int and value.dtype.str.endswith("[ns]"):  # Python has only microseconds.
+        coarse = value.astype(f"{type(value).__name__}[us]")
+        item = coarse.item() if coarse == value else item
+    return value if type(item) is int else item
 
 
 def restore_safe_string(text: str, name: Any) -> Any:

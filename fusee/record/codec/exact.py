@@ -9,14 +9,18 @@ Only values that need details get the tag, and only from format level 3 on.
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 
-from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.format_levels import FormatLevel, call_at_level, write_level
 from fusee.record.codec.plan import PlanError
 from fusee.record.encryption.turns import Unreadable
 
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+T = TypeVar("T")
 KEY = "$fusee"
 MARK = b'"$fusee"'
 """Every payload that holds a tag of any kind contains these bytes."""
@@ -48,6 +52,22 @@ def escaped(value: Any, keys: tuple[str, ...] = (KEY,)) -> Any:
 def writes_exactly() -> bool:
     """Return whether the caller's format level stores details, and refuses to lose any."""
     return write_level() >= _EXACT_LEVEL
+
+
+def writes_ordinary_values() -> bool:
+    """Return whether the caller's format level stores the values that level 7 has added."""
+    return write_level() >= FormatLevel.ORDINARY_VALUES
+
+
+def require_ordinary_values(refusal: str) -> None:
+    """Raise `PlanError` below format level 7, where a run may have caught this refusal."""
+    if not writes_ordinary_values():
+        raise PlanError(refusal)
+
+
+def without_ordinary_values(function: Callable[..., T], *args: Any) -> T:
+    """Call a writer as below level 7, because the code can recreate what that refuses."""
+    return call_at_level(min(write_level(), _EXACT_LEVEL), function, *args)
 
 
 def with_details(plain: Any, details: Details) -> Any:

@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.record.codec import hints
+from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.extra_attributes import (
     extra_attributes,
     is_equal,
@@ -36,7 +37,7 @@ from fusee.record.codec.extra_attributes import (
 )
 from fusee.record.codec.plan import SCALARS, Plan, PlanError, class_of, describe
 from fusee.record.codec.scalars import SCALAR_PLANS, write
-from fusee.record.codec.tags import ANY, KEY
+from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
 from fusee.record.codec.zones import zone_details
 
 if TYPE_CHECKING:
@@ -135,7 +136,9 @@ class Patcher:
                 try:
                     patches[name] = replacement(value)
                 except PlanError as error:
-                    patches[name] = self._typed(class_of(original), name, value, error)
+                    patches[name] = without_ordinary_values(
+                        self._typed, class_of(original), name, value, error
+                    )
             except PlanError as error:
                 refusals[name] = error
         if refusals:
@@ -285,9 +288,9 @@ def _stored_fields(original: Any, copy: Any) -> list[str]:
 def replacement(value: Any) -> Patch:
     """Return the patch that replaces a copy with `value`. Raises `PlanError`."""
     try:
-        if isinstance(value, datetime):  # also a subclass, which `ANY` refuses
+        if isinstance(value, datetime):  # also a subclass, which `EXACT_ANY` refuses
             return {"value": {KEY: ("datetime", SCALAR_PLANS[datetime].lower(value))}}
-        return {"value": ANY.lower(value)}
+        return {"value": EXACT_ANY.lower(value)}
     except PlanError as error:
         if hasattr(value, "get_secret_value"):
             raise PlanError(

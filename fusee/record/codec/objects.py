@@ -22,7 +22,7 @@ from fusee.record.codec.exact import split_details, with_details, writes_exactly
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, TypeMismatch, describe, json_source
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
-from fusee.record.codec.tags import ANY
+from fusee.record.codec.tags import ANY, EXACT_ANY
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Set
@@ -130,7 +130,7 @@ class ObjectPlan(Plan):
         recreated: dict[str, Any] | None = None
         for name, item in extra_attributes(value, self.names).items():
             try:
-                stored[name] = ANY.lower(item)
+                stored[name] = EXACT_ANY.lower(item)
             except PlanError as error:
                 if recreated is None:
                     recreated = dict(self.lift(msgspec.json.decode(write(lowered))).__dict__)

@@ -11,7 +11,7 @@ The `where` argument names the value in errors, for example "result of step 'fet
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -22,12 +22,13 @@ from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec import schema, varying_defaults
 from fusee.record.codec.containers import DictPlan, TuplePlan
 from fusee.record.codec.converters import Converter, add_converter
+from fusee.record.codec.equivalents import is_converting
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.objects import ObjectPlan
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.pydantic_models import PydanticPlan
-from fusee.record.codec.scalars import SCALAR_PLANS, write
+from fusee.record.codec.scalars import SCALAR_PLANS, may_have_non_finite, write
 from fusee.record.codec.snapshots import Snapshotter
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
     from fusee.record.codec.changed_types import Adaptation
 
     _Snapshot = Callable[[Any], tuple[bytes, Any] | None]
+    _Lower = Callable[[Any], Any]
     _Read = Callable[[bytes | memoryview], Any]
 
 T = TypeVar("T")
@@ -72,7 +74,10 @@ class Codec:
         "where",
     )
 
-    def __init__(self, annotation: Any, plan: Plan, where: str, limit: int) -> None:
+    def __init__(
+        self, annotation: Any, plan: Plan, where: str, limit: int, *, is_result: bool = False
+    ) -> None:
+        lower = partial(_lower_result, plan) if is_result else plan.lower
         self._is_legacy = False
         self.has_classes = any(map(_has_fields, reachable(plan)))
         self.annotation = annotation
@@ -80,13 +85,13 @@ class Codec:
         self.plan = plan
         self.where = where
         self.snapshot = Snapshotter(plan).take
-        self.encode = _encoder(plan, self.snapshot, where, limit)
+        self.encode = _encoder(plan, lower, self.snapshot, where, limit)
         read, read_tagged = _readers(annotation, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
         self.decode_stored = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
-        self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
+        self.roundtrip = _roundtripper(read, read_tagged, plan, lower, self.snapshot, where, limit)
 
     def check_legacy(self) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.
@@ -159,21 +164,23 @@ class Codec:
         return f"<Codec of {self.label} for {self.where}>"
 
 
-def codec_for(annotation: Any, *, where: str, limit: int = PAYLOAD_BYTES_MAX) -> Codec:
+def codec_for(
+    annotation: Any, *, where: str, limit: int = PAYLOAD_BYTES_MAX, is_result: bool = False
+) -> Codec:
     """Return the codec of an annotation. A missing annotation is the same as `Any`.
 
     Raises `EncodeError` if the annotation's values cannot be stored, or if a stored value could be
-    read in two ways.
+    read in two ways. With `is_result`, the codec converts a value of another type (PV-5).
     """
     try:
-        return _cached_codec(annotation, where, limit)
+        return _cached_codec(annotation, where, limit, is_result)
     except TypeError as exc:
         if isinstance(exc, EncodeError):
             raise
-        return _make_codec(annotation, where, limit)  # unhashable metadata in Annotated
+        return _make_codec(annotation, where, limit, is_result)  # unhashable metadata in Annotated
 
 
-def _make_codec(annotation: Any, where: str, limit: int) -> Codec:
+def _make_codec(annotation: Any, where: str, limit: int, is_result: bool) -> Codec:
     try:
         plan = schema.plan_of(annotation)
     except PlanError as error:
@@ -182,7 +189,7 @@ def _make_codec(annotation: Any, where: str, limit: int) -> Codec:
         raise EncodeError(
             f"{where}: the annotation refers to itself through a type alias; use a class, or Any"
         ) from exc
-    return Codec(annotation, plan, where, limit)
+    return Codec(annotation, plan, where, limit, is_result=is_result)
 
 
 _cached_codec = lru_cache(maxsize=4096)(_make_codec)
@@ -251,8 +258,23 @@ def register_type(
 # ---------------------------------------------------------------- encoding and decoding
 
 
-def _encoder(plan: Plan, snapshot: _Snapshot, where: str, limit: int) -> Callable[[Any], bytes]:
-    plain, lower = plan.plain, plan.lower
+def _lower_result(plan: Plan, value: Any) -> Any:
+    try:
+        return plan.lower(value)
+    except PlanError:
+        if not writes_exactly():  # Such a level would lose details without a refusal.
+            raise
+    token = is_converting.set(True)
+    try:
+        return plan.lower(value)
+    finally:
+        is_converting.reset(token)
+
+
+def _encoder(
+    plan: Plan, lower: _Lower, snapshot: _Snapshot, where: str, limit: int
+) -> Callable[[Any], bytes]:
+    plain = plan.plain
 
     def encode(value: Any) -> bytes:
         """Return the payload of `value`."""
@@ -298,6 +320,12 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
             # A class would take the tag for an unknown field, and give every field its default.
             with suppress(PlanError):
                 data = write(plan.lower(ANY.lift(_read_plain(data))))
+        if may_have_non_finite(data) and MARK not in (plain := plain_payload(data)):
+            # Only a lax decoder reads those texts. It checks constraints, and `lift` the types.
+            is_checked = is_constrained or EXACT_MARK not in data
+            if is_checked and (lax := schema.decoder_of(annotation, plan, is_strict=False)):
+                lax.decode(plain)
+            return lift(data)
         if EXACT_MARK not in data:
             return lift(data) if is_open and MARK in data else read(data)
         if is_constrained and MARK not in (plain := plain_payload(data)):
@@ -353,6 +381,9 @@ def _decoder(
             return read_tagged(data) if has_tag else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
+            if isinstance(exc, msgspec.ValidationError) and may_have_non_finite(bytes(data)):
+                with suppress(PlanError, msgspec.ValidationError):
+                    return read_tagged(data)
             if adapt is not None and (adapted := adapt(data)) is not None:
                 with suppress(DecodeError):
                     return _decoder(read, read_tagged, plan, label, where)(adapted)
@@ -362,9 +393,15 @@ def _decoder(
 
 
 def _roundtripper(
-    read: _Read, read_tagged: _Read, plan: Plan, snapshot: _Snapshot, where: str, limit: int
+    read: _Read,
+    read_tagged: _Read,
+    plan: Plan,
+    lower: _Lower,
+    snapshot: _Snapshot,
+    where: str,
+    limit: int,
 ) -> Callable[[Any], tuple[bytes, Any]]:
-    plain, lower = plan.plain, plan.lower
+    plain = plan.plain
 
     def roundtrip(value: Any) -> tuple[bytes, Any]:
         """Return the payload of `value` and what it decodes to."""

@@ -15,10 +15,12 @@ from __future__ import annotations
 import io
 import types
 from collections.abc import Awaitable
+from contextlib import suppress
 from contextvars import ContextVar
 from enum import Enum, auto
 from typing import Any, cast
 
+from fusee.record.codec.equivalents import equivalents, is_converting
 from fusee.record.main_module import RECORDED_MODULES
 
 NOTHING: frozenset[type] = frozenset()
@@ -112,6 +114,19 @@ class Plan:
     def cannot_lift(self, plain: Any) -> bool:
         """Return True if a glance at the plain form shows that `lift` would fail."""
         return False
+
+    def converted(self, value: Any) -> Any:
+        """Return the equivalent of a result of another type (PV-5), or raise `TypeMismatch`."""
+        if is_converting.get():
+            for other in equivalents(value):
+                if self.accepts(other):
+                    return other
+            if type(value) in (str, int):  # It may be the JSON of an enum, a UUID or a date.
+                with suppress(PlanError):
+                    read = self.lift(value)
+                    if not isinstance(read, bytes | bytearray):  # A text is rarely base64.
+                        return read
+        raise self.mismatch(value)
 
     def mismatch(self, value: Any) -> TypeMismatch:
         """Return the error for a value of another type."""

@@ -28,9 +28,11 @@ from fusee.record.codec.exact import (
     EXACT_MARK,
     may_have_tag,
     plain_tree,
+    require_ordinary_values,
     split_details,
     with_details,
     writes_exactly,
+    writes_ordinary_values,
 )
 from fusee.record.codec.model_patches import Patch, Patcher, field_value
 from fusee.record.codec.model_sets import with_sorted_sets
@@ -43,7 +45,7 @@ from fusee.record.codec.plan import (
     describe,
     json_source,
 )
-from fusee.record.codec.scalars import NAIVE, NOT_FINITE, NULL, write
+from fusee.record.codec.scalars import NAIVE, NULL, non_finite_text, write
 from fusee.record.codec.source import NotSimple
 from fusee.record.codec.tags import ALL_KINDS, ANY
 from fusee.record.codec.validators import (
@@ -67,6 +69,8 @@ _FORMS = ("json", "names", "python")
 "json" is pydantic's usual JSON. "names" uses field names, for models that do not read the aliases
 they write. "python" is the dump in Python mode with tags, for what JSON cannot hold, such as bytes.
 """
+_REPLACEMENT = "\N{REPLACEMENT CHARACTER}".encode()
+"""Pydantic writes this for a lone surrogate in a key, so two keys may have become one."""
 REASONS_MAX = 5
 """How many of a value's invalid fields an error names."""
 _SCHEMA_KINDS = {"string": "str", "integer": "int", "boolean": "bool", "array": "array"}
@@ -137,6 +141,8 @@ class PydanticPlan(Plan):
         else:
             data = write(self._dump(copy, "json", by_alias=self.by_alias))
         if may_have_tag(data):  # The user's data may look like one.
+            raise NotSimple
+        if not simple.is_direct and _REPLACEMENT in data and writes_ordinary_values():
             raise NotSimple
         return _stored(data, patch or {}, "json", reader), copy
 
@@ -444,10 +450,10 @@ def _settle(value: Any, written: Any, nested: list[Any]) -> Any:
     cls = class_of(value)
     if issubclass(cls, float):
         if not math.isfinite(value) and not isinstance(written, str):
-            raise PlanError(NOT_FINITE)
+            return non_finite_text(value)
     elif issubclass(cls, datetime):
         if value.utcoffset() is None:
-            raise PlanError(NAIVE)
+            require_ordinary_values(NAIVE)
     elif isinstance(written, list) and issubclass(cls, (list, tuple, set, frozenset)):
         items = _settle_items(range(len(value)), value, cast("list[Any]", written), nested)
         if issubclass(cls, (set, frozenset)):

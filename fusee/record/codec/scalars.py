@@ -26,7 +26,14 @@ from uuid import UUID
 import msgspec
 
 from fusee.record.codec.converters import SAFE_STRINGS, from_numpy, restore_safe_string
-from fusee.record.codec.exact import split_details, with_details, writes_exactly
+from fusee.record.codec.equivalents import public_attributes
+from fusee.record.codec.exact import (
+    require_ordinary_values,
+    split_details,
+    with_details,
+    writes_exactly,
+    writes_ordinary_values,
+)
 from fusee.record.codec.plan import (
     NOTHING,
     Plan,
@@ -54,6 +61,24 @@ NAIVE = (
     "use datetime.now(UTC) or .replace(tzinfo=...)"
 )
 NOT_FINITE = "NaN and infinity have no JSON form; return None or a string for them"
+"""These two are the refusals below format level 7."""
+_NON_FINITE_TEXTS = {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}
+
+
+def non_finite_text(number: float) -> str:
+    """Return the plain form of NaN or an infinity, as Protobuf's JSON and Jackson write it."""
+    require_ordinary_values(NOT_FINITE)
+    return _NON_FINITE_TEXTS[float.__repr__(number)]
+
+
+def is_non_finite_text(raw: Any) -> bool:
+    """Return whether decoded JSON is such a plain form."""
+    return type(raw) is str and raw in _NON_FINITE_TEXTS.values()
+
+
+def may_have_non_finite(payload: bytes) -> bool:
+    """Return whether a payload may contain such a plain form."""
+    return b'"NaN"' in payload or b'Infinity"' in payload
 
 
 def _write_text_form(value: Any) -> str:
@@ -74,7 +99,7 @@ def as_builtin(value: Any) -> Any:
 
 def check_no_attributes(value: Any, label: str) -> None:
     """Refuse an instance of a builtin's subclass whose attributes the builtin would lose."""
-    names = [name for name in getattr(value, "__dict__", ()) if not name.startswith("_")]
+    names = public_attributes(value)
     if names and not isinstance(value, Enum) and writes_exactly():
         raise PlanError(
             f"a {describe(value)} would come back as a plain {label}, without its attribute "
@@ -100,7 +125,7 @@ class Scalar(Plan):
             return value
         value = as_builtin(value)
         if not self.accepts(value):
-            raise self.mismatch(value)
+            return self.lower(self.converted(value))
         plain = self.to_plain(value)
         if plain != value:
             raise PlanError(f"a {type(value).__qualname__} would come back as another {self.label}")
@@ -150,7 +175,7 @@ class BoolScalar(Scalar):
 
 
 class FloatScalar(Scalar):
-    """Finite floats, and ints that a float can represent exactly."""
+    """Floats, and ints that a float can represent exactly."""
 
     __slots__ = ()
 
@@ -165,12 +190,18 @@ class FloatScalar(Scalar):
         if type(value) is not float:
             value = as_builtin(value)
             if not self.accepts(value):
-                raise self.mismatch(value)
+                value = self.converted(value)
             check_no_attributes(value, self.label)
         number = exact_float(value)
-        if not math.isfinite(number):
-            raise PlanError(NOT_FINITE)
-        return number
+        if math.isfinite(number):
+            return number
+        return with_details(non_finite_text(number), {"float": True})
+
+    def lift(self, raw: Any) -> Any:
+        if type(raw) is float:
+            return raw
+        plain = split_details(raw)[0]
+        return float(plain) if is_non_finite_text(plain) else super().lift(raw)
 
 
 def exact_float(value: float) -> float:
@@ -181,7 +212,7 @@ def exact_float(value: float) -> float:
         number = float(value)
     except OverflowError:
         number = math.nan
-    if number != value and value == value:  # noqa: PLR0124 - NaN is refused by the caller
+    if number != value and value == value:  # noqa: PLR0124 - NaN equals nothing
         raise PlanError("the int is not exactly a float; annotate it as int")
     return number
 
@@ -199,7 +230,7 @@ class DateScalar(Scalar):
 
 
 class DateTimeScalar(Scalar):
-    """Aware datetimes. Below format level 3 only the offset is stored, not the zone."""
+    """Datetimes. Below format level 3 only the offset is stored, not the zone."""
 
     __slots__ = ()
 
@@ -209,17 +240,18 @@ class DateTimeScalar(Scalar):
 
     def lower(self, value: Any) -> Any:
         if not isinstance(value, datetime):
-            raise self.mismatch(value)
+            value = as_builtin(value)
+            return self.lower(value if isinstance(value, datetime) else self.converted(value))
         offset = value.utcoffset()
         if offset is None:
-            raise PlanError(NAIVE)
+            require_ordinary_values(NAIVE)
         if type(value) is not datetime:
             check_no_attributes(value, self.label)
             value = self._plain(value)
         if value.tzinfo is UTC and not value.fold:
             return value
         details = zone_details(value) if writes_exactly() else None
-        if offset.seconds % 60 or offset.microseconds:
+        if offset and (offset.seconds % 60 or offset.microseconds):
             # RFC 3339 has whole minutes; msgspec would cut the rest and move the instant.
             try:
                 value = value.astimezone(UTC)
@@ -255,8 +287,13 @@ class TimeScalar(Scalar):
         self.plain = NOTHING
 
     def lower(self, value: Any) -> Any:
+        if not isinstance(value, time):
+            return self.lower(self.converted(value))
         if type(value) is not time:
-            raise self.mismatch(value)
+            if not writes_ordinary_values():
+                raise self.mismatch(value)
+            check_no_attributes(value, self.label)
+            value = datetime.combine(date.min, value).timetz()
         if value.tzinfo is not None:
             offset = value.utcoffset()
             if offset is None or offset.seconds % 60 or offset.microseconds:
@@ -285,7 +322,7 @@ class TextForm(Plan):
 
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
-            raise self.mismatch(value)
+            value = self.converted(value)
         if type(value) in self.plain:
             return value
         if self.base(str(value)) != value and writes_exactly():
@@ -340,7 +377,7 @@ class Choice(Plan):
             return value._value_ if is_detached(value) else value
         if type(value) in (str, int, bool):
             raise PlanError(f"expected {self.label}, got {value!r:.80}")
-        raise self.mismatch(value)
+        return self.lower(self.converted(value))
 
     def lift(self, raw: Any) -> Any:
         for value, written in zip(self.values, self.written, strict=True):
@@ -365,7 +402,7 @@ class EnumScalar(Plan):
 
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
-            raise self.mismatch(value)
+            value = self.converted(value)
         return value._value_ if is_detached(value) else value
 
     def lift(self, raw: Any) -> Any:
@@ -390,7 +427,8 @@ _KINDS: dict[type, str] = {
 
 def kind_of(raw: Any) -> str:
     """Return the kind of a decoded JSON value, such as "int" or "array"."""
-    return _KINDS.get(class_of(split_details(raw)[0]), "object")
+    plain, details = split_details(raw)
+    return "float" if details and "float" in details else _KINDS.get(class_of(plain), "object")
 
 
 def as_array(raw: Any, label: str) -> list[Any]:

@@ -127,14 +127,18 @@ def register(annotation: Any) -> None:
             register_class(cls, plan_of(cls))
 
 
-def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
+def decoder_of(
+    annotation: Any, plan: Plan, *, is_strict: bool = True
+) -> msgspec.json.Decoder[Any] | None:
     """Return msgspec's decoder for the annotation, or None if only `lift` can read it."""
     if not all(node.native for node in reachable(plan)):
         return None
     if isinstance(plan, ModelPlan):
         annotation = plan.cls
     try:
-        return msgspec.json.Decoder(Any if plan is ANY else annotation, dec_hook=_read_custom)
+        return msgspec.json.Decoder(
+            Any if plan is ANY else annotation, strict=is_strict, dec_hook=_read_custom
+        )
     except (TypeError, NotImplementedError):  # The latter for a choice beyond 64 bits.
         return None
 
@@ -292,6 +296,7 @@ def _build_dict(label: str, key: Any, value: Plan, state: _BuildState) -> Plan:
     if isinstance(plan, AnyPlan) or (isinstance(plan, Scalar) and plan.base is str):
         by_text = DictPlan(label, SCALAR_PLANS[str], None, value)
         by_text.takes_any_text = not plan.constrained
+        by_text.untyped_keys = plan if isinstance(plan, AnyPlan) else None
         return by_text
     one_kind = len(plan.kinds - {"int"}) <= 1 and not plan.kinds & {"null", "bool"}
     is_key = isinstance(plan, (Scalar, EnumScalar, Choice)) and plan.native

@@ -34,6 +34,7 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.members import edge_members, read_members
 from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
@@ -134,7 +135,7 @@ class CallSignature:
         )
         self._returns = resolve.returns(self._signature.return_annotation)
         self.result_codec: Codec = codec_for(
-            self._returns, where=f"result of {self.where}", limit=limit
+            self._returns, where=f"result of {self.where}", limit=limit, is_result=True
         )
         positional = [p for p in self._params if p.kind in _POSITIONAL]
         self._positional = tuple(positional)
@@ -501,7 +502,7 @@ class CallSignature:
         if param.name in given or param.default is Parameter.empty:
             return False
         try:
-            param.codec.encode(param.default)
+            without_ordinary_values(param.codec.encode, param.default)
         except Exception:
             return False  # It is not stored, so the run uses the default in the code.
         return True

@@ -20,8 +20,15 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from fusee.record.codec.containers import lift_keys, plain_dict, with_keys
 from fusee.record.codec.converters import SAFE_STRINGS
-from fusee.record.codec.exact import KEY, split_details, writes_exactly
+from fusee.record.codec.equivalents import containers_for, is_converting
+from fusee.record.codec.exact import (
+    KEY,
+    split_details,
+    writes_exactly,
+    writes_ordinary_values,
+)
 from fusee.record.codec.plan import (
     SCALARS,
     Plan,
@@ -33,10 +40,10 @@ from fusee.record.codec.plan import (
 )
 from fusee.record.codec.scalars import (
     IP_CLASSES,
-    NOT_FINITE,
     SCALAR_PLANS,
     as_array,
     as_builtin,
+    check_no_attributes,
     write,
 )
 from fusee.record.main_module import find_recorded
@@ -44,7 +51,9 @@ from fusee.record.main_module import find_recorded
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-__all__ = ["ALL_KINDS", "ANY", "KEY", "AnyPlan", "register_class"]
+    from fusee.record.codec.exact import Details
+
+__all__ = ["ALL_KINDS", "ANY", "EXACT_ANY", "KEY", "AnyPlan", "register_class"]
 
 ALL_KINDS: frozenset[str] = frozenset(("null", "bool", "int", "float", "str", "array", "object"))
 _SCALAR_NAMES: dict[type, str] = {
@@ -75,10 +84,11 @@ def register_class(cls: type, plan: Plan) -> None:
 class AnyPlan(Plan):
     """A value without annotation."""
 
-    __slots__ = ()
+    __slots__ = ("_is_exact",)
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_exact: bool = False) -> None:
         super().__init__("Any", ALL_KINDS, SCALARS)
+        self._is_exact = is_exact
         self.open = True
 
     def accepts(self, value: Any) -> bool:
@@ -89,9 +99,7 @@ class AnyPlan(Plan):
         if cls in SCALARS:
             return value
         if cls is float:
-            if not math.isfinite(value):
-                raise PlanError(NOT_FINITE)
-            return value
+            return value if math.isfinite(value) else SCALAR_PLANS[float].lower(value)
         if cls is dict:
             return self._lower_dict(value)
         if cls is list:
@@ -117,8 +125,9 @@ class AnyPlan(Plan):
             raise error.at(f"[{len(out)}]") from None
         return out
 
-    def _lower_dict(self, value: dict[Any, Any]) -> dict[str, Any]:
-        if value and {*map(type, value)} != {str}:
+    def _lower_dict(self, value: dict[Any, Any]) -> Any:
+        has_other_keys = value and {*map(type, value)} != {str}
+        if has_other_keys and (self._is_exact or not writes_ordinary_values()):
             key = next(key for key in value if type(key) is not str)
             raise PlanError(
                 f"the key {key!r:.80} is not a str; annotate the keys' type, "
@@ -132,6 +141,8 @@ class AnyPlan(Plan):
                 except PlanError as error:
                     raise error.at(f"[{key!r:.80}]") from None
             value = out
+        if has_other_keys:
+            return with_keys(self, value, [*value.values()])
         return {KEY: ("dict", value)} if KEY in value else value
 
     def _lower_object(self, value: Any) -> Any:
@@ -142,6 +153,8 @@ class AnyPlan(Plan):
                 return self.lower(builtin)
             if name in SAFE_STRINGS and writes_exactly():
                 return SCALAR_PLANS[str].lower(value)
+            if not self._is_exact and (lowered := self._lower_as_base(value)) is not None:
+                return lowered
             fix = usual_fix(value)
             raise PlanError(
                 f"it is {fix}"
@@ -150,6 +163,22 @@ class AnyPlan(Plan):
                 "annotation; annotate the return type, parameter or field"
             )
         return {KEY: ("object", name, plan.lower(value))}
+
+    def _lower_as_base(self, value: Any) -> Any:
+        """Lower a value as the builtin that it derives from or stands for; None if it has none."""
+        if not (writes_ordinary_values() or is_converting.get()):
+            return None
+        for base in class_of(value).__mro__:
+            if base in _SCALAR_NAMES or base in (str, int, float):
+                lowered = SCALAR_PLANS[base].lower(value)
+                return {KEY: (_SCALAR_NAMES[base], lowered)} if base in _SCALAR_NAMES else lowered
+            if base is dict:
+                return self._lower_dict(plain_dict(self, value))
+            if base is list or base in _ARRAY_NAMES:
+                check_no_attributes(value, base.__name__)
+                return self.lower(base(value))
+        other = next(containers_for(value), None) if is_converting.get() else None
+        return None if other is None else self.lower(other)
 
     def lift(self, raw: Any) -> Any:
         plain: Any = raw
@@ -170,8 +199,8 @@ class AnyPlan(Plan):
         if KEY not in members:
             return self._lift_members(members)
         plain, details = split_details(members)
-        if details is not None:  # written as a safe string, or with an annotation
-            return SCALAR_PLANS[str].lift(members) if "text" in details else self._lift_plain(plain)
+        if details is not None:
+            return self._lift_exact(members, plain, details)
         tag = as_array(members[KEY], "a tag")
         if len(members) != 1 or len(tag) < 2 or type(tag[0]) is not str:
             raise PlanError(f"an object with the key {KEY!r} is not a tag")
@@ -189,6 +218,14 @@ class AnyPlan(Plan):
                 raise PlanError(f"a {name} cannot hold these items: {exc}") from None
         raise PlanError(f"the tag {name!r:.80} is not known; a newer version may have written it")
 
+    def _lift_exact(self, raw: Any, plain: Any, details: Details) -> Any:
+        if "keys" in details:
+            return dict(zip(lift_keys(self, raw), map(self.lift, plain.values()), strict=True))
+        if "float" in details:
+            return SCALAR_PLANS[float].lift(raw)
+        # It is a safe string, or was written with an annotation.
+        return SCALAR_PLANS[str].lift(raw) if "text" in details else self._lift_plain(plain)
+
     def _lift_plain(self, plain: Any) -> Any:
         is_object = class_of(plain) is dict
         return self._lift_members(plain) if is_object else self.lift(plain)
@@ -204,6 +241,8 @@ class AnyPlan(Plan):
 
 
 ANY = AnyPlan()
+EXACT_ANY = AnyPlan(is_exact=True)
+"""Refuses subclasses, and keys that are not strings, for a caller that has a better way."""
 
 _SCALARS_BY_NAME = {name: cls for cls, name in _SCALAR_NAMES.items()}
 _ARRAYS_BY_NAME: dict[str, Callable[[list[Any]], Any]] = {

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta, timezone, tzinfo
 from functools import cache
 from typing import TYPE_CHECKING
 
+from fusee.record.codec.exact import writes_ordinary_values
 from fusee.record.codec.plan import PlanError, describe
 
 if TYPE_CHECKING:
@@ -38,6 +39,8 @@ def zone_details(moment: datetime) -> Details:
             details["name"] = moment.tzname()
     elif isinstance(zone, zone_info_class()) and zone.key:
         details["zone"] = zone.key
+    elif key := _pytz_key(zone):
+        details["zone"] = key
     # botocore returns dateutil's tzlocal. It stands for an offset, as `.astimezone()` gives one.
     elif zone.utcoffset(None) is None and type(zone).__name__ != "tzlocal":
         raise PlanError(
@@ -45,6 +48,12 @@ def zone_details(moment: datetime) -> Details:
             ".astimezone(ZoneInfo('Europe/Berlin')) or .astimezone(UTC)"
         )
     return details
+
+
+def _pytz_key(zone: tzinfo) -> str | None:
+    """Return the name of a zone of pytz whose offset varies. It is read as a `ZoneInfo`."""
+    is_pytz = type(zone).__module__ == "pytz.tzfile" and zone.utcoffset(None) is None
+    return getattr(zone, "zone", None) if is_pytz and writes_ordinary_values() else None
 
 
 def restore_zone(moment: datetime, details: Details) -> datetime:

@@ -28,7 +28,7 @@ from fusee.base.limits import ERROR_TEXT_BYTES_MAX, KIB, MIB
 from fusee.record.codec.converters import converter_for
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write
-from fusee.record.codec.tags import ANY, KEY
+from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
 from fusee.record.failure.credentials import MASK, Redactor, is_credential
 from fusee.record.failure.libraries import LibraryValue, inspect_object, is_lazy_text
 from fusee.record.failure.new_fields import new_defaults, warn_of_rename
@@ -303,7 +303,7 @@ class ValueWriter:
         return self._inspect(value)
 
     def _payload(self, value: Any) -> Any:
-        data = write(ANY.lower(value))
+        data = write(EXACT_ANY.lower(value))
         self._spent += len(data)
         if self._spent > self._limit:
             raise _TooLarge

@@ -12,7 +12,7 @@ import msgspec
 
 from fusee.api.run_options import RunOptions
 from fusee.base.errors import PayloadMismatch, WorkflowFailed
-from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import call_at_level, with_exact_payloads
 from fusee.base.names import check_id, check_name
 from fusee.record.attributes import Attributes, changed
 from fusee.record.failure.recorded import summary_of
@@ -339,7 +339,8 @@ def record_child(
             version = version or passed
     code = registered or (None if isinstance(workflow, str) else workflow)
     # The input belongs to a new run, so it keeps the details that this run's level may lose.
-    data = b"" if encode is None else call_at_level(NEWEST_LEVEL, encode, registered)
+    level = with_exact_payloads(activation.format_level)
+    data = b"" if encode is None else call_at_level(level, encode, registered)
     check_later_call(activation, "a child workflow")
     name = f"{workflow_name} as {workflow_id}"
     position = activation.schedule_call(OpKind.CHILD, name, data, target=workflow_id)

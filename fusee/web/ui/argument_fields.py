@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import msgspec
 
+from fusee.record.codec.scalars import is_non_finite_text
 from fusee.web.ui.forms import typed_json
 
 if TYPE_CHECKING:
@@ -149,6 +150,8 @@ def _value_of(field: Field, text: str) -> Any:
         raise ValueError("this needs a value")
     if field.kind in ("choice", "json"):
         return typed_json(text)
+    if field.kind == "number" and is_non_finite_text(text):
+        return text
     try:
         number = int(text) if field.kind == "integer" else float(text)
         if field.kind == "integer" or math.isfinite(number):

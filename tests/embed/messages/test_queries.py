@@ -113,7 +113,7 @@ unsendable: Query[None, float] = Query[None, float]("unsendable")
 
 @workflow
 async def answers_nonsense(ctx: Context) -> None:
-    ctx.on_query(unsendable)(lambda: float("nan"))
+    ctx.on_query(unsendable)(lambda: 1j)
     await ctx.wait_for("never")
 
 

@@ -129,13 +129,10 @@ async def ignores(value: Any) -> str:
 
 
 BAD: dict[str, Any] = {
-    "NaN": float("nan"),
-    "infinity": float("inf"),
-    "naive": datetime(2026, 1, 1),
     "surrogate": "\ud800",
     "function": print,
     "generator": (i for i in range(3)),
-    "number keys": {1: "x"},
+    "equal keys": {1: "x", "1": "y"},
 }
 
 

@@ -96,8 +96,8 @@ async def returns(value: str) -> Any:
     match value:
         case "generator":
             return (i for i in range(3))
-        case "nan":
-            return float("nan")
+        case "complex":
+            return 1j
         case "large":
             return "x" * (4 * 1024 * 1024 + 1)
         case _:
@@ -147,7 +147,7 @@ async def bad_results(ctx: Context, value: str) -> str:
     return "no error"
 
 
-@pytest.mark.parametrize("value", ["generator", "nan", "large", "function"])
+@pytest.mark.parametrize("value", ["generator", "complex", "large", "function"])
 def test_a_result_that_cannot_be_recorded_does_not_run_the_function_again(value: str) -> None:
     @in_loop
     async def scenario() -> None:
