@@ -7,6 +7,7 @@ Like the fixture, the workflows never change.
 from __future__ import annotations
 
 import asyncio
+from datetime import datetime
 
 import fusee
 from fusee import Context, workflow
@@ -82,7 +83,21 @@ async def edited_later(ctx: Context) -> list[object]:
     return [doubled, notified]
 
 
-WORKFLOWS = [fallback, piece, assembly, echo, planner, edited]
+MEASURED = (datetime(2026, 6, 1, 12), float("nan"), {1: float("-inf")})
+
+
+async def measure() -> tuple[datetime, float, dict]:
+    return MEASURED
+
+
+@workflow(retention=app.KEPT)
+async def measured(ctx: Context) -> str:
+    values = await ctx.step(measure)
+    await ctx.wait_for(app.go)
+    return repr(values)
+
+
+WORKFLOWS = [fallback, piece, assembly, echo, planner, measured, edited]
 LATER_WORKFLOWS = [*WORKFLOWS[:-1], edited_later]
 
 
@@ -90,6 +105,7 @@ async def record_runs(engine):
     await at_rest(await engine.start(fallback, "mixed-bases"))
     await engine.run(planner, "planner")
     await at_rest(await engine.start(edited, "edited"))
+    await at_rest(await engine.start(measured, "measured"))
 
     await at_rest(await engine.start(fallback, "decided"))
     core = engine.runtime.core
@@ -108,6 +124,7 @@ def infos_of(infos):
 
 async def check_runs_finish(engine):
     assert await finish(engine.get(fallback, "mixed-bases")) == [True, "late then"]
+    assert await finish(engine.get(measured, "measured")) == repr(MEASURED)
 
     deployed = engine.get(edited_later, "edited")
     assert await finish(deployed) == [[0, 2, 4, 6, 8], None]
