@@ -16,6 +16,8 @@ from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
 from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, BackupConfig, EngineConfig, check_config
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.io.encryption.keys import KeySource
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.cluster import Cluster
@@ -69,6 +71,11 @@ def with_build_variable(config: EngineConfig) -> EngineConfig:
     except ValueError as error:
         raise ConfigError(f"{setting.variable}: {error}") from None
     return replace(config, build=build)
+
+
+def with_default_build(config: EngineConfig, digest: Callable[[], str | None]) -> EngineConfig:
+    """Return a configuration whose build is the digest of the code, unless it names a build."""
+    return config if config.build else replace(config, build=digest())
 
 
 def is_server_url(config: EngineConfig) -> bool:

@@ -31,7 +31,7 @@ from fusee.base.language import is_host
 from fusee.base.logging import attach, detach, logger
 from fusee.base.names import check_id
 from fusee.client.updates import with_message
-from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
+from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config, with_default_build
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge, is_in_use
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
@@ -315,8 +315,8 @@ class Engine(OpenableEngine):
             accept_unknown_workflows=accept_unknown_workflows,
         )
         registry = Registry(() if workflows is UNSET else workflows, limits, queues, interceptors)
-        digest = None if settings.build else source_build(one.fn for one in registry)
-        environment, opening = Environment(build=digest), OpenProgress()
+        settings = with_default_build(settings, lambda: source_build(one.fn for one in registry))
+        environment, opening = Environment(), OpenProgress()
         cipher = resolve_cipher(key, settings)
         if is_server_url(settings):
             # Imported here because the other modes need none of it.
@@ -407,9 +407,7 @@ class Engine(OpenableEngine):
         from fusee.runtime.shared_settings import settings_of  # Most engines have no group.
 
         if self._opening.settings is None:  # A server has set its own.
-            self._opening.settings = settings_of(
-                self.config, self._registry, self._cipher, self._environment.build
-            )
+            self._opening.settings = settings_of(self.config, self._registry, self._cipher)
         self._state.pending_open = PendingOpen(runtime, self._opening)
         await self._state.pending_open.begin(is_ready=self.config.wait == "ready")
 

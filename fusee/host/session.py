@@ -17,7 +17,13 @@ from fusee.base.errors import ConfigError, FuseeError, KeyMissing
 from fusee.base.language import become_host
 from fusee.base.logging import PROCESS, attach
 from fusee.base.version import __version__
-from fusee.embed.arguments import cluster_of, is_server_url, resolve_cipher, resolve_config
+from fusee.embed.arguments import (
+    cluster_of,
+    is_server_url,
+    resolve_cipher,
+    resolve_config,
+    with_default_build,
+)
 from fusee.embed.engine import Engine, backend_opener
 from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
@@ -91,8 +97,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
             await Session(pipe, attempts, opening).run()
         else:
             _, workflows = define(pipe, attempts, opening)
-            config = _config_of(opening)
-            config = replace(config, build=config.build or _default_build(opening))
+            config = with_default_build(_config_of(opening), partial(_default_build, opening))
             last = _replay(Path(opening.replay), workflows, config)
     except (FuseeError, OSError, ValueError, TypeError) as error:
         pipe.fail(type(error).__name__, text_of(error))
@@ -208,14 +213,12 @@ class Session:
     def _create_engine(self, opening: incoming.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
         config, cluster = resolve_config(_config_of(opening), None)
         registry = registry_of(opening, workflows)
-        digest = None if config.build else _default_build(opening)
-        environment, cipher = Environment(build=digest, is_host=True), resolve_cipher(None, config)
+        config = with_default_build(config, partial(_default_build, opening))
+        environment, cipher = Environment(is_host=True), resolve_cipher(None, config)
         if self._clock is not None:
             if os.fspath(config.dir) != MEMORY:
                 raise ConfigError(f"only an engine in {MEMORY!r} can skip time")
-            environment = Environment(
-                self._clock, park_after_s=_NEVER_S, build=digest, is_host=True
-            )
+            environment = Environment(self._clock, park_after_s=_NEVER_S, is_host=True)
             config = replace(config, blocked_after=None)
         if is_server_url(config):
             from fusee.worker.backend import worker_opener  # The other modes need none of it.

@@ -32,8 +32,6 @@ from fusee.executor.runner import StepRunner
 from fusee.io.disk.directory import SERVED_FILE
 from fusee.io.host import fork
 from fusee.io.host.wakeup import Wake, wake_loop
-from fusee.journal.links import ChildLimits
-from fusee.journal.machine import JournalLimits
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.illegal import refuse
 from fusee.loop.install import install_run_semantics
@@ -41,7 +39,7 @@ from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
-from fusee.runtime.config import policy_of
+from fusee.runtime.config import child_limits_of, journal_limits_of, policy_of
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
 from fusee.runtime.service_list import ServiceList
@@ -231,13 +229,11 @@ class Runtime:
             diagnostics=self.diagnostics,
             random=environment.random,
             permits=self.runner.permits,
-            journal_limits=JournalLimits(
-                self.config.journal_operations, self.config.journal_bytes, self.config.stream_bytes
-            ),
-            child_limits=ChildLimits(self.config.open_children, self.config.child_depth),
+            journal_limits=journal_limits_of(self.config),
+            child_limits=child_limits_of(self.config),
             defers_encryption=self.config.defer_encryption,
             checks_inputs=self.config.check_inputs,
-            build=self.config.build or environment.build,
+            build=self.config.build,
             accepted_builds=self.config.accept_inputs_for,
         )
         self.core.table.codec.cipher = self.cipher

@@ -108,9 +108,7 @@ NOT_COMPARED = {
 """The settings that may differ, by the reason."""
 
 
-def settings_of(
-    config: EngineConfig, registry: Registry, cipher: Cipher | None, build: str | None = None
-) -> ReplicaSettings:
+def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None) -> ReplicaSettings:
     """Return what a replica that runs workflows announces to its peers and to operators."""
     own = [key for key in COMPARED if key not in _BACKUP_KEYS]
     return ReplicaSettings(
@@ -118,7 +116,7 @@ def settings_of(
         key_ids=() if cipher is None else cipher.key_ids,
         wants_encryption=cipher is not None and not config.defer_encryption,
         code=hash128(repr(sorted(registry.code)).encode()).hex(),
-        build=config.build or build,
+        build=config.build,
         checks_deploy=config.deploy_check and not registry.is_empty,
     )
 

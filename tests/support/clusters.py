@@ -82,12 +82,12 @@ class Replicas:
 
     async def open(self, name: str, build: str | None = None, **settings: Any) -> Engine:
         cluster = Cluster(name, self.addresses, certificates=self._certificates)
-        around, opening = Environment(timing=self._timing, build=build), OpenProgress()
+        around, opening = Environment(timing=self._timing), OpenProgress()
         health = self.health.get(name, False)
         engine = Engine(
             partial(open_replicated_backend, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
-            EngineConfig(drain=0.2, health=health, backup=self._backup, **settings),
+            EngineConfig(drain=0.2, health=health, backup=self._backup, build=build, **settings),
             environment=around,
             opening=opening,
             joins_group=True,

@@ -157,8 +157,6 @@ class Environment(msgspec.Struct, frozen=True):
     """Starts calling a function periodically, even while the owner's loop is blocked."""
     python: str = msgspec.field(default_factory=platform.python_version)
     """The Python version recorded with each start, so that a replay error can name a change."""
-    build: str | None = None
-    """The digest that stands in for the setting `build`, or None if the build is unknown."""
     timing: ProtocolTiming | None = None
     """The replication timeouts, or None for the defaults."""
     is_host: bool = False

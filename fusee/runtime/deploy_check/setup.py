@@ -5,11 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.durations import seconds
-from fusee.journal.links import ChildLimits
-from fusee.journal.machine import JournalLimits
 from fusee.replay.deploy_check import DeployCheck
 from fusee.replay.runs import ReplayOptions
-from fusee.runtime.config import policy_of
+from fusee.runtime.config import child_limits_of, journal_limits_of, policy_of
 
 if TYPE_CHECKING:
     from fusee.io.host.environment import Environment
@@ -24,13 +22,11 @@ def create_check(
     """Return a check whose replays have the settings that the engine's own would have."""
     options = ReplayOptions(
         policy=policy_of(config),
-        journal_limits=JournalLimits(
-            config.journal_operations, config.journal_bytes, config.stream_bytes
-        ),
-        child_limits=ChildLimits(config.open_children, config.child_depth),
+        journal_limits=journal_limits_of(config),
+        child_limits=child_limits_of(config),
         checks_inputs=config.check_inputs,
         public_url=config.public_url,
-        build=config.build or environment.build,
+        build=config.build,
         accepted_builds=config.accept_inputs_for,
     )
     return DeployCheck(registry, options, environment, cipher, seconds(config.deploy_check_timeout))

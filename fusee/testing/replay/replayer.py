@@ -15,7 +15,7 @@ import msgspec
 
 from fusee.base.diagnostics.entry import Action
 from fusee.base.errors import KeyMissing, RunNotFound
-from fusee.embed.arguments import with_build_variable
+from fusee.embed.arguments import with_build_variable, with_default_build
 from fusee.io.encryption.keys import KeySource, load_keys
 from fusee.io.host.build_digest import source_build
 from fusee.replay.runs import ReplayOptions, ReplayResult
@@ -116,8 +116,8 @@ class Replayer:
         self._hash_seeds = hash_seeds
         self._keys = [] if key is None else load_keys(key)
         self._workflows = list(registry)
-        build = config.build or source_build(workflow.fn for workflow in registry)
-        self._options = ReplayOptions(policy=self._policy, build=build)
+        config = with_default_build(config, lambda: source_build(one.fn for one in registry))
+        self._options = ReplayOptions(policy=self._policy, build=config.build)
         self._places = [_place_of(workflow) for workflow in registry]
 
     def replay_dir(self, directory: str | os.PathLike[str]) -> Replays:

@@ -132,6 +132,7 @@ class Process:
             memory_bytes=settings.memory_bytes,
             strict=settings.is_strict,
             diagnostics=settings.diagnostics,
+            build=stream(self.world.seed, f"build {self.number}").choice(settings.builds),
         )
 
     def _make_timetable(self) -> Timetable:
@@ -226,9 +227,6 @@ class Process:
             function_of=partial(self.world.function_of, self),
             has_pools=self.world.has_pools,
             python="3.x",
-            build=stream(self.world.seed, f"build {self.number}").choice(
-                self.world.settings.builds
-            ),
         )
 
     def _make_threads(self, threads_max: int, wake: Wake) -> SimThreads:
