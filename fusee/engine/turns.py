@@ -73,10 +73,10 @@ if TYPE_CHECKING:
     from fusee.engine.program import PendingOp, Program, RunOutcome
     from fusee.journal.changed_inputs import ChangedInputs
     from fusee.journal.history import History
+    from fusee.record.kinds import AnyRecord
 
 SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
-_BUILDS = FormatLevel.BUILDS
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 GRACE_US = 30_000_000
 """How long a run whose code has ended waits for steps with effects that it did not await."""
@@ -340,6 +340,14 @@ def close_if_ended(core: Core, run: RunState, program: Program) -> None:
         _after_turn(core, run, program)
 
 
+def _with_build(core: Core, run: RunState, records: list[AnyRecord]) -> list[AnyRecord]:
+    """Put the build before the first records that it adds to a run, if the group can read it."""
+    if core.log.format_level < FormatLevel.BUILDS:
+        return records
+    run.has_new_build = False
+    return [core.build_record, *records]
+
+
 def _record_turn(core: Core, run: RunState, program: Program) -> None:
     """Append the turn's records, then arm the operations that it called and cancel others."""
     machine = program.machine
@@ -348,8 +356,8 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     records = machine.out
     if records:
         machine.out = []
-        if run.has_new_build and core.log.format_level >= _BUILDS:
-            run.has_new_build, records = False, [core.build_record, *records]
+        if run.has_new_build:
+            records = _with_build(core, run, records)
         marks = machine.marks
         if machine.uses_outbox:
             if run.control is not None and core.queues is not None:
@@ -506,8 +514,8 @@ def close(core: Core, run: RunState, program: Program) -> None:
             return
     records = program.machine.out
     program.machine.out = []
-    if run.has_new_build and core.log.format_level >= _BUILDS:
-        run.has_new_build, records = False, [core.build_record, *records]
+    if run.has_new_build:
+        records = _with_build(core, run, records)
     marks = program.machine.marks
     if program.items is not None:  # They follow the turn's records, and precede the run's end.
         if records:

@@ -88,7 +88,7 @@ class TurnPatches:
         history = machine.history
         if history is not None and (self._ahead or self._reached):
             position = positions_around(history, machine.next_position)[0]
-            turn = history.delivery_count - len(history.deliveries) + _buffered_next(history)
+            turn = history.turn + _buffered_next(history)
             while self._ahead and self._ahead[0][0] <= turn:
                 self._reached.append(self._ahead.popleft())
             self._reached = [marker for marker in self._reached if marker[1] >= position]
@@ -102,7 +102,7 @@ class TurnPatches:
         """Return how many recorded turns after the present one get the same answers as it."""
         if self._reached:
             return 0
-        turn = history.delivery_count - len(history.deliveries)
+        turn = history.turn
         return max(0, self._ahead[0][0] - turn - 1) if self._ahead else len(history.deliveries)
 
 

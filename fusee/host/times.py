@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.journal.time_reads import OtherTimesNeeded, TimeHints, time_in, turn_of
+from fusee.journal.time_reads import OtherTimesNeeded, TimeHints, time_in
 
 if TYPE_CHECKING:
     from fusee.host.messages.events import Recorded
@@ -64,7 +64,7 @@ class ProgramTimes:
             return None
         # The recorded path depends only on the recorded reads, so their time goes first.
         recorded = reads.next_recorded(machine, history)
-        if recorded is not None and history.reads[recorded.position] <= turn_of(history):
+        if recorded is not None and history.reads[recorded.position] <= history.turn:
             return time_in(recorded)[0]
         time = reads.upcoming(machine, history)
         return None if time is None else time[0]

@@ -185,15 +185,19 @@ class History(msgspec.Struct):
             if span.build is not None and span.build in accepted:
                 self.accepted_to = max(self.accepted_to, span.position - 1)
 
+    @property
+    def turn(self) -> int:
+        """How many outcomes the replay has delivered."""
+        return self.delivery_count - len(self.deliveries)
+
     def build_of_turn(self) -> str | None:
         """Return the build that has recorded the turn which is being replayed, or None.
 
         That build has received the turn's outcome, which an earlier build may have called for.
         """
-        received = self.delivery_count - len(self.deliveries)
-        if not received:
+        if not self.turn:
             return self.build_at(1)
-        index = bisect_right(self.builds, received - 1, key=attrgetter("delivery_count"))
+        index = bisect_right(self.builds, self.turn - 1, key=attrgetter("delivery_count"))
         return self.builds[index - 1].build if index else None
 
     @property
@@ -244,7 +248,7 @@ class History(msgspec.Struct):
     def has_patch(self, position: int, patch_id: str) -> bool:
         """Return whether the turn that is being replayed, or an earlier one, recorded a marker."""
         turn = self.patches.get((position, patch_id))
-        return turn is not None and turn <= self.delivery_count - len(self.deliveries)
+        return turn is not None and turn <= self.turn
 
     def ends_at(self, position: int) -> bool:
         """Return whether code that has called `position` has nothing left to replay."""

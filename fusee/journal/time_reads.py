@@ -44,14 +44,9 @@ def time_in(record: Drawn) -> tuple[int, int]:
     return int.from_bytes(record.value[:8], "big"), int.from_bytes(record.value[8:], "big")
 
 
-def turn_of(history: History) -> int:
-    """Return how many outcomes the replay has delivered."""
-    return history.delivery_count - len(history.deliveries)
-
-
 def positions_around(history: History, position: int) -> range:
     """Return the positions that the next operation may have had, if only reads have changed."""
-    reads, turn, first, last = history.reads, turn_of(history), position, position
+    reads, turn, first, last = history.reads, history.turn, position, position
     while reads.get(first - 1) == turn:
         first -= 1
     while reads.get(last, turn + 1) <= turn:
@@ -102,7 +97,7 @@ class TimeReads:
         position = machine.next_position
         turn = history.reads.get(position)
         is_early = 0 < self.hints.early_from <= position
-        return turn is not None and (is_early or turn <= turn_of(history))
+        return turn is not None and (is_early or turn <= history.turn)
 
     def add(self, machine: Machine, history: History, time: tuple[int, int]) -> bool:
         """Note a read that the journal lacks. Return whether it must be recorded.

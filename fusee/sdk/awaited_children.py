@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, cast
 
+from fusee.loop.task_group import exit_group
 from fusee.loop.tasks import WorkflowTask
 from fusee.sdk.ops.children import Child
+from fusee.sdk.ops.map_items import map_items
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Reversible
@@ -16,8 +18,8 @@ if TYPE_CHECKING:
 _JOINS = {
     ("asyncio.tasks", "_wait"),
     ("asyncio.taskgroups", "__aexit__"),
-    ("fusee.loop.task_group", "exit_group"),
-    ("fusee.sdk.ops.map_items", "map_items"),
+    (exit_group.__module__, exit_group.__name__),
+    (map_items.__module__, map_items.__name__),
 }
 """These coroutines wait for a plain future, which only the end of another future completes."""
 

@@ -107,7 +107,7 @@ def _write_in_turn(activation: Activation, stream: Stream[T], value: T) -> None:
     """Add an item to the present turn, unless an earlier execution has written it (SW-6)."""
     machine = activation.machine
     history = machine.history
-    is_old = history and history.delivery_count - len(history.deliveries) < history.last_turn
+    is_old = history and history.turn < history.last_turn
     if is_old and not activation.queries.answering:
         return
     # A `finally` block that writes must run to its end when its run leaves memory.

@@ -47,7 +47,7 @@ def _is_allowed(activation: Activation) -> bool:
     machine = activation.machine
     history = machine.history
     if history is not None and history.first_later_call is not None:
-        turn = history.delivery_count - len(history.deliveries)
+        turn = history.turn
         return (turn, machine.next_position) >= history.first_later_call
     is_committed = activation.services.group_level() >= FormatLevel.LATER_CALLS
     if not (is_committed and is_past_journal(activation)):
