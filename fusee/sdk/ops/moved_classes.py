@@ -8,7 +8,7 @@ from contextlib import suppress
 from functools import lru_cache
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec, resolve_name
-from typing import Any, cast
+from typing import Any
 
 from fusee.record.failure.decode import find_class
 from fusee.record.failure.libraries import is_library_class
@@ -35,7 +35,7 @@ def _attribute(module: str, qualname: str) -> object:
         module, _, last = module.rpartition(".")
         parts.insert(0, last)
     found: Any = sys.modules.get(module)
-    with suppress(Exception):
+    with suppress(Exception):  # A module's `__getattr__` may raise anything.
         for part in parts:
             found = getattr(found, part)
         return found
@@ -44,18 +44,18 @@ def _attribute(module: str, qualname: str) -> object:
 
 def _imported_by(module: str, qualname: str) -> object:
     """Return the class that an import at the top level of a module's source would give it."""
-    spec, tree = _spec_of(module), _source_of(module)
+    package, tree = _source_of(module)
     first, dot, rest = qualname.partition(".")
     found = None
     for statement in () if tree is None else tree.body:
         if isinstance(statement, ast.ClassDef) and statement.name == first:
             found = None
-        elif isinstance(statement, ast.ImportFrom) and spec is not None:
+        elif isinstance(statement, ast.ImportFrom):
             for one in statement.names:
                 if (one.asname or one.name) in (first, "*"):
                     with suppress(ImportError):
                         path = "." * statement.level + (statement.module or "")
-                        source = resolve_name(path, spec.parent)
+                        source = resolve_name(path, package)
                         imported = first if one.name == "*" else one.name
                         found = find_class(f"{source}:{imported}{dot}{rest}") or found
     return found
@@ -63,12 +63,15 @@ def _imported_by(module: str, qualname: str) -> object:
 
 def exists(module: str) -> bool:
     """Return whether an import might find a module."""
-    return _spec_of(module) is not None
+    try:
+        return _spec_of(module) is not None
+    except Exception:  # An import hook has failed, which does not prove that the module is gone.
+        return True
 
 
 def _spec_of(module: str) -> ModuleSpec | None:
     package = module.rpartition(".")[0]
-    with suppress(Exception):
+    with suppress(ModuleNotFoundError):  # The package has become a plain module.
         if module in sys.modules or not package or package in sys.modules:
             return find_spec(module)  # It would import the package.
         parent = _spec_of(package)
@@ -77,10 +80,13 @@ def _spec_of(module: str) -> ModuleSpec | None:
     return None
 
 
-def _source_of(module: str) -> ast.Module | None:
-    with suppress(Exception):  # The module is missing, has no source, or has a syntax error.
-        return _parsed(cast("Any", _spec_of(module)).loader.get_source(module))
-    return None
+def _source_of(module: str) -> tuple[str, ast.Module | None]:
+    """Return a module's package and syntax tree, if its source can be read."""
+    # It may be missing or have a syntax error, and an import hook may raise anything.
+    with suppress(Exception):
+        spec: Any = _spec_of(module)
+        return spec.parent, _parsed(spec.loader.get_source(module))
+    return "", None
 
 
 @lru_cache(maxsize=8)
@@ -91,7 +97,7 @@ def _parsed(source: str) -> ast.Module:
 def may_be_made_later(name: str) -> bool:
     """Return whether a function of an imported module may create a class that the module lacks."""
     module, _, qualname = name.partition(":")
-    tree = _source_of(module)
+    _, tree = _source_of(module)
     return tree is not None and any(
         (isinstance(node, ast.Global) and qualname in node.names)
         or (isinstance(node, ast.Call) and qualname in _texts_in(node))

@@ -54,6 +54,7 @@ class Shop:
         shutil.rmtree(self._folder, ignore_errors=True)
         self._folder.mkdir()
         for name, source in {"__init__": "", **files}.items():
+            (self._folder / name).parent.mkdir(parents=True, exist_ok=True)
             (self._folder / f"{name}.py").write_text(source)
         importlib.invalidate_caches()
         declined = getattr(self.module(imports), "Declined", ()) if imports else ()
@@ -198,6 +199,26 @@ async def test_a_moved_class_is_a_warning_for_a_run_of_any_level(shop, caplog):
 
     assert await shop.end(None, {"old": CLASS, "new": CLASS}, "new") is False
     assert codes(caplog) == ["missing-error-class"]
+
+
+@in_loop
+async def test_a_class_in_a_namespace_package_that_is_not_imported_yet_is_not_lost(shop, caplog):
+    files = {"banks/__init__": "", "banks/north/errors": CLASS}
+    async with shop.deployed("a", files, make=lambda: shop.module("banks.north.errors").Declined):
+        pass
+
+    assert await shop.end("b", files, None) is False
+    assert not caplog.messages
+
+
+@with_record
+@in_loop
+async def test_a_class_is_lost_if_its_package_has_become_a_module(shop):
+    files = {"banks/__init__": "", "banks/errors": CLASS}
+    async with shop.deployed("a", files, make=lambda: shop.module("banks.errors").Declined):
+        pass
+
+    assert await shop.end("b", {"banks": CLASS}, "banks") == "diagnostic:lost-error-class"
 
 
 ORDER = """
