@@ -6,7 +6,8 @@ from uuid import UUID, uuid4
 
 import pytest
 from agents import AgentOutputSchema, Runner
-from pydantic import BaseModel, Field, field_validator
+from pydantic import BaseModel, ConfigDict, Field, field_validator
+from pydantic.json_schema import SkipJsonSchema
 from pydantic_ai import PromptedOutput
 from pydantic_ai.models.test import TestModel as FixedModel
 
@@ -105,3 +106,18 @@ async def test_an_output_that_the_answer_has_in_full_is_not_recorded_again(ask):
     seen, records = await outputs_of(ask)
 
     assert (seen, records) == ([["Plain(cents=5)"] * 2] * 3, [])
+
+
+class Handle(Plain):
+    model_config = ConfigDict(arbitrary_types_allowed=True)
+    lock: SkipJsonSchema[asyncio.Lock] = Field(default_factory=asyncio.Lock)
+
+
+@pytest.mark.parametrize(("output_type", "lines"), [(Handle, 1), (Ticket, 0), (Plain, 0)])
+@in_loop
+async def test_the_log_says_once_that_an_output_cannot_be_recorded(output_type, lines, caplog):
+    caplog.set_level("INFO", "fusee")
+
+    await outputs_of(with_pydantic_ai(output_type, custom_output_args=ANSWER))
+
+    assert caplog.text.count("[agent-output-unrecorded]") == lines

@@ -108,6 +108,15 @@ ENTRIES = (
         per="difference",
     ),
     Diagnostic(
+        "agent-output-unrecorded",
+        "The journal cannot store an agent's output, so a replay validates the model's answer"
+        " again. The line is information, and not a warning.",
+        "Nothing, unless the validation generates values, such as IDs or times. Then give the"
+        " output a type that a step could return.",
+        stops="run",
+        per="type",
+    ),
+    Diagnostic(
         "agent-usage-incomplete",
         "The usage that an agent reports lacks some requests.",
         "Run nested agents in workflow code. If the provider reports no usage for streams, leave"

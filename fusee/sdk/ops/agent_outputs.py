@@ -14,6 +14,7 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from fusee.base.checksum import hash128
+from fusee.base.diagnostics.entry import INFO
 from fusee.base.errors import DecodeError, PayloadError
 from fusee.base.format_levels import FormatLevel
 from fusee.loop.evict import Evicted
@@ -24,6 +25,7 @@ from fusee.sdk.ops.patches import is_past_journal
 
 if TYPE_CHECKING:
     from fusee.record.codec.payload import Codec
+    from fusee.sdk.activation import Activation
 
 T = TypeVar("T")
 _WHERE = "the output of an agent"
@@ -40,8 +42,12 @@ def recorded_output(answer: object, output: T, annotation: Any = None) -> T:
     if context is None:
         return output
     activation = context._activation  # pyright: ignore[reportPrivateUsage]
-    codec = _codec_of(annotation, output)
-    if codec is None or activation.is_in_query or not activation.check_may_record("an agent"):
+    if activation.is_in_query or not activation.check_may_record("an agent"):
+        return output
+    try:
+        codec, data = _encoded(annotation, output)
+    except PayloadError:
+        _report_unrecorded(activation, output)
         return output
     text = answer if isinstance(answer, str) else msgspec.json.encode(answer, enc_hook=repr)
     sent = text.encode(errors="replace") if isinstance(text, str) else text
@@ -55,24 +61,40 @@ def recorded_output(answer: object, output: T, annotation: Any = None) -> T:
             machine.mismatch = DecodeError(f"the journal recorded what no longer fits: {error}")
             raise Evicted from None
         return recorded
-    if is_past_journal(activation) and activation.services.group_level() >= FormatLevel.OUTPUTS:
-        # If the output cannot be stored, or would change when it is read again, a replay validates.
-        with suppress(PayloadError):
-            data = codec.encode(output)
-            if not _has_all_of(sent, data) and codec.encode(codec.decode_stored(data)) == data:
-                machine.out.append(OutputRead(key, data, machine.now_us))
+    may_record = activation.services.group_level() >= FormatLevel.OUTPUTS
+    if may_record and is_past_journal(activation) and not _has_all_of(sent, data):
+        if _reads_back(codec, data):
+            machine.out.append(OutputRead(key, data, machine.now_us))
+        else:
+            _report_unrecorded(activation, output)
     return output
 
 
-def _codec_of(annotation: Any, output: object) -> Codec | None:
-    """Return the codec of the declared type, or else that of the output's own class."""
-    for candidate in (annotation, type(output)):
+def _encoded(annotation: Any, output: object) -> tuple[Codec, bytes]:
+    """Encode an output as its declared type, or else as its own class. Raises `PayloadError`."""
+    if annotation is not None:
         with suppress(PayloadError):
-            if candidate is not None:
-                codec = codec_for(candidate, where=_WHERE)
-                codec.encode(output)
-                return codec
-    return None
+            codec = codec_for(annotation, where=_WHERE)
+            return codec, codec.encode(output)
+    codec = codec_for(type(output), where=_WHERE)
+    return codec, codec.encode(output)
+
+
+def _reads_back(codec: Codec, data: bytes) -> bool:
+    """Return whether a replay would read an output unchanged."""
+    with suppress(PayloadError):
+        return codec.encode(codec.decode_stored(data)) == data
+    return False
+
+
+def _report_unrecorded(activation: Activation, output: object) -> None:
+    """Log a line of information: nothing proves that the validation has generated a value."""
+    activation.run_log.diagnose(
+        "agent-output-unrecorded",
+        "cannot record an agent's output of the type %s, so a replay generates its values again",
+        type(output).__qualname__,
+        level=INFO,
+    )
 
 
 def _has_all_of(sent: bytes, data: bytes) -> bool:
