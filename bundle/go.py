@@ -41,7 +41,7 @@ def pack(files: dict[str, bytes], proxy: Path) -> Path:
 def pack_release(proxy: Path) -> None:
     """Write the SDK and its optional modules under the release's own version."""
     version = f"v{__version__}"
-    for suffix in ("", "/fuseeotel", "/fuseevet"):
+    for suffix in ("", "/fuseeotel", "/fuseeproto", "/fuseevet"):
         files = read_module(ROOT / f"go{suffix}")
         manifest = re.sub(r"\nreplace .*\n", "", files["go.mod"].decode())
         files["go.mod"] = manifest.replace(f"{MODULE} v0.0.0", f"{MODULE} {version}").encode()

@@ -31,6 +31,7 @@ var signalCodes = []int{-1, 129, 130, 137, 143}
 // An attempt is one call of a step's function.
 type attempt struct {
 	session  *session
+	codec    Codec
 	message  *wire.HostMessage
 	run      *execution // It is nil on a step worker.
 	turns    int        // The run's turns before the attempt. Another withdraws the offer of an early turn.
@@ -52,7 +53,7 @@ type attempt struct {
 }
 
 func (s *session) beginAttempt(m *wire.HostMessage) {
-	a := &attempt{session: s, message: m, written: make(chan error, 1)}
+	a := &attempt{session: s, codec: s.config.Codec, message: m, written: make(chan error, 1)}
 	code := s.pooled[wire.PoolStepFields{Pool: m.Pool, Name: m.Name}]
 	s.turnLock.Lock()
 	a.run = s.runs[m.Run]
@@ -135,6 +136,9 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 	if err == nil {
 		return &wire.FinishMessage{Value: value}
 	}
+	if refusal, ok := err.(unstorable); ok {
+		return &wire.FinishMessage{Error: linkOf(refusal.error), NonRetryable: true, Unstorable: true}
+	}
 	if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
 		err = NonRetryable(errorf(ErrCode, "the step has returned a nil %T as its error; return a plain nil", err))
 	}
@@ -174,7 +178,7 @@ func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
 	}
 	// Many libraries report the end of a context with an error of their own, so only one that the
 	// application has named counts as an outcome.
-	for failure != nil && !isRegistered(failure) {
+	for failure != nil && (!isRegistered(failure) || failure.Type == bridge.StatusName) {
 		failure = failure.Cause
 	}
 	return failure == nil
@@ -214,6 +218,7 @@ func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 	if m.Early != 0 && isUndisturbed && finish.Value != nil && len(finish.Value) < earlyBytesMax {
 		s.takeEarly(a, finish, took)
 	} else if err := s.host.Queue(finish); err != nil {
+		finish.Unstorable = finish.Value != nil
 		finish.Value, finish.Error, finish.NonRetryable = nil, linkOf(errorf(ErrPayloadTooLarge, "%v", err)), true
 		s.send(finish)
 	}

@@ -15,6 +15,7 @@ import (
 type Client struct {
 	transport  transport
 	propagator Propagator
+	codec      Codec
 }
 
 // AnyClient is a [Client], an [Engine], or anything that embeds one.
@@ -37,9 +38,14 @@ func (c *Client) Get(id string) *Run[any] { return &Run[any]{ID: id, client: c} 
 // List yields the runs that match a search query, newest first. An empty query matches all. An error
 // is the last thing that it yields.
 func (c *Client) List(ctx context.Context, query string) iter.Seq2[report.RunSummary, error] {
+	return c.ListMatching(ctx, query, nil)
+}
+
+// ListMatching is like [Client.List] for the runs that also have some exact search attributes. Pass
+// untrusted values in match. Unlike the query, it may name an attribute that no run has yet.
+func (c *Client) ListMatching(ctx context.Context, query string, match Search) iter.Seq2[report.RunSummary, error] {
 	return func(yield func(report.RunSummary, error) bool) {
-		r := newRequest("GET", nil, "runs")
-		r.query = url.Values{"query": {query}}
+		r := newSearch("runs", query, match)
 		for {
 			page, err := call[struct {
 				Runs   []report.RunSummary
@@ -64,10 +70,23 @@ func (c *Client) List(ctx context.Context, query string) iter.Seq2[report.RunSum
 
 // Count returns how many runs match a search query.
 func (c *Client) Count(ctx context.Context, query string) (int, error) {
-	r := newRequest("GET", nil, "count")
-	r.query = url.Values{"query": {query}}
-	answer, err := call[struct{ Total int }](ctx, c, r)
+	return c.CountMatching(ctx, query, nil)
+}
+
+// CountMatching returns how many runs [Client.ListMatching] would yield.
+func (c *Client) CountMatching(ctx context.Context, query string, match Search) (int, error) {
+	answer, err := call[struct{ Total int }](ctx, c, newSearch("count", query, match))
 	return answer.Total, err
+}
+
+func newSearch(route, query string, match Search) request {
+	r := newRequest("GET", nil, route)
+	r.query = url.Values{"query": {query}}
+	if len(match) > 0 {
+		data, err := encoded(values.Encode(nil, match.tagged()))
+		r.query["match"], r.err = []string{string(data)}, err
+	}
+	return r
 }
 
 // Complete gives an [AwaitCompletion] its result.
@@ -86,7 +105,7 @@ func (c *Client) Heartbeat(ctx context.Context, token string, details any) error
 }
 
 func (c *Client) sendValue(ctx context.Context, value any, path ...string) error {
-	data, err := encoded(values.EncodeDynamic(value))
+	data, err := encoded(values.EncodeDynamic(c.codec, value))
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,9 @@ type Config struct {
 	Workflows []Definition
 	Queues    []Queue
 	Limits    []Limit
+	// Codec converts values. Choose [StandardCodec] for a new program. The default differs from that
+	// only in that it writes a nil slice or map as an empty one.
+	Codec Codec
 
 	// Strict makes an error of each diagnostic that can mean a wrong result. Such an error holds its run.
 	Strict bool
@@ -75,6 +78,9 @@ type Engine struct {
 func Open(ctx context.Context, config Config) (*Engine, error) {
 	open := &wire.OpenMessage{Dir: config.Dir, Config: config.File, LoadedMax: cmp.Or(config.LoadedMax, 1000)}
 	for i, d := range config.Workflows {
+		if d.checkTypes != nil {
+			d.err = cmp.Or(d.err, d.checkTypes(config.Codec))
+		}
 		if d.err != nil {
 			return nil, errorf(ErrConfig, "the workflow %q cannot be defined: %v", d.fields.Name, d.err)
 		}
@@ -113,7 +119,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Engine{&Client{&s.calls, config.Propagator}, s}, nil
+	return &Engine{&Client{&s.calls, config.Propagator, config.Codec}, s}, nil
 }
 
 // Close waits for running steps, up to the setting "drain" (10 seconds), and ends the host. Open runs

@@ -17,6 +17,7 @@ import (
 // code's calls into commands.
 type execution struct {
 	session *session
+	codec   Codec
 	number  int // The host's number for this load.
 	info    Info
 	ctx     *Context
@@ -68,6 +69,7 @@ type execution struct {
 func newExecution(s *session, number int, begin *wire.Event) *execution {
 	x := &execution{
 		session:    s,
+		codec:      s.config.Codec,
 		number:     number,
 		info:       Info{Ordinal: begin.Ordinal, Workflow: begin.Workflow, Version: begin.Version, Headers: begin.Headers},
 		steps:      map[int]stepCode{},

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"fusee.invalid/fusee/internal/bridge"
 	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
@@ -162,12 +163,16 @@ func equivalentsOf(err error) []error {
 	return slices.DeleteFunc(known, func(sentinel error) bool { return !own.Is(sentinel) })
 }
 
-// conversionsOf is like equivalentsOf, for the registered types that an error's own method As gives.
+// conversionsOf is like equivalentsOf, for the registered types that an error's own method As gives,
+// and for its gRPC status.
 func conversionsOf(err error) (found []error) {
+	if status := bridge.StatusOf(err); status != nil {
+		found = append(found, status)
+	}
 	own, ok := err.(interface{ As(any) bool })
 	_, isCopy := err.(*Error)
 	if _, isRestored := registeredName(reflect.TypeOf(err)); !ok || isCopy || isRestored {
-		return nil
+		return found
 	}
 	for _, what := range registry.byName.Range {
 		if t, ok := what.(reflect.Type); ok {
@@ -224,7 +229,7 @@ func linkOf(err error) *wire.Error {
 	} else if own, ok := err.(*Error); ok {
 		link.Message, link.Stack = shortened(own.Message), shortened(own.Stack)
 		if own.Data != nil {
-			link.Data, loss = values.Encode(own.Data)
+			link.Data, loss = values.Encode(nil, own.Data)
 		}
 	} else if _, ok := registeredName(reflect.TypeOf(err)); ok {
 		link.Data, loss = values.EncodeError(err)

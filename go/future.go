@@ -103,7 +103,7 @@ func (f *Future[T]) Get() (T, error) {
 func (f *Future[T]) get() (T, error) {
 	err := f.p.await()
 	if f.takesNull && string(f.p.value) == "null" {
-		f.value, _ = decode[T](f.p.value) // If the type refuses null, this is its zero value.
+		f.value, _ = decode[T](f.p.x.codec, f.p.value) // If the type refuses null, this is its zero value.
 		f.p.value = nil
 	}
 	if err == nil && f.p.value != nil {

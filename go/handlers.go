@@ -22,7 +22,7 @@ func schemaOf[T any](x *execution, name string) int {
 		return 0
 	}
 	t := reflect.TypeFor[T]()
-	x.require(values.Check(t), "the type of the signal", name)
+	x.require(values.Check(x.codec, t), "the type of the signal", name)
 	if i := slices.Index(x.checks, t); i >= 0 {
 		return i + 1
 	}
@@ -32,10 +32,10 @@ func schemaOf[T any](x *execution, name string) int {
 
 // checkInput returns the input that a start stores. If an Unmarshal method draws a default, such as
 // a new ID, that input includes it, because each replay would otherwise draw another.
-func checkInput[T any](value json.RawMessage) (json.RawMessage, error) {
-	first, err := decode[T](value)
-	if second, _ := decode[T](value); err == nil && !reflect.DeepEqual(first, second) {
-		if filled, err := values.Encode(first); err == nil {
+func checkInput[T any](codec Codec, value json.RawMessage) (json.RawMessage, error) {
+	first, err := decode[T](codec, value)
+	if second, _ := decode[T](codec, value); err == nil && !reflect.DeepEqual(first, second) {
+		if filled, err := values.Encode(codec, first); err == nil {
 			return filled, nil
 		}
 	}
@@ -51,7 +51,7 @@ func (x *execution) read(event *wire.Event) (json.RawMessage, error) {
 	if event.Type == "check" {
 		// A signal that release 0.4.0 has left unread must stay so. A host of that release does not mark it.
 		t := x.checks[event.Schema-1]
-		if err := values.Fit(t, event.Value, event.PassedOver || !x.session.hasDiagnostics); err != nil {
+		if err := values.Fit(x.codec, t, event.Value, event.PassedOver || !x.session.hasDiagnostics); err != nil {
 			return nil, errorf(ErrDecode, "cannot read the value as the type %v: %v", t, err)
 		}
 		return nil, nil
@@ -119,10 +119,10 @@ func (x *execution) cancelHandlers(event *wire.Event) {
 
 // readRecorded returns a value of the journal, or holds the run. A replay test also looks for a rename.
 func readRecorded[T any](x *execution, recorded json.RawMessage, what, name string) T {
-	value, err := values.Decode[T](recorded)
+	value, err := values.Decode[T](x.codec, recorded)
 	x.require(err, what, name)
 	if x.session.open.Replay != "" && !values.TakesAnything[T]() {
-		if err := values.Fit(reflect.TypeFor[T](), recorded, true); err != nil {
+		if err := values.Fit(x.codec, reflect.TypeFor[T](), recorded, true); err != nil {
 			x.warn("likely-rename", "%s %q may have a renamed field: %v", what, name, err)
 		}
 	}
@@ -137,7 +137,7 @@ func callRecorded[I, O any](
 	if x := ctx.x; err != nil || x.next != nil && x.current == x.main.first {
 		return nil, err
 	}
-	result, err := values.Encode(output)
+	result, err := values.Encode(ctx.x.codec, output)
 	ctx.x.require(err, "the result of", name)
 	return result, nil
 }

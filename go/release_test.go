@@ -2,6 +2,9 @@ package fusee_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"strings"
@@ -29,7 +32,7 @@ func TestTheLastRelease(t *testing.T) {
 
 	t.Run("its runs go on", func(t *testing.T) {
 		config, log := newLoggedConfig()
-		config.Dir = t.TempDir()
+		config.Dir, config.Codec = t.TempDir(), fusee.StandardCodec()
 		old := exec.Command("go", "run", must(os.Getwd())+"/testdata/release/main.go", config.Dir)
 		old.Dir, old.Env = release+"/go", append(os.Environ(), "FUSEE_COMMAND="+oldHost)
 		contains(t, output(t, old), "differ only in their closure", "leaves signal 1 unread")
@@ -47,22 +50,48 @@ func TestTheLastRelease(t *testing.T) {
 				return paid + must(Approve.Wait(ctx, fusee.Forever)).By, nil
 			})
 		}
+		const outcome = fusee.Query[none, string]("outcome")
+		scripts.Store("values", func(ctx *fusee.Context, _ int) (string, error) {
+			round := func() string {
+				_, err := fusee.Step(ctx, "refused", echo, map[string]any{"tags": []string{"a"}})
+				return fmt.Sprint(err == nil, must(fusee.Step(ctx, "nil", echo, map[string]any(nil))) == nil)
+			}
+			before := round()
+			ctx.SetStatus("waiting")
+			must(Approve.Wait(ctx, fusee.Forever))
+			after := round()
+			outcome.Handle(ctx, func(none) (string, error) { return after, nil })
+			return before + ", " + after, nil
+		})
 		engine := open(t, config)
-		for id, want := range map[string]string{"held": "old a, new b, ann", "open": "old a, ann", "stale": "ann"} {
+		for id, want := range map[string]string{
+			"held": "old a, new b, ann", "open": "old a, ann", "stale": "ann", "values": "false false, true true",
+		} {
 			ok(t, NewerApprove.Send(t.Context(), Script.Get(engine, id), map[string]string{"by": "ann", "via": "web"}))
 			returns(t, Script.Get(engine, id), want)
 		}
+		equal(t, must(outcome.Call(t.Context(), engine.Get("values"), none{})), "true true") // This replays the run.
 		ok(t, engine.Close())
 		for line := range strings.Lines(log.String()) {
-			contains(t, line, "stale/1", "unread")
+			if strings.Contains(line, "values/1") {
+				contains(t, line, "step 'nil'", "changed-input") // The program has also changed its codec.
+			} else {
+				contains(t, line, "stale/1", "unread")
+			}
 		}
 	})
 
 	t.Run("its host still serves", func(t *testing.T) {
 		config, log := newLoggedConfig()
 		config.Command = []string{oldHost}
-		run := start(t, open(t, config), func(ctx *fusee.Context, _ int) (string, error) {
+		engine := open(t, config)
+		contains(t, errorOf(engine.CountMatching(t.Context(), "", fusee.Search{"customer": "ann"})), "match")
+		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			task(ctx, func() error { return ctx.Sleep("", time.Hour) })
+			nan := func(context.Context, none) (float64, error) { return math.NaN(), nil }
+			if _, err := fusee.Step(ctx, "nan", nan, none{}); !errors.Is(err, fusee.ErrEncode) {
+				return "", err
+			}
 			return must(Approve.Wait(ctx, fusee.Forever)).By, nil
 		})
 		ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "unread, as in that release", "via": "web"}))

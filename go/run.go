@@ -58,7 +58,7 @@ func (r *Run[O]) Result(ctx context.Context) (zero O, _ error) {
 		case err != nil:
 			return zero, err
 		case answer.Status == report.RunStatusCompleted:
-			return decode[O](answer.Result)
+			return decode[O](r.client.codec, answer.Result)
 		case answer.Status == report.RunStatusRunning:
 		case failure == nil:
 			return zero, errorf(ErrEngine, "the answer about run %s has the status %q and no error", r.ID, answer.Status)

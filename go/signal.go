@@ -62,7 +62,7 @@ func (s Signal[T]) Handle(ctx *Context, handler func(*Context, T) error) {
 // SendTo sends the signal from workflow code to the newest run of an ID.
 func (s Signal[T]) SendTo(ctx *Context, id string, value T) error {
 	x := ctx.act()
-	data, err := encoded(values.Encode(value))
+	data, err := encodeCall(x, value, true)
 	if err := cmp.Or(err, checkID(id)); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (s Signal[T]) SendTo(ctx *Context, id string, value T) error {
 // SendToChild sends the signal from workflow code to a child, after that has started.
 func (s Signal[T]) SendToChild(ctx *Context, child AnyChild, value T) error {
 	x := ctx.act()
-	data, err := encoded(values.Encode(value))
+	data, err := encodeCall(x, value, true)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ const ErrInputDiffers ErrorKind = "InputDiffers"
 
 // Send sends the signal from outside a workflow, and returns once it is durable.
 func (s Signal[T]) Send(ctx context.Context, run AnyRun, value T, options ...SignalOptions) error {
-	data, err := encoded(values.Encode(value))
+	data, err := encoded(values.Encode(run.target().client.codec, value))
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (w Workflow[I, O]) Get(c AnyClient, id string) *Run[O] {
 func SignalWithStart[I, O, T any](
 	ctx context.Context, c AnyClient, w Workflow[I, O], id string, input I, signal Signal[T], value T, options ...StartOptions,
 ) (*Run[O], error) {
-	data, err := encoded(values.Encode(value))
+	data, err := encoded(values.Encode(c.client().codec, value))
 	if err != nil {
 		return nil, err
 	}
@@ -48,13 +48,13 @@ func SignalWithStart[I, O, T any](
 func UpdateWithStart[I, O, T, R any](
 	ctx context.Context, c AnyClient, w Workflow[I, O], id string, input I, update Update[T, R], value T, options ...StartOptions,
 ) (run *Run[O], result R, err error) {
-	data, err := encoded(values.EncodeInput(value))
+	data, err := encoded(values.EncodeInput(c.client().codec, value))
 	if err != nil {
 		return nil, result, err
 	}
 	body := startBody{ID: id, Update: &startMessage{string(update), data}}
 	if run, data, err = w.start(ctx, c.client(), body, input, merged(options)); err == nil {
-		result, err = decode[R](data)
+		result, err = decode[R](c.client().codec, data)
 	}
 	return run, result, err
 }
@@ -91,7 +91,7 @@ func (w Workflow[I, O]) start(
 	if body.Signal != nil || body.Update != nil {
 		o.OnConflict = cmp.Or(o.OnConflict, OnConflictUseExisting)
 	}
-	data, err := encoded(values.EncodeInput(input))
+	data, err := encoded(values.EncodeInput(c.codec, input))
 	if err := cmp.Or(err, checkID(body.ID), toWire(&body.StartOptions, o)); err != nil {
 		return nil, nil, err
 	}

@@ -34,21 +34,21 @@ func StartStep[I, O any](
 	if function == nil {
 		x.refuse("a step %q whose function is nil", name)
 	}
-	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(function), input, merged(options))
+	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(x.codec, function), input, merged(options))
 }
 
 func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode, input I, options StepOptions) *Future[O] {
-	x.require(cmp.Or(checkTypes[I, O](), toWire(command, options)), "the step", command.Name)
+	x.require(cmp.Or(checkTypes[I, O](x.codec), toWire(command, options)), "the step", command.Name)
 	var err error
-	if command.Input, err = encoded(values.EncodeInput(input)); err != nil {
+	if command.Input, err = encodeCall(x, input, false); err != nil {
 		return &Future[O]{p: x.refused(err, command.Name)}
 	}
 	return &Future[O]{p: x.begin(command, code), name: command.Name, takesNull: x.acceptsEdits && code != nil}
 }
 
-func codeOf[I, O any](function func(context.Context, I) (O, error)) stepCode {
+func codeOf[I, O any](codec Codec, function func(context.Context, I) (O, error)) stepCode {
 	return func(ctx context.Context, data json.RawMessage) (json.RawMessage, error) {
-		input, err := decode[I](data)
+		input, err := decode[I](codec, data)
 		if err != nil {
 			return nil, NonRetryable(err)
 		}
@@ -56,9 +56,23 @@ func codeOf[I, O any](function func(context.Context, I) (O, error)) stepCode {
 		if err != nil {
 			return nil, err
 		}
-		data, err = encoded(values.Encode(output))
-		return data, NonRetryable(err)
+		return encodeResult(codec, output)
 	}
+}
+
+// unstorable is the error of a step whose function has succeeded, but whose result cannot be stored.
+type unstorable struct{ error }
+
+func encodeResult[O any](codec Codec, output O) (data json.RawMessage, err error) {
+	defer func() {
+		if recovered := recover(); recovered != nil {
+			err = unstorable{errorf(ErrEncode, "the codec or a method of %T has panicked: %v", output, recovered)}
+		}
+	}()
+	if data, err = values.Encode(codec, output); err != nil {
+		return nil, unstorable{errorf(ErrEncode, "%v", err)}
+	}
+	return data, nil
 }
 
 // A RemoteStep is a step that the step workers of a pool run, in any language. See [Work].
@@ -99,10 +113,11 @@ func StartCompletion[O any](
 	ctx *Context, name string, handOut func(context.Context, Completion) error, options ...CompletionOptions,
 ) *Future[O] {
 	x, command := ctx.act(), &wire.CompletionCommand{Name: name}
-	x.require(cmp.Or(checkTypes[None, O](), toWire(command, merged(options))), "the completion", name)
+	x.require(cmp.Or(checkTypes[None, O](x.codec), toWire(command, merged(options))), "the completion", name)
 	if handOut == nil {
 		x.refuse("a completion %q whose function is nil", name)
 	}
-	code := codeOf(func(ctx context.Context, c Completion) (None, error) { return None{}, handOut(ctx, c) })
+	// The host writes this input, so the application's codec does not read it.
+	code := codeOf(nil, func(ctx context.Context, c Completion) (None, error) { return None{}, handOut(ctx, c) })
 	return &Future[O]{p: x.begin(command, code), name: name}
 }

@@ -39,7 +39,7 @@ func AttemptOf(ctx context.Context) Attempt {
 // Heartbeat reports that a step makes progress. Unless the details are nil, a later attempt can
 // resume from them. It does not wait, and fails only for details that cannot be stored in 16 KiB.
 func Heartbeat(ctx context.Context, details any) error {
-	data, err := encoded(values.EncodeDynamic(details))
+	data, err := encoded(values.EncodeDynamic(attemptIn(ctx).codec, details))
 	if len(data) > detailsBytesMax {
 		err = errorf(ErrPayloadTooLarge, "the details of a heartbeat may have at most 16 KiB")
 	}
@@ -56,7 +56,7 @@ func LastHeartbeat[T any](ctx context.Context, initial T) (T, error) {
 	if details == nil || string(details) == "null" {
 		return initial, nil
 	}
-	return decode[T](details)
+	return decode[T](attemptIn(ctx).codec, details)
 }
 
 // Closing reports whether the engine or the step worker is closing, and waits for this step. A

@@ -14,7 +14,7 @@ type Stream[T any] string
 // Write adds an item from workflow code. A replay does not repeat it.
 func (s Stream[T]) Write(ctx *Context, item T) {
 	x := ctx.act()
-	data, err := values.Encode(item)
+	data, err := values.Encode(x.codec, item)
 	x.require(err, "an item of the stream", string(s))
 	x.give(&wire.WriteCommand{Stream: string(s), Value: data})
 }
@@ -22,7 +22,7 @@ func (s Stream[T]) Write(ctx *Context, item T) {
 // WriteFromStep adds an item from a step's function. It waits until the engine has room for more,
 // and not for the disk. If the step runs again, readers get a restart.
 func (s Stream[T]) WriteFromStep(ctx context.Context, item T) error {
-	data, err := encoded(values.Encode(item))
+	data, err := encoded(values.Encode(attemptIn(ctx).codec, item))
 	if err != nil {
 		return NonRetryable(err)
 	}
@@ -66,7 +66,7 @@ func (s Stream[T]) Read(ctx context.Context, run AnyRun, after int) iter.Seq2[En
 			var value T
 			var err error
 			if !e.Restart {
-				value, err = decode[T](e.Value)
+				value, err = decode[T](target.client.codec, e.Value)
 			}
 			entry := Entry[T]{value, e.Restart, e.Offset, e.Position, e.Attempt, e.Ordinal, e.VoidAfter, e.CodeVoidAfter}
 			return yield(entry, err) && err == nil
@@ -88,7 +88,7 @@ func (s Stream[T]) Latest(ctx context.Context, run AnyRun) (zero T, _ error) {
 			return zero, err
 		}
 		if answer.Item != nil {
-			return decode[T](answer.Item.Value)
+			return decode[T](target.client.codec, answer.Item.Value)
 		}
 	}
 }

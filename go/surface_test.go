@@ -22,7 +22,7 @@ var record = flag.Bool("record", false, "add new public names to testdata/api.tx
 
 func TestThePublicSurfaceIsTheRecordedOne(t *testing.T) {
 	var present []string
-	for _, dir := range []string{".", "report", "fuseetest", "fuseeotel"} {
+	for _, dir := range []string{".", "report", "fuseetest", "fuseeotel", "fuseeproto"} {
 		for _, path := range must(filepath.Glob(dir + "/*.go")) {
 			if !strings.HasSuffix(path, "_test.go") {
 				present = append(present, surfaceOf(must(parser.ParseFile(token.NewFileSet(), path, nil, 0)))...)

@@ -21,7 +21,9 @@ const (
 func (s *session) takeTurns(turn *wire.HostMessage) {
 	event := &turn.Event
 	if turn.Run == 0 {
-		check := func() (json.RawMessage, error) { return s.config.Workflows[event.Schema].check(event.Value) }
+		check := func() (json.RawMessage, error) {
+			return s.config.Workflows[event.Schema].check(s.config.Codec, event.Value)
+		}
 		s.answer(&wire.CommandsMessage{Commands: []wire.Command{answerOf(check)}})
 		return
 	}

@@ -15,10 +15,10 @@ type Query[I, O any] string
 // Handle has a function answer the query. The function must not change anything.
 func (q Query[I, O]) Handle(ctx *Context, handler func(I) (O, error)) {
 	x, name := ctx.act(), string(q)
-	x.require(checkTypes[I, O](), "the types of the query", name)
+	x.require(checkTypes[I, O](x.codec), "the types of the query", name)
 	x.give(&wire.OnQueryCommand{Name: name})
 	x.readers[readerKey{"query", name}] = func(value json.RawMessage) (json.RawMessage, error) {
-		input, err := decode[I](value)
+		input, err := decode[I](x.codec, value)
 		if err != nil {
 			return nil, err
 		}
@@ -26,13 +26,13 @@ func (q Query[I, O]) Handle(ctx *Context, handler func(I) (O, error)) {
 		if err != nil {
 			return nil, err
 		}
-		return encoded(values.Encode(output))
+		return encoded(values.Encode(x.codec, output))
 	}
 }
 
 // Call returns the answer of a run's handler. A run that has ended answers too.
 func (q Query[I, O]) Call(ctx context.Context, run AnyRun, input I) (zero O, _ error) {
-	data, err := encoded(values.EncodeInput(input))
+	data, err := encoded(values.EncodeInput(run.target().client.codec, input))
 	if err != nil {
 		return zero, err
 	}
@@ -49,13 +49,13 @@ type Update[I, O any] string
 // update, which then leaves no trace in the journal.
 func (u Update[I, O]) Handle(ctx *Context, handler func(*Context, I) (O, error), validator func(I) error) {
 	x, name := ctx.act(), string(u)
-	x.require(checkTypes[I, O](), "the types of the update", name)
+	x.require(checkTypes[I, O](x.codec), "the types of the update", name)
 	x.give(&wire.OnUpdateCommand{Name: name, Validates: validator != nil || !values.TakesAnything[I]()})
 	x.readers[readerKey{"update", name}] = func(value json.RawMessage) (json.RawMessage, error) {
 		return callRecorded(ctx, name, handler, value)
 	}
 	x.readers[readerKey{"validate", name}] = func(value json.RawMessage) (json.RawMessage, error) {
-		input, err := decode[I](value)
+		input, err := decode[I](x.codec, value)
 		if err != nil || validator == nil {
 			return nil, err
 		}
@@ -75,8 +75,8 @@ func (u Update[I, O]) Call(ctx context.Context, run AnyRun, input I, options ...
 
 // Start sends the update, and waits only until the run accepts it.
 func (u Update[I, O]) Start(ctx context.Context, run AnyRun, input I, options ...UpdateOptions) (*AcceptedUpdate[O], error) {
-	data, err := values.EncodeInput(input)
-	if _, err := encoded(data, cmp.Or(err, checkTypes[I, O]())); err != nil {
+	data, err := values.EncodeInput(run.target().client.codec, input)
+	if _, err := encoded(data, cmp.Or(err, checkTypes[I, O](run.target().client.codec))); err != nil {
 		return nil, err
 	}
 	target := run.target()
@@ -126,5 +126,5 @@ func callForResult[O any](ctx context.Context, c *Client, r request) (zero O, _ 
 	if err != nil {
 		return zero, err
 	}
-	return decode[O](answer.Result)
+	return decode[O](c.codec, answer.Result)
 }

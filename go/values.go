@@ -15,6 +15,20 @@ import (
 // None is the input or the result of something that has none.
 type None = struct{}
 
+// A Codec converts inputs, results, messages, heartbeat details and the items of streams to JSON and
+// back. It must be safe for concurrent use, write equal values equally, and read all that open runs
+// have stored. The module fusee.invalid/fusee/fuseeproto has one for Protobuf messages.
+type Codec interface {
+	// Marshal returns the JSON of a whole value.
+	Marshal(value any) ([]byte, error)
+	// Unmarshal reads JSON into target, which points to a zero value of the declared type.
+	Unmarshal(data []byte, target any) error
+}
+
+// StandardCodec returns the codec that writes values as encoding/json does, so that a nil slice or
+// map stays nil. Your own codec can pass it the types that need nothing special.
+func StandardCodec() Codec { return values.Standard{} }
+
 // Forever is the timeout of a wait that has none, and the retention of runs that are never deleted.
 const Forever time.Duration = math.MaxInt64
 
@@ -49,7 +63,9 @@ func (d *Duration) UnmarshalText(text []byte) error {
 	return fmt.Errorf("%q is no duration of ISO 8601 below 292 years, such as PT90S", text)
 }
 
-func checkTypes[I, O any]() error { return values.Check(reflect.TypeFor[I](), reflect.TypeFor[O]()) }
+func checkTypes[I, O any](codec Codec) error {
+	return values.Check(codec, reflect.TypeFor[I](), reflect.TypeFor[O]())
+}
 
 // encoded gives the error of a function of package values its kind.
 func encoded(data json.RawMessage, err error) (json.RawMessage, error) {
@@ -59,8 +75,23 @@ func encoded(data json.RawMessage, err error) (json.RawMessage, error) {
 	return data, nil
 }
 
-func decode[T any](data json.RawMessage) (T, error) {
-	value, err := values.Decode[T](data)
+// encodeCall encodes what workflow code passes to a step, a child or a signal. If release 0.4.0 has
+// refused that value in this run, a replay refuses it again, and a patch marks where that ends.
+func encodeCall[T any](x *execution, value T, isSignal bool) (json.RawMessage, error) {
+	if !isSignal && reflect.TypeFor[T]() == reflect.TypeFor[None]() {
+		return nil, nil
+	}
+	data, err := values.Encode(x.codec, value)
+	if err == nil && !x.acceptsEdits {
+		if refusal := values.FormerRefusal(value, isSignal); refusal != nil && !x.ctx.Patched("fusee-values") {
+			err = refusal
+		}
+	}
+	return encoded(data, err)
+}
+
+func decode[T any](codec Codec, data json.RawMessage) (T, error) {
+	value, err := values.Decode[T](codec, data)
 	if err != nil {
 		var zero T
 		return zero, errorf(ErrDecode, "cannot read the value as the type %v: %v", reflect.TypeFor[T](), err)
@@ -71,7 +102,7 @@ func decode[T any](data json.RawMessage) (T, error) {
 func encodeMap(items map[string]any) (_ map[string]json.RawMessage, err error) {
 	result := make(map[string]json.RawMessage, len(items))
 	for key, item := range items {
-		if result[key], err = values.EncodeDynamic(item); err != nil {
+		if result[key], err = values.EncodeDynamic(nil, item); err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 	}

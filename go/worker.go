@@ -14,15 +14,14 @@ import (
 // A StepDefinition is a remote step with its function, for [WorkerConfig.Steps].
 type StepDefinition struct {
 	fields wire.PoolStepFields
-	code   stepCode
-	err    error // Work reports it.
+	code   func(Codec) (stepCode, error) // Work reports the error.
 }
 
 // Define gives the step its function.
 func (r RemoteStep[I, O]) Define(function func(context.Context, I) (O, error)) StepDefinition {
-	d := StepDefinition{wire.PoolStepFields(r), codeOf(function), checkTypes[I, O]()}
-	if function == nil {
-		d.err = errors.New("its function is nil")
+	d := StepDefinition{fields: wire.PoolStepFields(r)}
+	if function != nil {
+		d.code = func(codec Codec) (stepCode, error) { return codeOf(codec, function), checkTypes[I, O](codec) }
 	}
 	return d
 }
@@ -46,6 +45,7 @@ type WorkerConfig struct {
 	HostLog    io.Writer
 	Logger     *slog.Logger
 	Propagator Propagator
+	Codec      Codec
 }
 
 // Work runs remote steps until ctx ends, drains, and returns nil. It starts a host, which polls the
@@ -56,20 +56,28 @@ func Work(ctx context.Context, config WorkerConfig) error {
 		return errorf(ErrConfig, "a step worker needs Steps")
 	}
 	for _, d := range config.Steps {
-		if codes[d.fields] != nil {
-			d.err = errors.New("it is listed twice")
+		var err error
+		switch {
+		case codes[d.fields] != nil:
+			err = errors.New("it is listed twice")
+		case d.code == nil:
+			err = errors.New("its function is nil")
+		default:
+			codes[d.fields], err = d.code(config.Codec)
 		}
-		if d.err != nil {
-			return errorf(ErrConfig, "the step %q cannot be defined: %v", d.fields.Name, d.err)
+		if err != nil {
+			return errorf(ErrConfig, "the step %q cannot be defined: %v", d.fields.Name, err)
 		}
-		fields.Steps, codes[d.fields] = append(fields.Steps, d.fields), d.code
+		fields.Steps = append(fields.Steps, d.fields)
 	}
 	config.Steps = nil
 	var end wire.CloseMessage
 	if err := cmp.Or(toWire(fields, config), toWire(&end, config)); err != nil {
 		return errorf(ErrConfig, "%v", err)
 	}
-	shared := Config{Command: config.Command, HostLog: config.HostLog, Logger: config.Logger, Propagator: config.Propagator}
+	shared := Config{
+		Command: config.Command, HostLog: config.HostLog, Logger: config.Logger, Propagator: config.Propagator, Codec: config.Codec,
+	}
 	s, err := openSession(ctx, shared, &wire.OpenMessage{Work: fields, Features: []string{"plain_values", "work"}}, codes)
 	if err != nil {
 		if ctx.Err() != nil {

@@ -16,15 +16,18 @@ type Workflow[I, O any] string
 type Definition struct {
 	fields wire.WorkflowFields
 	run    func(*Context, json.RawMessage) (json.RawMessage, error)
-	check  reader // It is nil if the workflow takes any input.
-	err    error  // Open reports it.
+	check  func(Codec, json.RawMessage) (json.RawMessage, error) // It is nil if the workflow takes any input.
+
+	// Open reports these errors.
+	checkTypes func(Codec) error
+	err        error
 }
 
 // Define gives the workflow its code. An error of that code fails the run. A panic holds it, so
 // that it can go on once the code is fixed.
 func (w Workflow[I, O]) Define(code func(*Context, I) (O, error), options ...WorkflowOptions) Definition {
 	d := Definition{fields: wire.WorkflowFields{Name: string(w), Version: "1"}}
-	d.err = cmp.Or(checkTypes[I, O](), toWire(&d.fields, merged(options)))
+	d.checkTypes, d.err = checkTypes[I, O], toWire(&d.fields, merged(options))
 	if code == nil {
 		d.err = errors.New("its function is nil")
 	}
@@ -50,7 +53,7 @@ func (w Workflow[I, O]) ContinueAsNew(ctx *Context, input I, options ...Continue
 		x.refuse("a call of ContinueAsNew outside the function of the workflow %q", string(w))
 	}
 	x.refuseAfterContinue()
-	data, err := values.EncodeInput(input)
+	data, err := values.EncodeInput(x.codec, input)
 	x.require(err, "the next input of", string(w))
 	if len(x.handlers) > 0 {
 		x.warn("handlers-at-continue", "handlers still run at ContinueAsNew, and the next input lacks what they change; first call"+
@@ -90,9 +93,9 @@ func (w Workflow[I, O]) Child(ctx *Context, id string, input I, options ...Child
 // StartChild is like [Workflow.Child], but does not wait.
 func (w Workflow[I, O]) StartChild(ctx *Context, id string, input I, options ...ChildOptions) *Child[O] {
 	x := ctx.act()
-	data, err := encoded(values.EncodeInput(input))
+	data, err := encodeCall(x, input, false)
 	command := &wire.ChildCommand{Workflow: string(w), WorkflowID: id, Input: data, Options: &wire.ChildFields{}}
-	x.require(cmp.Or(checkTypes[I, O](), toWire(command.Options, merged(options))), "the child", id)
+	x.require(cmp.Or(checkTypes[I, O](x.codec), toWire(command.Options, merged(options))), "the child", id)
 	if err := cmp.Or(err, checkID(id)); err != nil {
 		return &Child[O]{&Future[O]{p: x.refused(err, id)}}
 	}

@@ -28,6 +28,7 @@ func serve() error {
 	shop := Shop{Payments{cmp.Or(os.Getenv("CHECKOUT_PAYMENTS_URL"), "http://127.0.0.1:8100")}}
 	// Without Dir, the engine reads fusee.toml and the FUSEE_* variables.
 	engine, err := fusee.Open(ctx, fusee.Config{
+		Codec:     fusee.StandardCodec(),
 		Workflows: []fusee.Definition{Checkout.Define(shop.Checkout)},
 		Strict:    true,
 		// The shop answers such an order with 409.

@@ -36,8 +36,9 @@ type Faults struct {
 type Engine struct {
 	*fusee.Client
 
-	t    testing.TB
-	host *bridge.Test
+	t     testing.TB
+	host  *bridge.Test
+	codec fusee.Codec
 
 	mu      sync.Mutex
 	stubs   map[string]bridge.StepCode
@@ -89,7 +90,7 @@ func open(t testing.TB, config fusee.Config, faults Faults) *Engine {
 	if faults.DeathsMax != 0 {
 		fields.DeathsMax = faults.DeathsMax
 	}
-	e := &Engine{}
+	e := &Engine{codec: config.Codec}
 	e.host = &bridge.Test{Stub: e.stubOf, Prepare: func(m *wire.OpenMessage) {
 		m.Dir, m.Simulation = ":memory:", &wire.SimulationFields{Faults: fields}
 		m.Features = append(m.Features, "simulation")

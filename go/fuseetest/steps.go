@@ -19,7 +19,7 @@ func Stub[I, O any](e *Engine, step string, function func(context.Context, I) (O
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.stubs[step] = func(ctx context.Context, data json.RawMessage) (json.RawMessage, error) {
-		input, err := values.Decode[I](data)
+		input, err := values.Decode[I](e.codec, data)
 		if err != nil {
 			return nil, e.misuse("the stub of %q cannot read the step's input: %v", step, err)
 		}
@@ -27,7 +27,7 @@ func Stub[I, O any](e *Engine, step string, function func(context.Context, I) (O
 		if err != nil {
 			return nil, err
 		}
-		if data, err = values.Encode(output); err != nil {
+		if data, err = values.Encode(e.codec, output); err != nil {
 			return nil, e.misuse("the result of the stub of %q cannot be stored: %v", step, err)
 		}
 		return data, nil
@@ -71,7 +71,7 @@ func inputsOf[I any](e *Engine, step string, onlyEffects bool) (inputs []I) {
 	e.t.Helper()
 	for _, call := range e.report(0).Calls {
 		if call.Name == step && (call.Effect || !onlyEffects) {
-			input, err := values.Decode[I](call.Input)
+			input, err := values.Decode[I](e.codec, call.Input)
 			if err != nil {
 				e.t.Fatalf("fuseetest: cannot read the input of the step %q: %v", step, err)
 			}

@@ -97,8 +97,9 @@ def test_the_optional_go_modules_work_without_a_clone(tmp_path):
         )
 
     go("mod", "init", "shop")
-    go("get", f"{MODULE}/fuseeotel@v{__version__}")
-    go("build", f"{MODULE}/fuseeotel")
+    for name in ("fuseeotel", "fuseeproto"):
+        go("get", f"{MODULE}/{name}@v{__version__}")
+        go("build", f"{MODULE}/{name}")
     go("install", f"{MODULE}/fuseevet@v{__version__}")
 
     assert json.loads(go("list", "-m", "-json", MODULE))["Version"] == f"v{__version__}"

@@ -1,4 +1,4 @@
-// Package bridge lets fuseetest reach into an engine without public names in package fusee.
+// Package bridge lets fuseetest and fuseeproto reach into an engine without public names in package fusee.
 package bridge
 
 import (
@@ -7,6 +7,13 @@ import (
 
 	"fusee.invalid/fusee/internal/wire"
 )
+
+// StatusName is the name of the registered error that holds a gRPC status.
+const StatusName = "grpc.Status"
+
+// StatusOf returns that error for one that has a status, and else nil. The module fuseeproto sets it.
+// A program may have an older version of that module, so both names must stay.
+var StatusOf = func(error) error { return nil }
 
 // StepCode is the untyped form of a step's function.
 type StepCode func(ctx context.Context, input json.RawMessage) (json.RawMessage, error)

@@ -11,18 +11,25 @@ import (
 var timeType = reflect.TypeFor[time.Time]()
 
 // Decode reads JSON as a T. Absent JSON counts as null.
-func Decode[T any](data []byte) (T, error) {
+func Decode[T any](c Codec, data []byte) (T, error) {
 	var value T
-	if err := Check(reflect.TypeFor[T]()); err != nil || reflect.TypeFor[T]() == none {
+	if err := Check(c, reflect.TypeFor[T]()); err != nil || reflect.TypeFor[T]() == none {
 		return value, err
 	}
-	err := decodeInto(data, &value, false)
+	err := decodeWith(c, data, &value)
 	return value, err
 }
 
 // Fit returns why JSON cannot be read as a type that [Check] accepts. With needsAll, an object with an
 // unknown key must also have its optional fields. That finds a rename, but refuses some correct values.
-func Fit(t reflect.Type, data []byte, needsAll bool) error {
+func Fit(c Codec, t reflect.Type, data []byte, needsAll bool) error {
+	if isCustom(c) {
+		// The search for a rename applies only to what the codec may have left to the standard one.
+		err := decodeWith(c, data, reflect.New(t).Interface())
+		if err != nil || !needsAll || verdictOf(t).inexact != nil || Fit(nil, t, data, false) != nil {
+			return err
+		}
+	}
 	return decodeInto(data, reflect.New(t).Interface(), needsAll)
 }
 

@@ -1,6 +1,7 @@
 // Package values converts the application's values to JSON and back.
 //
-// It uses encoding/json, and refuses the values that this would change silently.
+// It uses encoding/json or the application's codec, and refuses a value only if that cannot write it,
+// cannot read it back, or would lose its data.
 package values
 
 import (
@@ -8,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"strconv"
 	"unicode/utf16"
@@ -21,68 +23,80 @@ const depthMax = 60
 var (
 	errDepth = fmt.Errorf("the value has a cycle, or more than %d levels", depthMax)
 	errText  = errors.New("a string is not valid UTF-8; use []byte, or strings.ToValidUTF8")
+	bigFloat = reflect.TypeFor[big.Float]()
 	none     = reflect.TypeFor[struct{}]()
 )
 
 // Encode returns the JSON of a value that will be read as a T.
-func Encode[T any](value T) (json.RawMessage, error) {
-	return encode(reflect.ValueOf(&value).Elem())
+func Encode[T any](c Codec, value T) (json.RawMessage, error) {
+	return encode(c, reflect.ValueOf(&value).Elem())
 }
 
 // EncodeInput is like [Encode], but returns nothing for struct{}: a call without an argument.
-func EncodeInput[T any](value T) (json.RawMessage, error) {
+func EncodeInput[T any](c Codec, value T) (json.RawMessage, error) {
 	if reflect.TypeFor[T]() == none {
 		return nil, nil
 	}
-	return Encode(value)
+	return Encode(c, value)
 }
 
 // EncodeDynamic returns the JSON of a value that will be read as its dynamic type.
-func EncodeDynamic(value any) (json.RawMessage, error) {
+func EncodeDynamic(c Codec, value any) (json.RawMessage, error) { return encode(c, dynamic(value)) }
+
+func dynamic(value any) reflect.Value {
 	if value == nil {
-		return Encode(value)
+		return reflect.ValueOf(new(any)).Elem()
 	}
-	return encode(copyOf(reflect.ValueOf(value)))
+	return copyOf(reflect.ValueOf(value))
 }
 
-func encode(v reflect.Value) (json.RawMessage, error) {
+func encode(c Codec, v reflect.Value) (json.RawMessage, error) {
 	if v.Type() == none {
 		return json.RawMessage("null"), nil
 	}
-	if err := Check(v.Type()); err != nil {
+	if isCustom(c) {
+		return encodeCustom(c, v)
+	}
+	if err := Check(c, v.Type()); err != nil {
 		return nil, err
 	}
 	var found inspection
-	if err := found.visit(v, 0); err != nil {
-		return nil, err
-	}
-	if found.hasNil {
-		fill(v)
-	}
-	data, err := wire.Marshal(v.Addr().Interface())
-	if err == nil && found.needsScan {
-		err = scan(data)
-	}
-	if err == nil && found.oneWay != nil && !comesBack(v.Type(), data) {
-		err = fmt.Errorf("%v does not read what it writes; give it both a Marshal and an Unmarshal method", found.oneWay)
+	data, err := found.write(c, v)
+	if err == nil && found.doubtful != nil {
+		err = readBack(v.Type(), data, Unmarshal)
 	}
 	return data, err
 }
 
-func comesBack(t reflect.Type, data []byte) bool {
-	restored := reflect.New(t)
-	if Unmarshal(data, restored.Interface()) != nil {
-		return false
+func readBack(t reflect.Type, data []byte, unmarshal func([]byte, any) error) error {
+	if err := unmarshal(data, reflect.New(t).Interface()); err != nil {
+		return fmt.Errorf("%v cannot be read back (%w); use a concrete type, an Unmarshal method or another Codec", t, err)
 	}
-	again, err := wire.Marshal(fill(restored.Elem()).Addr().Interface())
-	return err == nil && bytes.Equal(data, again)
+	return nil
 }
 
 // An inspection finds what the type of a value does not show.
 type inspection struct {
-	oneWay    reflect.Type // A part that only writes or only reads itself.
+	isFormer  bool         // It is that of [FormerRefusal].
+	isInAny   bool         // The current part will be read as plain JSON, and not as its type.
+	doubtful  reflect.Type // A part that encoding/json may not read back.
 	hasNil    bool         // A slice or a map is nil.
 	needsScan bool         // The value is deep, or a part of it writes its own JSON.
+}
+
+// write returns the JSON of an addressable value under the default or the standard codec.
+func (found *inspection) write(c Codec, v reflect.Value) (json.RawMessage, error) {
+	if err := found.visit(v, 0); err != nil {
+		return nil, err
+	}
+	if found.hasNil && c == nil {
+		fill(v)
+	}
+	data, err := wire.Marshal(v.Addr().Interface())
+	if err == nil && (found.needsScan || found.doubtful != nil) {
+		err = scan(data)
+	}
+	return data, err
 }
 
 func (found *inspection) visit(v reflect.Value, depth int) error {
@@ -90,14 +104,21 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 		return errDepth
 	}
 	s := shapeOf(v.Type())
-	found.needsScan = found.needsScan || s.isOpaque || s.isOneWay || depth >= depthMax
-	if s.isOneWay {
-		found.oneWay = v.Type()
+	found.needsScan = found.needsScan || s.isOpaque || depth >= depthMax
+	lacksAddress := s.needsAddress && !v.CanAddr()
+	if s.isOneWay || s.inexact != nil || lacksAddress {
+		found.doubtful = v.Type()
 	}
-	if s.isOpaque {
-		if s.needsAddress && !v.CanAddr() {
-			return fmt.Errorf("%v cannot marshal itself within a map; use a pointer to it", v.Type())
-		}
+	switch {
+	case s.loss != nil && !v.IsZero():
+		return s.loss
+	case s.isHidden && s.unusable != nil && !found.isInAny && !v.IsZero():
+		return s.unusable
+	case lacksAddress && (s.isHidden || found.isFormer):
+		return fmt.Errorf("%v cannot marshal itself within a map or `any`; use a pointer to it", v.Type())
+	case v.Type() == bigFloat && v.Addr().Interface().(*big.Float).MinPrec() > 64:
+		return s.inexact
+	case s.isOpaque:
 		return checkEmbedded(v)
 	}
 	var err error
@@ -110,10 +131,13 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 		if v.IsNil() {
 			return nil
 		}
-		if kind == reflect.Interface && !isPlain(v.Interface()) {
+		if kind == reflect.Interface && found.isFormer && !isPlain(v.Interface()) {
 			return fmt.Errorf("the %v within `any` would come back as another type; declare its type", v.Elem().Type())
 		}
-		return found.visit(v.Elem(), depth+1)
+		wasInAny := found.isInAny
+		found.isInAny = wasInAny || kind == reflect.Interface
+		err = found.visit(v.Elem(), depth+1)
+		found.isInAny = wasInAny
 	case reflect.Slice, reflect.Array:
 		found.hasNil = found.hasNil || kind == reflect.Slice && v.IsNil()
 		for i := 0; err == nil && i < v.Len() && hasParts(v); i++ {
@@ -140,15 +164,6 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 func hasParts(list reflect.Value) bool {
 	item := list.Type().Elem()
 	return item.Kind() > reflect.Float64 || item.PkgPath() != ""
-}
-
-func isPlain(value any) bool {
-	switch value.(type) {
-	case string, bool, []any, map[string]any, json.Number, json.RawMessage, float32, float64,
-		int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64:
-		return true
-	}
-	return false
 }
 
 // checkEmbedded refuses a struct that has inherited MarshalJSON, as from an embedded time.Time, if

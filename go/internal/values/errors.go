@@ -23,14 +23,14 @@ func causeIndex(t reflect.Type) (reflect.Type, int) {
 	return t, -1
 }
 
-// CheckError is like [Check], for the type of an error.
+// CheckError returns why errors of a type may not come back equal, or nil.
 func CheckError(t reflect.Type) error {
 	t, cause := causeIndex(t)
-	if cause < 0 || shapeOf(t).err != nil {
-		return Check(t)
+	if cause < 0 || shapeOf(t).inexact != nil {
+		return verdictOf(t).inexact
 	}
 	for _, f := range shapeOf(t).fields {
-		if err := Check(f.Type); err != nil && !slices.Equal(f.Index, []int{cause}) {
+		if err := verdictOf(f.Type).inexact; err != nil && !slices.Equal(f.Index, []int{cause}) {
 			return err
 		}
 	}

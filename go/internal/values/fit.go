@@ -85,7 +85,7 @@ func takesNull(t reflect.Type) bool {
 	case reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map:
 		return true
 	}
-	if !shapeOf(t).readsItself {
+	if s := shapeOf(t); !s.readsItself && !s.isOneWay {
 		return t == none
 	}
 	value := reflect.New(t)

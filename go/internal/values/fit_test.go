@@ -35,14 +35,14 @@ func (tagged) MarshalJSON() ([]byte, error) { return []byte(`{"kind":"invoice"}`
 
 func refuses[T any](t *testing.T, text, want string) {
 	t.Helper()
-	if got, err := values.Decode[T]([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+	if got, err := values.Decode[T](nil, []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%s: got %v and %v, want the error %q", text, got, err, want)
 	}
 }
 
 func reads[T any](t *testing.T, text, want string) {
 	t.Helper()
-	if got, err := values.Decode[T]([]byte(text)); err != nil || fmt.Sprint(got) != want {
+	if got, err := values.Decode[T](nil, []byte(text)); err != nil || fmt.Sprint(got) != want {
 		t.Errorf("%s: got %v and %v, want %s", text, got, err, want)
 	}
 }
@@ -59,10 +59,10 @@ func TestAnUnknownKeyIsRefusedOnlyIfARequiredFieldIsMissing(t *testing.T) {
 }
 
 func TestTheNeedForAllFieldsFindsARenamedOptionalOne(t *testing.T) {
-	if values.Fit(reflect.TypeFor[[]invoice](), []byte(`[{"amount":5}]`), true) == nil {
+	if values.Fit(nil, reflect.TypeFor[[]invoice](), []byte(`[{"amount":5}]`), true) == nil {
 		t.Error("the renamed field was not found")
 	}
-	if err := values.Fit(reflect.TypeFor[tagged](), []byte(`{"kind":"invoice"}`), true); err != nil {
+	if err := values.Fit(nil, reflect.TypeFor[tagged](), []byte(`{"kind":"invoice"}`), true); err != nil {
 		t.Error(err)
 	}
 }

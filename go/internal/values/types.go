@@ -1,11 +1,12 @@
 package values
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
-	"math/big"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -18,13 +19,19 @@ type shape struct {
 	readsItself  bool
 	isLenient    bool // The struct has the tag that exempts it and its parts from checkFit.
 	fields       []field
-	err          error // Why the type itself cannot be stored, whatever its parts are.
+	isHidden     bool // The struct has data, and all of it is in unexported fields.
+
+	// These errors are about the type itself, whatever its parts are.
+	unusable error // Why none of its values can be written and read back.
+	loss     error // Why encoding/json drops all its data, or some of its exported fields.
+	inexact  error // Why one of its values may come back changed, or not at all.
 }
 
 type field struct {
 	reflect.StructField
 	key        string
 	isOptional bool
+	rank       int // Of the fields with one key, encoding/json takes the one with the lowest rank.
 }
 
 var shapes, verdicts sync.Map // By reflect.Type: a *shape, and a *verdict.
@@ -42,25 +49,46 @@ func shapeOf(t reflect.Type) *shape {
 	s, pointer := &shape{}, reflect.PointerTo(t)
 	reads := implements[json.Unmarshaler](pointer) || implements[encoding.TextUnmarshaler](pointer)
 	s.readsItself, s.isOneWay = reads, reads != writesItself(pointer)
+	writes := writesItself(pointer)
+	if t.Kind() == reflect.Struct {
+		s.addFields(t, nil, nil)
+		s.isHidden = s.isHidden && len(s.fields) == 0
+		s.dropShadowed(t)
+		if writes {
+			s.loss = nil
+		} else if s.isHidden {
+			s.loss = s.inexact
+		}
+	}
 	switch kind := t.Kind(); {
-	case t == reflect.TypeFor[big.Float]():
-		s.err = fmt.Errorf("JSON would round a %v to 64 bits; use a big.Rat or a string", t)
-	case reads && writesItself(pointer):
-		s.isOpaque, s.needsAddress = true, !writesItself(t)
-	case writesItself(pointer) && kind != reflect.Struct:
-		s.err = fmt.Errorf("%v marshals itself, so it needs the matching Unmarshal method", t)
-	case kind == reflect.Struct:
-		s.err = s.addFields(t, nil)
+	case reads && writes:
+		s.isOpaque, s.needsAddress, s.fields, s.inexact = true, !writesItself(t), nil, nil
+		if t == bigFloat {
+			s.inexact = fmt.Errorf("JSON would round a %v to 64 bits; use a big.Rat or a string", t)
+		}
+	case writes && (kind != reflect.Struct || s.isHidden):
+		s.inexact = fmt.Errorf("%v marshals itself, so it needs the matching Unmarshal method", t)
+		if s.isHidden || kind <= reflect.Float64 && writesText(t) {
+			s.unusable = s.inexact
+		}
 	case kind == reflect.Interface && t.NumMethod() > 0:
-		s.err = fmt.Errorf("JSON cannot restore the interface %v; use a concrete type", t)
+		s.inexact = fmt.Errorf("JSON cannot restore the interface %v; use a concrete type", t)
 	case kind == reflect.Map && !isKey(t.Key()):
-		s.err = fmt.Errorf("the keys of %v must be strings or integers, or marshal as text", t)
+		s.unusable = fmt.Errorf("the keys of %v must be strings or integers, or marshal as text", t)
 	case kind == reflect.Chan, kind == reflect.Func, kind == reflect.UnsafePointer,
 		kind == reflect.Complex64, kind == reflect.Complex128:
-		s.err = fmt.Errorf("%v has no form in JSON", t)
+		s.unusable = fmt.Errorf("%v has no form in JSON", t)
 	}
+	s.inexact = cmp.Or(s.inexact, s.unusable)
 	shapes.Store(t, s)
 	return s
+}
+
+// writesText reports whether the zero value of a number type is written as a string, like that of an enum.
+func writesText(t reflect.Type) bool {
+	defer func() { _ = recover() }() // Its method may not expect zero.
+	data, err := json.Marshal(reflect.New(t).Interface())
+	return err == nil && data[0] == '"'
 }
 
 func isKey(t reflect.Type) bool {
@@ -69,10 +97,11 @@ func isKey(t reflect.Type) bool {
 		implements[encoding.TextMarshaler](t) && implements[encoding.TextUnmarshaler](reflect.PointerTo(t))
 }
 
-// addFields adds the fields of a struct that is embedded at path.
-func (s *shape) addFields(t reflect.Type, path []int) error {
-	if len(path) > depthMax {
-		return fmt.Errorf("%v embeds itself", t)
+// addFields adds the fields of a struct that is embedded at path, within the outer structs.
+func (s *shape) addFields(t reflect.Type, path []int, outer []reflect.Type) {
+	if slices.Contains(outer, t) {
+		s.inexact = fmt.Errorf("%v embeds itself", t)
+		return
 	}
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -86,32 +115,55 @@ func (s *shape) addFields(t reflect.Type, path []int) error {
 		switch {
 		case tag == "-" || f.Name == "_":
 			s.isLenient = s.isLenient || path == nil && f.Tag.Get("fusee") == "lenient"
-			continue
 		case f.Anonymous && key == "" && inner.Kind() == reflect.Struct:
-			if err := s.addFields(inner, f.Index); err != nil {
-				return err
-			}
-			continue
+			s.addFields(inner, f.Index, append(outer, t))
 		case !f.IsExported():
-			return fmt.Errorf("JSON would drop the unexported field %v.%s; export it, tag it `json:\"-\"`,"+
+			s.isHidden = s.isHidden || isData(f) && !(f.Anonymous && key != "")
+			s.inexact = fmt.Errorf("JSON would drop the unexported field %v.%s; export it, tag it `json:\"-\"`,"+
 				" or give the type MarshalJSON and UnmarshalJSON", t, f.Name)
 		case key == "":
-			key = f.Name
+			s.fields = append(s.fields, field{f, f.Name, strings.Contains(flags, "omit"), 2*len(path) + 1})
+		default:
+			s.fields = append(s.fields, field{f, key, strings.Contains(flags, "omit"), 2 * len(path)})
 		}
-		for _, other := range s.fields {
-			if other.key == key {
-				return fmt.Errorf("JSON would drop a field, because %v.%s shares the key %q with another", t, f.Name, key)
-			}
-		}
-		s.fields = append(s.fields, field{f, key, strings.Contains(flags, "omit")})
 	}
-	return nil
 }
 
-// Check returns why the values of some types would not come back equal, or nil.
-func Check(types ...reflect.Type) error {
-	for _, t := range types {
-		if err := verdictOf(t).err; err != nil {
+// isData is false for the state of a lock, and for a field that has no form in JSON, such as the
+// metadata that a cloud client attaches to its responses.
+func isData(f reflect.StructField) bool {
+	isLock := f.PkgPath == "sync" || f.Type.PkgPath() == "sync"
+	return f.Type.Size() > 0 && !isLock && (f.Type.Kind() == reflect.Struct || shapeOf(f.Type).unusable == nil)
+}
+
+// dropShadowed keeps one field for each key. If two have the same rank, encoding/json drops both.
+func (s *shape) dropShadowed(t reflect.Type) {
+	all := s.fields
+	s.fields = nil
+	for i, f := range all {
+		isShadowed, isTied := false, false
+		for j, other := range all {
+			if i != j && other.key == f.key {
+				isShadowed, isTied = isShadowed || other.rank < f.rank, isTied || other.rank == f.rank
+			}
+		}
+		if !isShadowed && !isTied {
+			s.fields = append(s.fields, f)
+			continue
+		}
+		s.inexact = fmt.Errorf("JSON would drop a field, because %v.%s shares the key %q with another; give it"+
+			" another key with a tag", t, f.Name, f.key)
+		if !isShadowed {
+			s.loss = s.inexact
+		}
+	}
+}
+
+// Check returns why a codec cannot store the values of some types, or nil. It finds only what is
+// certain without a value, so that a step with such a result need not run first.
+func Check(c Codec, types ...reflect.Type) error {
+	for i := 0; i < len(types) && !isCustom(c); i++ {
+		if err := verdictOf(types[i]).unusable; err != nil {
 			return err
 		}
 	}
@@ -120,34 +172,64 @@ func Check(types ...reflect.Type) error {
 
 // A verdict covers a type with all its parts.
 type verdict struct {
-	err      error
-	hasArray bool // encoding/json reads a part as a list of a fixed length.
+	unusable, inexact error // As in a shape.
+	hasArray          bool  // encoding/json reads a part as a list of a fixed length.
 }
 
 func verdictOf(t reflect.Type) *verdict {
 	known, ok := verdicts.Load(t)
 	if !ok {
-		v := &verdict{}
-		v.err, known = v.check(t, map[reflect.Type]bool{}), v
+		item := itemOf(t)
+		v := &verdict{unusable: checkRequired(item)}
+		if item.Kind() == reflect.Interface {
+			v.unusable = shapeOf(item).inexact
+		}
+		v.add(t, map[reflect.Type]bool{})
+		known = v
 		verdicts.Store(t, v)
 	}
 	return known.(*verdict)
 }
 
-func (v *verdict) check(t reflect.Type, seen map[reflect.Type]bool) error {
+func (v *verdict) add(t reflect.Type, seen map[reflect.Type]bool) {
 	s := shapeOf(t)
-	if seen[t] || s.isOpaque || s.err != nil {
-		return s.err
+	v.inexact = cmp.Or(v.inexact, s.inexact)
+	if seen[t] || s.isOpaque {
+		return
 	}
 	seen[t], v.hasArray = true, v.hasArray || t.Kind() == reflect.Array
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return v.check(t.Elem(), seen)
+	if hasItems(t) {
+		v.add(t.Elem(), seen)
 	}
 	for _, f := range s.fields {
-		if err := v.check(f.Type, seen); err != nil {
-			return err
+		v.add(f.Type, seen)
+	}
+}
+
+func hasItems(t reflect.Type) bool {
+	kind := t.Kind()
+	return kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Array || kind == reflect.Map
+}
+
+// itemOf returns the type within plain pointers, lists and maps.
+func itemOf(t reflect.Type) reflect.Type {
+	for depth := 0; depth < depthMax && hasItems(t); depth++ {
+		if s := shapeOf(t); s.readsItself || s.inexact != nil {
+			break
+		}
+		t = t.Elem()
+	}
+	return t
+}
+
+// checkRequired checks a type, and the fields that each of its values has.
+func checkRequired(t reflect.Type) error {
+	s := shapeOf(t)
+	err := cmp.Or(s.unusable, s.loss)
+	for _, f := range s.fields {
+		if err == nil && !f.isOptional && !s.isOneWay && len(f.Index) == 1 {
+			err = checkRequired(f.Type)
 		}
 	}
-	return nil
+	return err
 }

@@ -2,6 +2,7 @@ package values_test
 
 import (
 	"encoding/json"
+	"errors"
 	"math"
 	"math/big"
 	"strings"
@@ -18,6 +19,14 @@ type Line struct {
 
 type node struct{ Next *node }
 
+type Fee struct{ Cents int }
+
+type date time.Time
+
+type label struct{ text string }
+
+func (l label) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]string{"text": l.text}) }
+
 type oneWay int
 
 func (oneWay) MarshalText() ([]byte, error) { return []byte("one"), nil }
@@ -32,40 +41,42 @@ func (d *dollars) UnmarshalJSON(data []byte) error {
 
 func TestATimeDoesNotGetTheZoneOfTheMachine(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
-	got, err := values.Decode[map[string][]struct{ At *struct{ time.Time } }]([]byte(now.Format(`{"a":[{"At":"2006-01-02T15:04:05-07:00"}]}`)))
+	got, err := values.Decode[map[string][]struct{ At *struct{ time.Time } }](nil, []byte(now.Format(`{"a":[{"At":"2006-01-02T15:04:05-07:00"}]}`)))
 	if err != nil || got["a"][0].At.Location() == time.Local || !got["a"][0].At.Equal(now) {
 		t.Error(got, err)
 	}
 }
 
-func TestValuesThatWouldChangeAreRefused(t *testing.T) {
+func TestValuesThatCannotBeStoredOrWouldLoseDataAreRefused(t *testing.T) {
 	cycle := &node{}
 	cycle.Next = cycle
 	for want, value := range map[string]any{
 		"unexported field": []*struct{ cents int }{{cents: 1}},
-		"the interface":    struct{ Err error }{},
-		"within `any`":     map[string]any{"line": Line{}},
+		"the interface":    []error{},
+		"read back":        struct{ Err error }{&json.SyntaxError{}},
+		"date.loc":         struct{ Due []date }{[]date{date(time.Now())}},
+		"label marshals":   struct{ Label *label }{&label{"a"}},
+		"errorString.s":    map[string]any{"error": errors.New("lost")},
 		"no form":          struct{ Done chan int }{},
 		"the keys":         map[float64]int{},
 		"within a map":     map[string]big.Int{"a": {}},
 		"Unmarshal method": oneWay(1),
 		"UTF-8":            map[string]int{"\xff": 1},
 		"surrogate":        json.RawMessage(`"\\\ud83d"`),
-		"what it writes":   []dollars{990},
-		"would round":      big.NewFloat(1),
+		"would round":      new(big.Float).SetPrec(200).SetRat(big.NewRat(1, 3)),
 		"NaN":              math.NaN(),
 		"cycle":            cycle,
 		"60 levels":        json.RawMessage(strings.Repeat("[", 61) + strings.Repeat("]", 61)),
 		"shares the key": struct {
 			Line
-			Cents int
+			Fee
 		}{},
 		"only the embedded": struct {
 			time.Time
 			Cents int
 		}{Cents: 1},
 	} {
-		if data, err := values.EncodeDynamic(value); err == nil || !strings.Contains(err.Error(), want) {
+		if data, err := values.EncodeDynamic(nil, value); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %s and %v", want, data, err)
 		}
 	}
@@ -82,7 +93,7 @@ func TestFormsOfValues(t *testing.T) {
 		`""`:                                              []byte(nil),
 		`null`:                                            struct{}{},
 	} {
-		if data, err := values.EncodeDynamic(value); string(data) != want {
+		if data, err := values.EncodeDynamic(nil, value); string(data) != want {
 			t.Errorf("got %s and %v, want %s", data, err, want)
 		}
 	}
@@ -98,17 +109,32 @@ func TestAddedAndRemovedFieldsAreReadButRenamedOnesAreNot(t *testing.T) {
 		`[{"Amount":5,"Tags":[]}]`:        false,
 		`[{"Cents":5.5}]`:                 false,
 	} {
-		if lines, err := values.Decode[[]*Line]([]byte(text)); (err == nil) != isRead || isRead && lines[0].Cents != 5 {
+		if lines, err := values.Decode[[]*Line](nil, []byte(text)); (err == nil) != isRead || isRead && lines[0].Cents != 5 {
 			t.Errorf("%s: got %v and %v", text, lines, err)
 		}
 	}
 }
 
 func TestNumbersAreNeitherRoundedNorInvented(t *testing.T) {
-	if got, err := values.Decode[any]([]byte("9007199254740993")); got != json.Number("9007199254740993") {
+	if got, err := values.Decode[any](nil, []byte("9007199254740993")); got != json.Number("9007199254740993") {
 		t.Error(got, err)
 	}
-	if got, err := values.Decode[int](nil); err == nil {
+	if got, err := values.Decode[int](nil, nil); err == nil {
 		t.Error(got)
+	}
+}
+
+func TestTheRefusalsOfTheLastReleaseAreKnown(t *testing.T) {
+	for want, err := range map[string]error{
+		"within `any`":   values.FormerRefusal([]any{Line{}}, false),
+		"what it writes": values.FormerRefusal([]dollars{990}, false),
+		"the interface":  values.FormerRefusal(struct{ Err error }{}, true),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v", want, err)
+		}
+	}
+	if err := errors.Join(values.FormerRefusal([]any{1}, true), values.FormerRefusal(struct{ Err error }{}, false)); err != nil {
+		t.Error(err)
 	}
 }

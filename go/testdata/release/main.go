@@ -1,4 +1,4 @@
-// This program runs on the SDK and the host of release 0.4.0, and leaves three open runs in a directory.
+// This program runs on the SDK and the host of release 0.4.0, and leaves four open runs in a directory.
 package main
 
 import (
@@ -28,6 +28,9 @@ func script(ctx *fusee.Context, _ int) (string, error) {
 		}
 	case "open":
 		pay("a")
+	case "values":
+		_, _ = fusee.Step(ctx, "refused", echo, map[string]any{"tags": []string{"a"}})
+		must(fusee.Step(ctx, "nil", echo, nil))
 	case "stale":
 		must(fusee.Signal[fusee.None]("go").Wait(ctx, fusee.Forever))
 		_, _ = approve.Wait(ctx, time.Millisecond)
@@ -36,10 +39,12 @@ func script(ctx *fusee.Context, _ int) (string, error) {
 	return must(approve.Wait(ctx, fusee.Forever)).By, nil
 }
 
+func echo(_ context.Context, value map[string]any) (map[string]any, error) { return value, nil }
+
 func main() {
 	ctx := context.Background()
 	engine := must(fusee.Open(ctx, fusee.Config{Dir: os.Args[1], Workflows: []fusee.Definition{Script.Define(script)}}))
-	for _, id := range []string{"held", "open", "stale"} {
+	for _, id := range []string{"held", "open", "stale", "values"} {
 		run := must(Script.Start(ctx, engine, id, 0))
 		if id == "stale" {
 			must(0, fusee.Signal[map[string]string]("approve").Send(ctx, run, map[string]string{"by": "stale", "via": "web"}))
