@@ -56,9 +56,9 @@ def _place(code: CodeType, line: int) -> str:
 
 
 def definition_site(fn: Any) -> str:
-    """Return where a function is defined, or "" if it is not written in Python."""
+    """Return where a function is defined, or "" if it is no Python code of the user's."""
     code = getattr(fn, "__code__", None)
-    return _place(code, code.co_firstlineno) if code is not None else ""
+    return _place(code, code.co_firstlineno) if code is not None and is_users_code(code) else ""
 
 
 def call_site() -> str:
