@@ -77,6 +77,7 @@ from fusee.sdk.shared_waits import hold_for_refusals, refused_wait, shared_wait_
 from fusee.sdk.source import call_site, definition_site, is_application_frame, wait_or_raise_site
 from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
+from fusee.sdk.unawaited_failures import UnawaitedFailures
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
@@ -214,6 +215,7 @@ class Activation:
     interceptors: InterceptorChain | None = None
     """If set, `begin` enters their blocks, and `evict` leaves them."""
     _block: RunBlock | None = None
+    _failures: UnawaitedFailures | None = None
 
     def __init__(
         self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
@@ -428,10 +430,27 @@ class Activation:
         if self.continued_at is not None and self.ending is None:
             pending = self.pending.values()
             self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
+        if self._failures is not None:
+            self._review_failures(self._failures)
         if self.loop.errors:
             hides_data = self.run_state.codec.cipher is not None
             errors = hold_for_refusals(self.loop.take_errors(), self.machine)
             self.run_log.log_unawaited(errors, hides_data=hides_data)
+
+    def op_failed(self, op: Op[Any], *, is_awaited: bool) -> None:
+        """See `OpOwner.op_failed`."""
+        self._failures = self._failures or self._keep(UnawaitedFailures())
+        self._failures.note(op, self.machine.position, is_awaited=is_awaited)
+
+    def _review_failures(self, failures: UnawaitedFailures) -> None:
+        """Add the lost failures to the loop's errors, unless the run fails or is cancelled."""
+        loop, ending = self.loop, self.ending
+        errors = failures.without_dropped(loop.take_errors())
+        if self.cleanup is None and not (loop.is_run_cancelled or self.machine.replaying):
+            has_returned = ending is not None and ending.status is not Status.FAILED
+            errors += failures.take(has_returned=has_returned)
+        for error in errors:
+            loop.add_error(error)
 
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""

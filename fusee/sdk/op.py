@@ -52,6 +52,10 @@ class OpOwner(PythonReceiver, Protocol):
         """Note that the code has cancelled an operation."""
         ...
 
+    def op_failed(self, op: Op[Any], *, is_awaited: bool) -> None:
+        """Note that an operation has failed, and whether some code is waiting for it."""
+        ...
+
 
 class Op(OperationFuture[T]):
     """The handle of a step, a sleep, a wait or a message.
@@ -76,6 +80,8 @@ class Op(OperationFuture[T]):
     """The outcome of a cancelled operation: whether it failed, and its exception or value."""
     _waiters: tuple[WorkflowFuture[None], ...] = ()
     """The calls of `outcome` that wait for `_late`."""
+    _had_waiter = False
+    """Whether some code has waited for it and has stopped, as for the loser of a race."""
 
     def __init__(
         self,
@@ -122,6 +128,11 @@ class Op(OperationFuture[T]):
         self.cancel_requested = True
         self.owner.op_cancelled(self)
         return True
+
+    def remove_done_callback(self, fn: Callable[[Self], object], /) -> int:
+        """Remove a callback, as `asyncio.wait` and `asyncio.shield` do when they stop waiting."""
+        self._had_waiter = True
+        return super().remove_done_callback(fn)
 
     def set_result(self, result: object, /) -> None:
         """Raise `RuntimeError`, as a task does: only the engine completes an operation."""
@@ -191,10 +202,14 @@ class Op(OperationFuture[T]):
             if not failed and arrival.outcome is not _TIMED_OUT:
                 record_value(machine, self.position, codec, arrival.payload, value)
         if not self.cancelled():
-            if failed:
-                set_exception(self, value)
-            else:
+            if not failed:
                 set_result(self, value)
+            elif arrival.outcome is _TIMED_OUT:
+                set_exception(self, value)
+                self.exception()  # This is no failure, so asyncio must not report it as unread.
+            else:
+                self.owner.op_failed(self, is_awaited=bool(cast("Any", self)._callbacks))
+                set_exception(self, value)
             return
         self._late = (failed, value)
         for waiter in self._waiters:

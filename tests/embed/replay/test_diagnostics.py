@@ -51,6 +51,10 @@ async def drops_a_failed_callback(scene, ctx):
     asyncio.get_running_loop().call_soon(int, "no number")
 
 
+async def keeps_a_failed_step(scene, ctx):
+    scene.step = ctx.step(fail)
+
+
 async def fails_in_a_handler(scene, ctx):
     @ctx.on_signal("poke")
     async def poke() -> None:
@@ -85,6 +89,7 @@ async def uses_an_enum_as_a_key(scene, ctx):
 MISTAKES = {
     forgets_a_sleep: "unawaited-operation",
     drops_a_failed_callback: "unawaited-failure",
+    keeps_a_failed_step: "unawaited-failure",
     fails_in_a_handler: "signal-handler-failed",
     cannot_read_a_signal: "unreadable-signal",
     leaves_a_task: "unfinished-tasks",
@@ -117,7 +122,9 @@ async def test_an_error_holds_its_run_across_restarts_until_the_setting_is_relax
 
 
 @in_each_mode
-@pytest.mark.parametrize("mistake", [one for one in MISTAKES if one is not leaves_a_task])
+@pytest.mark.parametrize(
+    "mistake", [one for one in MISTAKES if one not in (leaves_a_task, keeps_a_failed_step)]
+)
 @in_loop
 async def test_strict_lets_the_turns_that_are_recorded_replay(
     tmp_path, caplog, mistake, mode, keys
