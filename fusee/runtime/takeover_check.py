@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import sqlite3
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from fusee.admin.status.schedules import scheduled_code
@@ -108,8 +107,7 @@ class TakeoverCheckService(Service):
             self._monitor.note_missing_code(())
         while True:
             began_s, is_settled = self._loop.time(), False
-            # The store is busy, unreadable or replaced, or there is no thread: try again later.
-            with suppress(FuseeError, DamagedTable, RuntimeError, sqlite3.Error, StillWorking):
+            try:
                 if is_encrypted:
                     self._stored_keys = await self._find_keys(keys)
                     self._report_keys()
@@ -117,6 +115,10 @@ class TakeoverCheckService(Service):
                     self._monitor.note_missing_code(await self._find_missing_code())
                 lacks_key = keys.lacked or self._stored_keys.difference(keys.own.key_ids)
                 is_settled = not (has_other_code or (is_encrypted and lacks_key))
+            except StillWorking:
+                return  # This task was cancelled, and a closing engine waits for its end.
+            except (FuseeError, DamagedTable, RuntimeError, sqlite3.Error):
+                pass  # The store is busy, unreadable or replaced, or no thread is free: try again.
             if is_settled:
                 return
             pause_s = PAUSE_FACTOR * (self._loop.time() - began_s)
