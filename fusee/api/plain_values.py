@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Raw
 
 from fusee.base.errors import DecodeError
+from fusee.base.language import is_host
 from fusee.record.codec.exact import KEY, parse_with_digits
 
 if TYPE_CHECKING:
@@ -31,13 +32,30 @@ def read_or_untag(read: Callable[[bytes], T], data: bytes) -> T:
     """Read a payload. If its type refuses TypeScript's tags, read their plain forms instead.
 
     The tags come first, because Python code that takes a dict may be reading them itself.
+    Only TypeScript has the converters of classes, so Python always gets the form that they store.
     """
+    if b'{"$js":["class",' in data and not is_host():
+        data = msgspec.json.encode(_without_classes(parse_with_digits(data)))
     try:
         return read(data)
     except DecodeError:
         if b'{"$js":' not in data:
             raise
     return read(without_tags(data))
+
+
+def _without_classes(tree: Any) -> Any:
+    if type(tree) is list:
+        return [_without_classes(item) for item in cast("list[Any]", tree)]
+    if type(tree) is not dict:
+        return tree
+    members = {key: _without_classes(item) for key, item in cast("dict[str, Any]", tree).items()}
+    tag: Any = members.get(_JS_KEY)
+    match tag:
+        case ["class", str(), _] if len(members) == 1:
+            return tag[2]
+        case _:
+            return members
 
 
 def _plain(tree: Any) -> Any:
@@ -67,6 +85,8 @@ def _from_typescript(members: dict[str, Any]) -> Any:
             return None
         case ["bigint" | "number", str() as digits] if _INTEGER.fullmatch(digits):
             return Raw(digits)
+        case ["class", str(), _] | ["number", "NaN" | "Infinity" | "-Infinity"]:
+            return _plain(tag[-1])
         case ["map" | "object", list()] if all(map(_is_member, tag[1])):
             return _object_of(dict(tag[1]))
         case ["date" | "bytes" | "buffer", str()] | ["set" | "map", list()]:

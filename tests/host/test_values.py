@@ -156,6 +156,8 @@ def test_plain_values_have_no_tags_of_python(open_host, tmp_path):
     [
         (["bigint", str(2**64 + 1)], 2**64 + 1),
         (["date", "2030-01-01T00:00:00.000Z"], "2030-01-01T00:00:00.000Z"),
+        (["class", "Money", {"cents": {"$js": ["bigint", "5"]}}], {"cents": 5}),
+        (["number", "-Infinity"], "-Infinity"),
         (["buffer", "AAE="], "AAE="),
         (["set", [{"$js": ["undefined"]}, {"gone": {"$js": ["undefined"]}}]], [None, {}]),
         (["map", [["a", 1]]], {"a": 1}),

@@ -22,6 +22,7 @@ export type {
 } from "./client/run.js";
 export { voids } from "./client/run.js";
 export type { HttpOptions } from "./client/transport.js";
+export { registerConverter } from "./converters.js";
 export type {
   AnyStep,
   AnyWorkflow,

@@ -3,7 +3,7 @@
 import { types } from "node:util";
 import { diagnoseDefinition } from "./diagnostics.js";
 import { DURATION_OPTIONS, OPTION_NAMES } from "./generated/options.js";
-import { encode, forOtherLanguage } from "./values.js";
+import { encode, encodeOption, forOtherLanguage } from "./values.js";
 
 /** A text with a unit, such as `"500ms"`, `"30s"`, `"1h30m"` or `"2 days"`. */
 export type Duration = string;
@@ -96,7 +96,7 @@ export function searchOf(search: Record<string, unknown>): object {
       .filter(([, value]) => value !== undefined)
       .map(([name, value]) => [
         name,
-        types.isDate(value) ? { time: value.toISOString() } : encode(value, `search.${name}`),
+        types.isDate(value) ? { time: value.toISOString() } : encodeOption(value, `search.${name}`),
       ]),
   );
 }
@@ -171,5 +171,5 @@ function wireOption(name: string, value: unknown): unknown {
   if (name === "headers") return forOtherLanguage(encode(value, name));
   if (Array.isArray(value)) return value.map((item) => wireOption("", item));
   if (types.isDate(value)) return value.toISOString();
-  return typeof value === "object" ? wireOptions(value) : encode(value, name);
+  return typeof value === "object" ? wireOptions(value) : encodeOption(value, name);
 }

@@ -8,6 +8,7 @@
  */
 
 import { types } from "node:util";
+import { readerOf, registrationOf, writers } from "./converters.js";
 import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
 import { builtinOf, isPlainDate } from "./realms.js";
 
@@ -26,6 +27,11 @@ const CHARACTERS_MAX = 8 * 1024 * 1024;
 
 /** At most the length of the JSON of what the present `encode` has seen. */
 let characters = 0;
+/** Whether the present `encode` has called a converter. */
+let hasConverted = false;
+
+/** The errors for stored values that the present converters cannot read. */
+const converterErrors = new WeakSet<object>();
 
 const tag = (...parts: Json[]): Json => ({ [TAG]: parts });
 
@@ -33,14 +39,33 @@ const tag = (...parts: Json[]): Json => ({ [TAG]: parts });
 export function encode(value: unknown, where = "value"): Json {
   try {
     characters = 0;
-    return lower(value, [], 0);
+    hasConverted = false;
+    const json = lower(value, [], 0);
+    if (hasConverted) decode(json); // The journal must get no value that nobody can read.
+    return json;
   } catch (error) {
+    if (isConverterError(error)) throw new EncodeError(`cannot store ${where}: ${error.message}`);
     if (error instanceof TooLarge) {
       throw new PayloadTooLarge(`${where} has more than 4 MiB; store large data elsewhere`);
     }
     if (!(error instanceof Refusal)) throw error;
     throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
   }
+}
+
+/** Like `encode`, for a value that the engine itself reads as a number or a time. */
+export function encodeOption(value: unknown, where: string): Json {
+  if ((typeof value === "number" || types.isDate(value)) && !Number.isFinite(Number(value))) {
+    throw new EncodeError(`cannot store ${where}: it is ${value}`);
+  }
+  const json = encode(value, where);
+  if (hasConverted) throw new EncodeError(`cannot store ${where}: pass a number or a string`);
+  return json;
+}
+
+/** Returns whether `decode` has thrown an error because a converter is missing or has failed. */
+export function isConverterError(error: unknown): error is DecodeError {
+  return converterErrors.has(error as object);
 }
 
 class Refusal extends Error {
@@ -63,7 +88,7 @@ function lower(value: unknown, parents: object[], depth: number): Json {
       if (value.isWellFormed()) return value;
       throw new Refusal("the string has half of a surrogate pair; call toWellFormed() on it");
     case "number":
-      if (!Number.isFinite(value)) throw new Refusal(`it is ${value}; use null or a string`);
+      if (!Number.isFinite(value)) return tag("number", String(value));
       // Python would read the digits of such a number as an integer with another value.
       return Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < EXPONENT_FROM
         ? tag("number", String(value))
@@ -98,7 +123,10 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
   const prototype = Object.getPrototypeOf(value);
   const builtin = prototype === Object.prototype ? "Object" : kindOf(prototype);
   if (builtin === "Object") {
-    if (Object.getOwnPropertySymbols(value).some((key) => isEnumerable(value, key))) {
+    if ("toJSON" in value && typeof value.toJSON === "function" && isEnumerable(value, "toJSON")) {
+      return lower(value.toJSON(), parents, depth + 1);
+    }
+    if (Object.getOwnPropertySymbols(value).some((key) => isData(value, key))) {
       throw new Refusal("it has a symbol as a key; use a string");
     }
     const isReserved = Object.hasOwn(value, TAG) || Object.hasOwn(value, PYTHON_TAG);
@@ -108,16 +136,25 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     ]);
     return isReserved ? tag("object", entries) : Object.fromEntries(entries);
   }
-  if (builtin === "Array") {
-    const items = value as unknown[];
-    if (Object.keys(items).length > items.length) {
+  const converter = builtin === "Array" ? undefined : writers.get(prototype);
+  if (converter) {
+    let stored: unknown;
+    try {
+      stored = converter.encode(value);
+    } catch (error) {
+      throw new Refusal(`the converter "${converter.name}" has thrown ${error}`);
+    }
+    hasConverted = true;
+    return tag("class", converter.name, lower(stored, parents, depth + 2));
+  }
+  if (Array.isArray(value)) {
+    if (Object.keys(value).length > value.length) {
       throw new Refusal("the array has named properties; copy its items with [...array]");
     }
-    return Array.from(items, (item, index) => child(item, index, 1));
+    return Array.from(value, (item, index) => child(item, index, 1));
   }
   if (isPlainDate(value)) {
-    if (Number.isNaN(value.getTime())) throw new Refusal("it is an invalid Date");
-    return tag("date", value.toISOString());
+    return tag("date", Number.isNaN(value.getTime()) ? "Invalid Date" : value.toISOString());
   }
   if (builtin === "Uint8Array" || builtin === "Buffer") {
     const name = builtin === "Buffer" ? "buffer" : "bytes";
@@ -136,8 +173,13 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     return tag("map", entries);
   }
   if (types.isPromise(value)) throw new Refusal("it is a Promise; await it first");
-  const name = prototype.constructor?.name || "a class";
-  throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
+  // A minified library, such as Prisma's Decimal, has its real name only in this property.
+  const label = Object.getOwnPropertyDescriptor(prototype, Symbol.toStringTag)?.value;
+  const name = String(label || value.constructor?.name || "UnnamedClass");
+  if (name === "Object") {
+    throw new Refusal("it inherits from another object; copy its fields into a plain object");
+  }
+  throw new Refusal(`it is an instance of ${name}; add ${registrationOf(value, name)}`);
 }
 
 /** An object without a prototype gets no tag, because other languages read it as plain JSON. */
@@ -145,19 +187,28 @@ function kindOf(prototype: object | null): string | undefined {
   return prototype ? builtinOf(prototype) : "Object";
 }
 
-function isEnumerable(value: object, key: symbol): boolean {
+/** A method under a symbol, such as the one with which an ORM prints its rows, is no data. */
+function isData(value: object, key: symbol): boolean {
+  return isEnumerable(value, key) && typeof Reflect.get(value, key) !== "function";
+}
+
+function isEnumerable(value: object, key: PropertyKey): boolean {
   return Object.prototype.propertyIsEnumerable.call(value, key);
 }
 
 /**
- * Returns an encoded value for a language that has no `undefined`, and would see its tag as data.
+ * Returns an encoded value for a language that has no `undefined` and no converters.
  *
- * As with `JSON.stringify`, such a field is left out, and anywhere else it becomes `null`.
+ * As with `JSON.stringify`, an undefined field is left out, and any other `undefined` becomes `null`.
+ * An instance becomes what its converter has returned, and NaN or an infinity becomes its text.
  */
 export function forOtherLanguage(json: Json): Json {
   if (typeof json !== "object" || json === null) return json;
   if (Array.isArray(json)) return json.map(forOtherLanguage);
-  if (isUndefined(json)) return null;
+  const [name, body, stored] = (json[TAG] ?? []) as Json[];
+  if (name === "undefined") return null;
+  if (name === "class") return forOtherLanguage(stored as Json);
+  if (name === "number" && !Number.isFinite(Number(body))) return body as Json;
   const fields = Object.entries(json).filter(([, item]) => !isUndefined(item));
   return Object.fromEntries(fields.map(([key, item]) => [key, forOtherLanguage(item)]));
 }
@@ -188,9 +239,10 @@ function decodeFields(fields: object): object {
 }
 
 function decodeTag(parts: unknown): unknown {
-  const [name, body] = Array.isArray(parts) ? parts : [];
+  const [name, body, stored] = Array.isArray(parts) ? parts : [];
   if (name === "undefined") return undefined;
   if (typeof body === "string") {
+    if (name === "class") return instanceOf(body, decode(stored));
     if (name === "date") return new Date(body);
     if (name === "number") return Number(body);
     if (name === "bigint" && /^-?\d+$/.test(body)) return BigInt(body);
@@ -203,6 +255,19 @@ function decodeTag(parts: unknown): unknown {
     if (name === "object" && entries.every(Array.isArray)) return Object.fromEntries(entries);
   }
   throw new DecodeError(`this is no tag of a value: ${JSON.stringify(parts).slice(0, 80)}`);
+}
+
+function instanceOf(name: string, stored: unknown): unknown {
+  const converter = readerOf(name);
+  let problem = "is missing; call registerConverter with that name";
+  try {
+    if (converter) return converter.decode(stored);
+  } catch (error) {
+    problem = `cannot read its stored value: ${error}`;
+  }
+  const error = new DecodeError(`the converter "${name}" ${problem}`);
+  converterErrors.add(error);
+  throw error;
 }
 
 /** Reads a tag of Python as its plain form, which is also what the HTTP API sends for it. */

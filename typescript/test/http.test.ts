@@ -18,6 +18,7 @@ import {
   update,
   workflow,
 } from "fusee";
+import { Money } from "./money.js";
 import { all, causeOf, FUSEE, freePort, Program, ROOT, until } from "./support.js";
 
 const TESTS = fileURLToPath(new URL("typescript/test", ROOT));
@@ -74,6 +75,7 @@ test("TypeScript beside a Python application", async (t) => {
       if (customer === "nobody") throw new fusee.NonRetryable("no customer");
       if (customer === "void") return;
       if (customer === "partial") return { note: undefined, lines: [undefined] };
+      if (customer === "converted") return [new Money(5n), Number.NaN];
       if (customer === "function") return () => {};
       if (customer === "slow") {
         s.heartbeat("half");
@@ -106,6 +108,10 @@ test("TypeScript beside a Python application", async (t) => {
     assert.equal(await client.run(bill, "v", { customer: "void", cents: 5 }), null);
     const partial = await client.run(bill, "p", { customer: "partial", cents: 5 });
     assert.deepEqual(partial, { lines: [null] });
+    assert.deepEqual(await client.run(bill, "m", { customer: "converted", cents: 5 }), [
+      "5",
+      "NaN",
+    ]);
     assert.equal(await client.run(bill, "c", { customer: "function", cents: 5 }), "EncodeError");
     await assert.rejects(
       client.start(bill, "d", { customer: "Ada", cents: 0.5 }),
@@ -143,7 +149,10 @@ test("TypeScript beside a Python application", async (t) => {
   await t.test("a TypeScript workflow calls a Python step", async (t) => {
     new Program(t, FUSEE, ["work", "python_app", "--pool", "python", "--url", nodeUrl], TESTS);
     assert.equal(await engine.run(doubling, "a", 21), 42);
+    assert.equal(await engine.run(doubling, "fraction", 0.1 + 0.2), 0.6000000000000001);
+    assert.equal(await engine.run(doubling, "infinite", Number.NEGATIVE_INFINITY), "-Infinity");
     assert.equal(await engine.run(showing, "s", { a: undefined, b: [undefined] }), "{'b': [None]}");
+    assert.equal(await engine.run(showing, "m", { total: new Money(5n) }), "{'total': '5'}");
   });
 
   await t.test("a remote step's undefined and its error come back equal", async (t) => {

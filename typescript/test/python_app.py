@@ -20,7 +20,7 @@ async def bill(ctx: fusee.Context, customer: str, cents: int) -> Any:
 
 
 @fusee.step(pool="python")
-def double(number: int) -> int:
+def double(number: float) -> float:
     return 2 * number
 
 

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Engine, EngineError, query, signal, workflow } from "fusee";
+import { Money } from "./money.js";
 import { FUSEE, Program, temporaryDirectory, until } from "./support.js";
 
 test("a worker and a client share a server with encryption, and a parked run leaves Node", async (t) => {
@@ -18,10 +19,13 @@ test("a worker and a client share a server with encryption, and a parked run lea
   const broken = query<void, unknown>("broken");
   const loads: WeakRef<object>[] = [];
   const waiter = workflow("waiter", async (ctx) => {
-    const state = { key: await ctx.step("first", (s) => s.key) };
+    const state = {
+      key: await ctx.step("first", (s) => s.key),
+      paid: await ctx.step("pay", () => new Money(5n)),
+    };
     loads.push(new WeakRef(state));
     ctx.onQuery(broken, () => JSON.parse("{"));
-    return [await ctx.waitFor(go), state.key];
+    return [await ctx.waitFor(go), state.key, String(state.paid.plus(state.paid))];
   });
   const validate = () => ({ issues: [{ message: "refused" }] });
   const strict = workflow("strict", async () => {}, { schema: { "~standard": { validate } } });
@@ -44,7 +48,7 @@ test("a worker and a client share a server with encryption, and a parked run lea
       return loads.length > 0 && loads[0]?.deref() === undefined;
     });
     await run.signal(go, new Date(1));
-    assert.deepEqual(await run.result(), [new Date(1), "a/1/1"]);
+    assert.deepEqual(await run.result(), [new Date(1), "a/1/1", "10"]);
     assert.equal(loads.length, 2);
     await assert.rejects(run.query(broken), ({ cause }) => cause instanceof SyntaxError);
     await assert.rejects(client.start({ ...strict, schema: undefined }, "b"), {

@@ -7,7 +7,14 @@ import {
   type Update,
   type WorkflowRef,
 } from "../definitions.js";
-import { checkOptions, type Duration, type RunOptions, wireOptions } from "../options.js";
+import {
+  checkOptions,
+  type Duration,
+  type RunOptions,
+  type Search,
+  searchOf,
+  wireOptions,
+} from "../options.js";
 import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import { Api, path } from "./api.js";
 import type { RunSummary } from "./reports.js";
@@ -44,6 +51,19 @@ interface StartAnswer {
 function joining(options: StartOptions | undefined): StartOptions {
   checkOptions("start", options);
   return { ...options, onConflict: options?.onConflict ?? "use_existing" };
+}
+
+/** Narrows a query to the runs whose search attributes have these values. */
+type Matching = { match?: Search };
+
+function selectionOf(query: string, options: Matching | undefined) {
+  checkOptions("a search", options, ["match"]);
+  const match = options?.match;
+  for (const [name, value] of Object.entries(match ?? {})) {
+    // Without that condition, the search would find the runs of all values.
+    if (value === undefined) throw new TypeError(`match.${name} is undefined; give it a value`);
+  }
+  return { query, match: match && JSON.stringify(searchOf(match)) };
 }
 
 export class Client {
@@ -146,29 +166,32 @@ export class Client {
     return new Run(this.#api, id as string, ordinal as number | undefined);
   }
 
-  /** Yields the runs that match a query, newest first. */
-  async *list(query = ""): AsyncGenerator<RunSummary, void> {
+  /** Yields the runs that match a query and the exact values of `match`, newest first. */
+  async *list(query = "", options?: Matching): AsyncGenerator<RunSummary, void> {
+    const selection = selectionOf(query, options);
     let cursor: string | undefined;
     do {
       const page: { runs: RunSummary[]; cursor: string | null } = await this.#api.report(
         "GET",
         "/runs",
-        { query: { query, cursor } },
+        { query: { ...selection, cursor } },
       );
       yield* page.runs;
       cursor = page.cursor ?? undefined;
     } while (cursor !== undefined);
   }
 
-  /** Returns how many runs match a query. */
-  async count(query = ""): Promise<number> {
-    return (await this.#api.call<{ total: number }>("GET", "/count", { query: { query } })).total;
+  /** Returns how many runs match a query and the exact values of `match`. */
+  async count(query = "", options?: Matching): Promise<number> {
+    const call = { query: selectionOf(query, options) };
+    return (await this.#api.call<{ total: number }>("GET", "/count", call)).total;
   }
 
   /** Returns the counts of a query with `GROUP BY`, by the value of that field. */
-  async countGroups(query: string): Promise<Map<string | null, number>> {
+  async countGroups(query: string, options?: Matching): Promise<Map<string | null, number>> {
     type Answer = { groups: { value: string | null; count: number }[] };
-    const { groups } = await this.#api.call<Answer>("GET", "/count", { query: { query } });
+    const call = { query: selectionOf(query, options) };
+    const { groups } = await this.#api.call<Answer>("GET", "/count", call);
     return new Map(groups.map(({ value, count }) => [value, count]));
   }
 

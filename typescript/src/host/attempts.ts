@@ -77,7 +77,7 @@ export class Attempts {
       try {
         this.#send({ type: "finish", token, partial, ...fields });
       } catch (error) {
-        this.#send({ type: "finish", token, partial, ...refusalOf(error) });
+        this.#send({ type: "finish", token, partial, ...refusedFields(error, outcome) });
       }
     };
     const tookMs = now() - clock;
@@ -125,15 +125,15 @@ function fieldsOf(outcome: Outcome, attempt: Attempt): { value?: Json; [field: s
     if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };
     const verdict = verdictOf(outcome.thrown);
     if (attempt.hasGivenUp(verdict)) return { stopped: true, partial: undefined };
-    const { failure, nonRetryable, retryAfter } = verdict;
+    const { failure, nonRetryable, retryAfter, unstorable } = verdict;
     const delay = retryAfter === undefined ? undefined : durationOf(retryAfter, "RetryAfter");
-    return { error: failure, non_retryable: nonRetryable, retry_after: delay };
+    return { error: failure, non_retryable: nonRetryable, retry_after: delay, unstorable };
   } catch (error) {
-    return refusalOf(error);
+    return refusedFields(error, outcome);
   }
 }
 
-/** Another attempt would have the same result, which cannot be stored. */
-function refusalOf(error: unknown) {
-  return { error: failureOf(error), non_retryable: true };
+/** Another attempt would have the same outcome, which cannot be stored. */
+function refusedFields(error: unknown, outcome: Outcome) {
+  return { error: failureOf(error), non_retryable: true, unstorable: "value" in outcome };
 }

@@ -83,7 +83,7 @@ export function checkBacklog(count: number): void {
 export class Attempt implements StepContext {
   readonly key: string;
   readonly attempt: number;
-  readonly details: unknown;
+  details: unknown;
   readonly headers: Record<string, string>;
   readonly trace: Record<string, string>;
   readonly until: number | undefined;
@@ -100,6 +100,7 @@ export class Attempt implements StepContext {
   readonly life = { hasEnded: false };
 
   readonly #reporter: Reporter;
+  readonly #storedDetails: Json | undefined;
   #controller: AbortController | undefined;
   #isHeartbeatDue = false;
   #isBeating = false;
@@ -117,7 +118,7 @@ export class Attempt implements StepContext {
   constructor(call: AttemptCall, reporter: Reporter, threads?: ThreadPool) {
     this.key = call.key;
     this.attempt = call.attempt;
-    this.details = decode(call.details);
+    this.#storedDetails = call.details;
     this.headers = call.headers ?? {};
     this.trace = call.trace ?? {};
     this.until = call.until ?? undefined;
@@ -249,6 +250,7 @@ export class Attempt implements StepContext {
   async run(code: (s: StepContext) => unknown): Promise<Outcome> {
     let outcome: Outcome;
     try {
+      this.details = decode(this.#storedDetails); // A missing converter fails only the attempt.
       outcome = { value: await code(this) };
     } catch (thrown) {
       outcome = { thrown };

@@ -16,6 +16,8 @@ export interface Verdict {
   retryAfter: string | undefined;
   /** Whether a function throws such an error when it obeys its signal, or when a shutdown hits it. */
   isAbort: boolean;
+  /** The function has returned, and the failure says why its result cannot be stored. */
+  unstorable?: boolean;
 }
 
 /** A copy of an error lacks the base classes of an unregistered one, so its verdict stays with it. */
@@ -60,6 +62,12 @@ export function verdictOf(thrown: unknown, bytes?: number): Verdict {
         hasCause(thrown, (one) => one instanceof StepCancelled || one.name === "AbortError"),
     }
   );
+}
+
+/** Returns the verdict on a result that cannot be stored. Another attempt would have the same result. */
+export function refusalOf(error: unknown, bytes?: number): Verdict {
+  const failure = failureOf(error, bytes);
+  return { failure, nonRetryable: true, retryAfter: undefined, isAbort: false, unstorable: true };
 }
 
 /** Returns a copy of the error of another thread, for which `verdictOf` gives this verdict again. */

@@ -12,7 +12,7 @@ import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
 import { printAlone } from "../diagnostics.js";
 import { ConfigError, StepCancelled } from "../errors.js";
-import { type Failure, failureOf, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
+import { type Failure, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
 import { checkOptions, durationOf } from "../options.js";
 import { drainOnSignal } from "../shutdown.js";
 import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
@@ -21,7 +21,7 @@ import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
 import { refuseInStepThread } from "./threads/messages.js";
 import { callStep, ThreadPool } from "./threads/pool.js";
-import { type Verdict, verdictOf } from "./verdict.js";
+import { refusalOf, type Verdict, verdictOf } from "./verdict.js";
 
 export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds"> {
   pool: string;
@@ -289,8 +289,8 @@ export class StepWorker {
     try {
       await send({ ...fieldsOf(ending, call), details: attempt.newestDetails });
     } catch (error) {
-      // Another attempt would have the same result, which cannot be stored.
-      await send({ failure: { ...remoteFailure(failureOf(error)), non_retryable: true } });
+      const refusal = refusalOf(error, TRACEBACK_BYTES_MAX);
+      await send(fieldsOf({ ...refusal, unstorable: "value" in ending }, call));
     }
   }
 
@@ -362,15 +362,19 @@ export class StepWorker {
 
 function ignore(): void {}
 
-/** Only a workflow in TypeScript can read `undefined`. */
+/** Only a workflow in TypeScript can read `undefined` and instances of classes. */
 function forCaller(value: Json, { hosted }: Call): Json {
   return hosted ? value : forOtherLanguage(value);
 }
 
 function fieldsOf(ending: { value: unknown } | Verdict, call: Call): object {
   if ("value" in ending) return { value: forCaller(encode(ending.value, "result"), call) };
-  const { nonRetryable, retryAfter } = ending;
-  const failure = remoteFailure(ending.failure);
+  const { nonRetryable, retryAfter, unstorable } = ending;
+  // The engine knows such a failure by these words.
+  const opening = unstorable
+    ? `step '${call.step}' has run, but its result cannot be stored: `
+    : "";
+  const failure = remoteFailure({ ...ending.failure, message: opening + ending.failure.message });
   return {
     failure: { ...failure, non_retryable: nonRetryable, retry_after: delayOf(retryAfter) },
   };

@@ -30,7 +30,7 @@ import {
 import { withDrawnDefaults } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
 import { callStep } from "../steps/threads/pool.js";
-import { encode, type Json } from "../values.js";
+import { encode, encodeOption, type Json } from "../values.js";
 import { inputOf, mapped, nothing, textOf } from "./calls.js";
 import { Continuation } from "./continuation.js";
 import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
@@ -249,7 +249,7 @@ export class Context<Input = never> {
     const hasName =
       given[1] !== undefined && (typeof given[1] !== "object" || given[1] instanceof Date);
     const [name, time, options] = hasName ? given : [undefined, ...given];
-    if (time instanceof Date) encode(time, "the time of a sleep");
+    if (time instanceof Date) encodeOption(time, "the time of a sleep");
     const end =
       time instanceof Date
         ? { until: time.getTime() * 1000 }

@@ -14,7 +14,7 @@ import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
 import { classNamesOf, errorOf, failureOf } from "../failures.js";
 import type { Begin, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
 import { queueMicrotask, whenSettled } from "../timers.js";
-import { decode, encode, type Json } from "../values.js";
+import { decode, encode, isConverterError, type Json } from "../values.js";
 import { bound, contextOf } from "./async-context.js";
 import type { Context } from "./context.js";
 import type { Arrival, Continuation } from "./continuation.js";
@@ -241,6 +241,13 @@ export class Execution {
     this.#isDead = true;
   }
 
+  /** Holds the run if no converter reads a recorded value, so that no `catch` takes that for a failure. */
+  holdsFor(error: unknown): boolean {
+    if (!isConverterError(error)) return false;
+    this.hold(`a read of a recorded value, but ${error.message}`);
+    return true;
+  }
+
   /** Drops the code. Its promises never settle, so its `finally` blocks do not run. */
   evict(): void {
     this.#isDead = true;
@@ -305,6 +312,7 @@ export class Execution {
       if (event.error) throw errorOf(event.error);
       wait?.resolve(event.timed_out ? TIMED_OUT : decode(event.value ?? null));
     } catch (error) {
+      if (wait && this.holdsFor(error)) return;
       if (wait?.type === "step") {
         this.#failures ??= new UnawaitedFailures();
         this.#failures.add(wait.promise, error);
@@ -325,6 +333,7 @@ export class Execution {
       }
       end = next ?? { type: "return", value: encode(result, "result") };
     } catch (thrown) {
+      if (this.holdsFor(thrown)) return;
       const hold = isHeld(thrown, options.holdOn);
       end = this.#main.hasCancelled(thrown)
         ? { type: "cancelled" }

@@ -90,6 +90,7 @@ export class Handlers {
       const result = await this.#codes.get(`${type} ${name}`)?.(scope, decode(value ?? null));
       outcome = type === "update" ? { value: encode(result, "result") } : {};
     } catch (thrown) {
+      if (this.#execution.holdsFor(thrown)) return;
       const stop = type === "signal" && this.#execution.scopes.stopOf(scope);
       outcome =
         scope.hasCancelled(thrown) || (stop && thrown === stop)

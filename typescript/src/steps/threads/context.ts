@@ -9,7 +9,7 @@ import { type Deferred, deferred } from "../../deferred.js";
 import { nameOf, type Stream } from "../../definitions.js";
 import { StepCancelled } from "../../errors.js";
 import { clearTimeout, now, setTimeout } from "../../timers.js";
-import { decode, encode, type Json } from "../../values.js";
+import { encode, type Json } from "../../values.js";
 import { checkBacklog, detailsOf, HEARTBEAT_GAP_MS, type StepContext } from "../attempt.js";
 import {
   CLOSING,
@@ -27,7 +27,7 @@ const UNTAKEN_ITEMS_MAX = 2 * ITEMS_PER_NEWS;
 export class ThreadContext implements StepContext {
   readonly key: string;
   readonly attempt: number;
-  readonly details: unknown;
+  details: unknown;
   readonly headers: Record<string, string>;
   readonly trace: Record<string, string>;
 
@@ -46,7 +46,6 @@ export class ThreadContext implements StepContext {
   constructor(job: Job, state: Int32Array, post: (message: FromThread) => void) {
     this.key = job.key;
     this.attempt = job.attempt;
-    this.details = decode(job.details);
     this.headers = job.headers ?? {};
     this.trace = job.trace ?? {};
     this.#state = state;

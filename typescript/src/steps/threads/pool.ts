@@ -13,7 +13,7 @@ import { check } from "../../schema.js";
 import { clearTimeout, setTimeout } from "../../timers.js";
 import { decode, encode } from "../../values.js";
 import { Attempt, Expired, type Item, type StepContext } from "../attempt.js";
-import { errorOfVerdict, verdictOf } from "../verdict.js";
+import { errorOfVerdict, refusalOf, verdictOf } from "../verdict.js";
 import {
   CLOSING,
   type Ending,
@@ -99,7 +99,11 @@ export class ThreadPool {
     if (!ending) return this.run(module, step, input, attempt);
     if (ending.type === "expired") throw new Expired();
     if (ending.type === "threw") throw errorOfVerdict(ending.verdict);
-    return decode(ending.value);
+    try {
+      return decode(ending.value);
+    } catch (error) {
+      throw errorOfVerdict(refusalOf(error, this.#failureBytes));
+    }
   }
 
   /** Ends each thread once it is idle. The caller has stopped all attempts. */

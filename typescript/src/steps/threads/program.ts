@@ -7,7 +7,7 @@ import { check } from "../../schema.js";
 import { now } from "../../timers.js";
 import { inTrace } from "../../tracing.js";
 import { decode, encode } from "../../values.js";
-import { errorOfVerdict, verdictOf } from "../verdict.js";
+import { errorOfVerdict, refusalOf, verdictOf } from "../verdict.js";
 import { ThreadContext } from "./context.js";
 import {
   CLOSING,
@@ -39,6 +39,7 @@ async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
   let hasReturned = false;
   try {
     const { code, schema } = await exportedStep(job.module, job.step);
+    context.details = decode(job.details); // The module has registered its converters by now.
     const input = check(schema, decode(job.input), "input");
     if (Atomics.load(state, STOPPED) || Atomics.load(state, CLOSING)) {
       throw new StepCancelled(`step ${job.key} has stopped waiting for a thread`);
@@ -49,9 +50,7 @@ async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
     hasReturned = true;
     return { type: "returned", value: encode(value, "result") };
   } catch (thrown) {
-    const verdict = verdictOf(thrown, failureBytes);
-    // Another attempt would have the same result, which cannot be stored.
-    return { type: "threw", verdict: hasReturned ? { ...verdict, nonRetryable: true } : verdict };
+    return { type: "threw", verdict: (hasReturned ? refusalOf : verdictOf)(thrown, failureBytes) };
   }
 }
 
