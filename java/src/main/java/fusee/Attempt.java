@@ -30,6 +30,13 @@ final class Attempt implements Runnable {
         Json call(Codec codec, Json input) throws Exception;
     }
 
+    /** The function has returned, and the cause says why its result cannot be stored. */
+    private static final class Unstorable extends Exception {
+        Unstorable(PayloadException cause) {
+            super(cause);
+        }
+    }
+
     final Session session;
     final CompletableFuture<Void> ended = new CompletableFuture<>();
 
@@ -66,7 +73,11 @@ final class Attempt implements Runnable {
     static <I, O> Code codeOf(Signature types, Step.Function<I, O> function) {
         return (codec, input) -> {
             O result = function.apply(withoutRetry(() -> codec.<I>decode(input, types.input())));
-            return withoutRetry(() -> codec.encode(result, types.output()));
+            try {
+                return codec.encode(result, types.output());
+            } catch (PayloadException e) {
+                throw new Unstorable(e);
+            }
         };
     }
 
@@ -125,6 +136,10 @@ final class Attempt implements Runnable {
         Json value = null;
         try {
             value = call(finish);
+        } catch (Unstorable e) {
+            finish.error(session.setup.failures().record(e.getCause()))
+                    .nonRetryable(true)
+                    .unstorable(true);
         } catch (Throwable e) {
             describe(e, finish);
         } finally {
@@ -151,8 +166,9 @@ final class Attempt implements Runnable {
                 session.host.send(finish);
             } catch (PayloadException e) {
                 finish.fields.remove("value");
-                session.host.send(
-                        finish.error(session.setup.failures().record(e)).nonRetryable(true));
+                session.host.send(finish.error(session.setup.failures().record(e))
+                        .nonRetryable(true)
+                        .unstorable(value != null));
             }
         }
         session.attempts.remove(message.token);

@@ -20,6 +20,7 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
             Arrays.asList(Thread.currentThread().getContextClassLoader(), BaseBuilder.class.getClassLoader()));
 
     Codec codec = Codec.DEFAULT;
+    boolean throwsChecked;
     private final Map<String, Class<?>> errors = new LinkedHashMap<>();
     private Consumer<ObjectMapper> customizers = mapper -> {};
     private System.Logger logger = System.getLogger("fusee");
@@ -63,7 +64,12 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
     Setup setup() {
         var guarded = new GuardedLogger(logger, "", () -> false);
         var diagnostics = new Diagnostics(guarded);
-        return new Setup(codec, new Failures(codec, errors, loaders, diagnostics), guarded, diagnostics, propagator);
+        return new Setup(
+                codec,
+                new Failures(codec, errors, loaders, diagnostics, throwsChecked),
+                guarded,
+                diagnostics,
+                propagator);
     }
 
     @SuppressWarnings("unchecked")

@@ -124,8 +124,16 @@ public class Client {
 
     /** Returns the runs that match a search query, newest first, and fetches them as needed. An empty query matches all. */
     public Stream<RunSummary> list(String query) {
+        return listMatching(query, Map.of());
+    }
+
+    /**
+     * Returns the runs that match a query, and whose search attributes have the values of {@code match}. The values need no
+     * quoting, and no run needs to have the attributes yet.
+     */
+    public Stream<RunSummary> listMatching(String query, Map<String, ?> match) {
         record Page(List<RunSummary> runs, String cursor) {}
-        var request = new Request("GET", "runs").query("query", Objects.requireNonNull(query));
+        var request = search("runs", Objects.requireNonNull(query), match);
         var isOver = new AtomicBoolean();
         return Transport.paged(() -> {
             if (isOver.get()) {
@@ -140,7 +148,20 @@ public class Client {
 
     /** Returns how many runs match a search query. */
     public long count(String query) {
-        return call(new Request("GET", "count").query("query", query)).total;
+        return countMatching(query, Map.of());
+    }
+
+    /** Returns how many runs {@link #listMatching} would give. */
+    public long countMatching(String query, Map<String, ?> match) {
+        return call(search("count", query, match)).total;
+    }
+
+    private static Request search(String route, String query, Map<String, ?> match) {
+        return new Request("GET", route)
+                .query("query", query)
+                .query(
+                        "match",
+                        match.isEmpty() ? null : Json.of(Options.search(match)).text());
     }
 
     /** Gives a {@link Context#awaitCompletion} its result. */

@@ -8,7 +8,6 @@ import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.core.json.JsonWriteFeature;
 import com.fasterxml.jackson.databind.BeanProperty;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
@@ -31,6 +30,8 @@ import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
 import com.fasterxml.jackson.databind.deser.DeserializationProblemHandler;
 import com.fasterxml.jackson.databind.exc.UnrecognizedPropertyException;
 import com.fasterxml.jackson.databind.introspect.Annotated;
+import com.fasterxml.jackson.databind.introspect.AnnotatedMember;
+import com.fasterxml.jackson.databind.introspect.JacksonAnnotationIntrospector;
 import com.fasterxml.jackson.databind.introspect.NopAnnotationIntrospector;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.module.SimpleModule;
@@ -61,8 +62,9 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
-/** Turns the application's values into JSON and back, and refuses those that would not come back equal. */
+/** Turns the application's values into JSON and back, and refuses those that would lose data. */
 final class Codec {
     static final Codec DEFAULT = new Codec(mapper -> {});
 
@@ -105,8 +107,17 @@ final class Codec {
                 out.writeString((value.isNegative() ? "-" : "") + value.abs()); // Only Java reads PT-1S.
             }
         };
+        var annotations = new JacksonAnnotationIntrospector() {
+            @Override
+            public boolean hasIgnoreMarker(AnnotatedMember member) { // The copy computes Kotlin's "by lazy" again.
+                return super.hasIgnoreMarker(member)
+                        || (member.getName().endsWith("$delegate")
+                                && member.getRawType().getName().equals("kotlin.Lazy"));
+            }
+        };
         JsonMapper.Builder builder = JsonMapper.builder(Json.newFactory().build())
-                .addModules(new Jdk8Module(), new JavaTimeModule())
+                .annotationIntrospector(annotations)
+                .addModules(new Jdk8Module(), new JavaTimeModule(), new Jackson3Trees())
                 .addModule(new SimpleModule("fusee")
                         .addSerializer(Duration.class, durations)
                         .addSerializer(Path.class, ToStringSerializer.instance)
@@ -127,7 +138,6 @@ final class Codec {
                 .withCoercionConfig(
                         LogicalType.Boolean, it -> it.setCoercion(CoercionInputShape.Integer, CoercionAction.Fail))
                 .withCoercionConfigDefaults(it -> it.setCoercion(CoercionInputShape.EmptyString, CoercionAction.Fail))
-                .disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS)
                 .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
                 .enable(JsonNodeFeature.USE_BIG_DECIMAL_FOR_FLOATS)
                 .enable(SerializationFeature.WRITE_DATES_WITH_ZONE_ID)
@@ -138,6 +148,9 @@ final class Codec {
                 .disable(
                         DeserializationFeature.ACCEPT_FLOAT_AS_INT,
                         DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
+        if (ModuleLayer.boot().findModule("java.sql").isPresent()) { // A runtime from jlink may lack it.
+            builder.addModule(JdbcValues.module());
+        }
         return builder.build();
     }
 
@@ -189,8 +202,8 @@ final class Codec {
         if (reader instanceof BeanDeserializerBase bean) {
             var maker = bean.getValueInstantiator();
             if (!maker.canInstantiate() && !maker.canCreateFromBigDecimal() && !maker.canCreateFromBigInteger()) {
-                throw new IllegalArgumentException("Jackson cannot construct " + type.toCanonical()
-                        + "; use a record, a static class with a constructor without parameters, or @JsonCreator");
+                throw new IllegalArgumentException(
+                        "Jackson cannot construct " + type.toCanonical() + "; " + remedyFor(type.getRawClass()));
             }
             for (var properties = bean.properties(); properties.hasNext(); ) {
                 var property = properties.next();
@@ -201,6 +214,13 @@ final class Codec {
         } else if (reader != null && reader.logicalType() != null) { // It is one of Jackson's own.
             requireReadable(type.getContentType(), context, seen);
         }
+    }
+
+    private static String remedyFor(Class<?> type) {
+        return Stream.of(type.getAnnotations())
+                        .anyMatch(one -> one.annotationType().getName().equals("kotlin.Metadata"))
+                ? "add jackson-module-kotlin 2.x, and call builder.mapper { it.registerKotlinModule() }"
+                : "use a record, a static class with a constructor without parameters, @JsonCreator, or a deserializer in builder.mapper";
     }
 
     /** Returns the JSON of a value, or null if its type has no values. */
@@ -246,7 +266,7 @@ final class Codec {
         }
     }
 
-    /** Parses what Jackson has written, because NaN, a raw value or half of a surrogate pair would end the host. */
+    /** Parses what Jackson has written, because a raw value or half of a surrogate pair would end the host. */
     private static Json validated(String text) throws IOException {
         try (JsonParser in = DEFAULT.mapper.getFactory().createParser(text)) {
             for (JsonToken token = in.nextToken(); token != null; token = in.nextToken()) {

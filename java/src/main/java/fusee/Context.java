@@ -93,13 +93,12 @@ public final class Context {
 
     /** Calls a step without a result. */
     public <I> void run(String name, Step.Consumer<I> function, I input, StepOption... options) {
-        startLocal(name, function, Step.withoutResult(function), input, options).await();
+        startVoidStep(name, function, input, options).await();
     }
 
     /** Calls a step without an input or a result. */
     public void run(String name, Step.Action function, StepOption... options) {
-        startLocal(name, function, Step.withoutResult(none -> function.run()), null, options)
-                .await();
+        startVoidStep(name, function, options).await();
     }
 
     /** Begins a step without waiting for it, so that several can run in parallel. */
@@ -119,6 +118,16 @@ public final class Context {
         Message command =
                 stepCommand(step.name(), options).pool(step.pool()).input(execution.codec.encode(input, step.input));
         return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
+    }
+
+    /** Begins a step that has no result, as {@link #run} does, without waiting for it. */
+    public <I> Task<Void> startVoidStep(String name, Step.Consumer<I> function, I input, StepOption... options) {
+        return startLocal(name, function, Step.withoutResult(function), input, options);
+    }
+
+    /** Begins a step that has no input and no result. */
+    public Task<Void> startVoidStep(String name, Step.Action function, StepOption... options) {
+        return startLocal(name, function, Step.withoutResult(none -> function.run()), null, options);
     }
 
     private <I, O> Task<O> startLocal(

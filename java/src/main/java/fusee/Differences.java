@@ -1,19 +1,26 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonIgnore;
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.ObjectReader;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
+import java.math.BigDecimal;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
+import java.util.Collections;
 import java.util.Date;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -25,7 +32,7 @@ import java.util.SortedSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 
-/** Compares a value with its decoded copy, also where its class has no {@code equals}. */
+/** Finds the data that the decoded copy of a value lacks, also where its class has no {@code equals}. */
 final class Differences {
     /** The fields that make up the state of a class. The JDK's own are listed, but not accessible. */
     static final ClassValue<List<Field>> FIELDS = new ClassValue<>() {
@@ -49,11 +56,16 @@ final class Differences {
     /** How Jackson stores a class: as its fields or in a form of its own, and which fields it is told to leave out. */
     private record Form(boolean isBean, Set<String> ignored) {}
 
+    /** A double keeps every decimal number of this many digits. */
+    private static final int DOUBLE_DIGITS = 15;
+
     private final ObjectMapper mapper;
+    private final ObjectReader trees;
     private final Map<Class<?>, Form> forms = new ConcurrentHashMap<>();
 
     Differences(ObjectMapper mapper) {
         this.mapper = mapper;
+        this.trees = mapper.reader(DeserializationFeature.FAIL_ON_READING_DUP_TREE_KEY);
     }
 
     private Form formOf(Class<?> type) {
@@ -85,10 +97,6 @@ final class Differences {
         if (value == copy || (copy instanceof JsonNode && (value == null || value instanceof JsonNode))) {
             return null;
         }
-        if ((value == null && copy.equals(Optional.empty()))
-                || (value instanceof Date && copy instanceof Date && isSameTime(value, copy))) {
-            return null;
-        }
         if ((value instanceof Collection || value instanceof Map)
                 && value.getClass().isInstance(copy)
                 && !isOfJdk(value.getClass())
@@ -103,16 +111,20 @@ final class Differences {
             return between(a.orElse(null), b.orElse(null), seen);
         }
         if (value instanceof Map.Entry<?, ?> a && copy instanceof Map.Entry<?, ?> b) {
-            return ofItems(Arrays.asList(a.getKey(), a.getValue()), Arrays.asList(b.getKey(), b.getValue()), seen);
+            // A key without a declared type stays a text. If two keys have one text, their map loses an entry.
+            Object key = b.getKey() instanceof String && !(a.getKey() instanceof String) ? b.getKey() : a.getKey();
+            return ofItems(Arrays.asList(key, a.getValue()), Arrays.asList(b.getKey(), b.getValue()), seen);
         }
         if (value instanceof Map<?, ?> a && copy instanceof Map<?, ?> b) {
-            if (a instanceof SortedMap<?, ?> sorted && sorted.comparator() != null) {
+            if (a instanceof SortedMap<?, ?> sorted && sorted.comparator() != null && !(b instanceof LinkedHashMap)) {
                 return " would lose its comparator; copy it into a LinkedHashMap";
             }
             return ofItems(a.entrySet(), inOrderOf(a.keySet(), b.entrySet(), Map.Entry::getKey), seen);
         }
         if (value instanceof Collection<?> a && copy instanceof Collection<?> b) {
-            if ((a instanceof SortedSet<?> sorted && sorted.comparator() != null)
+            if ((a instanceof SortedSet<?> sorted
+                            && sorted.comparator() != null
+                            && !(b instanceof LinkedHashSet || b instanceof List))
                     || (a instanceof PriorityQueue<?> queue && queue.comparator() != null)) {
                 return " would lose its comparator; copy it into a List";
             }
@@ -122,8 +134,10 @@ final class Differences {
             return ofItems(Arrays.asList(a), Arrays.asList(b), seen);
         }
         if (value == null || copy == null || value.getClass() != copy.getClass()) {
-            return " is %s and would come back as %s; declare its exact type, as in a record"
-                    .formatted(classOf(value), classOf(copy));
+            return hasSameData(value, copy)
+                    ? null
+                    : " is %s and would come back as %s; declare its exact type, as in a record"
+                            .formatted(classOf(value), classOf(copy));
         }
         if (value.getClass().isArray() || isOfJdk(value.getClass())) {
             return Objects.deepEquals(value, copy) || value.toString().equals(copy.toString())
@@ -131,10 +145,49 @@ final class Differences {
                     : " would come back changed"
                             + (value instanceof Date || value instanceof java.util.Calendar ? "; use java.time" : "");
         }
-        // The equals of a bean may compare only its ID.
-        return !forms.computeIfAbsent(value.getClass(), this::formOf).isBean && value.equals(copy)
+        // The equals of a bean may compare only its ID. For any other class, its serializer decides what its data is.
+        return !forms.computeIfAbsent(value.getClass(), this::formOf).isBean
+                        && (value.equals(copy) || hasSameData(value, copy))
                 ? null
                 : ofFields(value, copy, seen);
+    }
+
+    /** Reports whether two values have the same JSON, as a Long and an Integer or a record and a Map may. */
+    @SuppressWarnings("JavaUtilDate")
+    private boolean hasSameData(Object value, Object copy) {
+        if (value instanceof Long whole && copy instanceof Integer small) { // Rows have many of these.
+            return whole == small.longValue();
+        }
+        if (value instanceof Date a && copy instanceof Date b && a.compareTo(b) == 0) { // Such as a java.sql.Date.
+            return true;
+        }
+        // Jackson writes a lambda or an InputStream as an empty object.
+        if (value != null
+                && Map.of().equals(copy)
+                && !(value instanceof Optional)
+                && (value.getClass().isSynthetic() || isOfJdk(value.getClass()))) {
+            return false;
+        }
+        try {
+            return treeOf(value).equals((a, b) -> isSameScalar(a, b) ? 0 : 1, treeOf(copy));
+        } catch (JsonProcessingException e) {
+            return false;
+        }
+    }
+
+    /** Within an erased list, Jackson leaves out the ID of the value's type, as it does for a field of type Object. */
+    private JsonNode treeOf(Object value) throws JsonProcessingException {
+        return trees.readTree(mapper.writeValueAsString(Collections.singletonList(value)));
+    }
+
+    /** Java 17 may print a double with more digits than the float from whose text it was read. */
+    private static boolean isSameScalar(JsonNode value, JsonNode copy) {
+        if (!value.isNumber() || !copy.isNumber()) {
+            return value.equals(copy);
+        }
+        BigDecimal exact = value.decimalValue();
+        return exact.compareTo(copy.decimalValue()) == 0
+                || (exact.precision() <= DOUBLE_DIGITS && value.doubleValue() == copy.doubleValue());
     }
 
     private String ofFields(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
@@ -165,12 +218,6 @@ final class Differences {
     /** Returns the nearest superclass from the JDK. A class that only has Object is as good as abstract. */
     private static Class<?> baseOf(Class<?> type) {
         return type == Object.class ? Collection.class : isOfJdk(type) ? type : baseOf(type.getSuperclass());
-    }
-
-    /** Lets a Timestamp from a database pass as a Date, if it has whole milliseconds. */
-    private static boolean isSameTime(Object value, Object copy) {
-        return value.getClass().getName().equals("java.sql.Timestamp")
-                && ((Date) value).toInstant().equals(((Date) copy).toInstant());
     }
 
     /** Pairs the members of a hashed collection with their originals, if they are equal. */

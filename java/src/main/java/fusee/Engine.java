@@ -116,6 +116,15 @@ public final class Engine extends Client implements AutoCloseable {
 
         private Builder() {}
 
+        /**
+         * Has workflow code get a step's checked exception as its own class, and not as the cause of an
+         * {@link ApplicationException}. Kotlin's catch blocks expect that. The option also applies to the replay of open runs.
+         */
+        public Builder throwCheckedExceptions() {
+            throwsChecked = true;
+            return this;
+        }
+
         /** Keeps the data in a directory. Without a {@link #configFile}, the engine then reads no {@code FUSEE_*} settings. */
         public Builder directory(Path directory) {
             if (directory.toString().matches("|:memory:|[a-z+]{2,}:/.*")) {

@@ -44,12 +44,19 @@ final class Failures {
     private final Map<Class<?>, String> names = new HashMap<>();
     private final Set<ClassLoader> loaders;
     private final Diagnostics diagnostics;
+    private final boolean throwsChecked;
 
-    Failures(Codec codec, Map<String, Class<?>> classes, Set<ClassLoader> loaders, Diagnostics diagnostics) {
+    Failures(
+            Codec codec,
+            Map<String, Class<?>> classes,
+            Set<ClassLoader> loaders,
+            Diagnostics diagnostics,
+            boolean throwsChecked) {
         this.codec = codec;
         this.classes = Map.copyOf(classes);
         this.loaders = new LinkedHashSet<>(loaders);
         this.diagnostics = diagnostics;
+        this.throwsChecked = throwsChecked;
         classes.forEach((name, type) -> names.putIfAbsent(type, name));
         ExceptionState.OF.get(RuntimeException.class); // A JDK without the needed module fails now.
     }
@@ -157,7 +164,16 @@ final class Failures {
 
     /** Returns a copy that code can throw without declaring it. */
     RuntimeException restore(Wire.Failure failure) {
+        return asUnchecked(copyOf(failure), failure);
+    }
+
+    /** Returns the copy that a failed operation throws in workflow code. */
+    Exception restoreOutcome(Wire.Failure failure) {
         Throwable copy = copyOf(failure);
+        return throwsChecked && copy instanceof Exception exception ? exception : asUnchecked(copy, failure);
+    }
+
+    private static RuntimeException asUnchecked(Throwable copy, Wire.Failure failure) {
         if (copy instanceof RuntimeException unchecked) {
             return unchecked;
         }

@@ -1,6 +1,7 @@
 package fusee;
 
 import com.fasterxml.jackson.annotation.JsonValue;
+import fusee.errors.EncodeException;
 import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -83,6 +84,9 @@ abstract class Options {
                 encoded.put(name, Json.of(Map.of("time", Instant.from((TemporalAccessor) value))));
             } else if (value instanceof Date) {
                 encoded.put(name, Json.of(Map.of("time", value)));
+            } else if ((value instanceof Double || value instanceof Float)
+                    && !Double.isFinite(((Number) value).doubleValue())) {
+                throw new EncodeException("the search attribute " + name + " must be finite, not " + value, null);
             } else if (value instanceof BigDecimal) {
                 encoded.put(name, Json.of(value));
             }

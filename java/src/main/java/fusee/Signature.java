@@ -30,6 +30,14 @@ record Signature(Type input, Type output) {
         }
     }
 
+    /** The same without an input. */
+    record TypedSupplier<O>(Signature signature, Step.Supplier<O> function) implements Step.Supplier<O> {
+        @Override
+        public O get() throws Exception {
+            return function.get();
+        }
+    }
+
     private static final class Known {
         Method writeReplace;
         volatile Signature signature;
@@ -52,6 +60,9 @@ record Signature(Type input, Type output) {
 
     static Signature of(Serializable function) {
         if (function instanceof Typed<?, ?> typed) {
+            return typed.signature;
+        }
+        if (function instanceof TypedSupplier<?> typed) {
             return typed.signature;
         }
         Known known = KNOWN.get(function.getClass());
@@ -148,7 +159,8 @@ record Signature(Type input, Type output) {
     private static IllegalArgumentException unknown(Class<?> erased) {
         return new IllegalArgumentException("Java has erased one of its types to " + erased.getSimpleName()
                 + "; pass a reference to a method that declares the type, put the value into a record, or use"
-                + " Step.typed. For a function without a result, use ctx.run");
+                + " a type token, as in Step.typed(new TypeReference<List<Order>>() {}, () -> ...)."
+                + " For a function without a result, use ctx.run or ctx.startVoidStep");
     }
 
     /** Refuses a raw type, such as {@code List.class}. */

@@ -87,6 +87,11 @@ public final class Step {
                 new Signature(Signature.complete(input.getType()), Signature.complete(output.getType())), function);
     }
 
+    /** States the result's type for a lambda without an input, as in {@code Step.typed(QUOTES, () -> page(10, 0))}. */
+    public static <O> Supplier<O> typed(TypeReference<O> output, Supplier<O> function) {
+        return new Signature.TypedSupplier<>(new Signature(void.class, Signature.complete(output.getType())), function);
+    }
+
     /** States the types of a function in a generic helper. */
     public static <I, O> Function<I, O> typed(Class<I> input, Class<O> output, Function<I, O> function) {
         return new Signature.Typed<>(new Signature(Signature.complete(input), Signature.complete(output)), function);

@@ -191,7 +191,7 @@ public sealed class Task<T> permits Child {
 
     Exception error() {
         if (error == null) {
-            error = execution.session.setup.failures().restore(unread.error);
+            error = execution.session.setup.failures().restoreOutcome(unread.error);
         }
         return error;
     }
@@ -213,7 +213,7 @@ public sealed class Task<T> permits Child {
                 .orElse(null);
     }
 
-    /** Throws an exception as it is. Only Kotlin or Lombok can have thrown a checked one in a task. */
+    /** Throws an exception as it is. A checked one comes from Kotlin, Lombok or the option throwCheckedExceptions. */
     @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"})
     private static <E extends Throwable> E rethrow(Throwable error) throws E {
         throw (E) error;

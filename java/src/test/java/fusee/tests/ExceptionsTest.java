@@ -181,7 +181,7 @@ class ExceptionsTest extends Scripts {
 
     static final class Odd extends Base {
         private int code = 51;
-        Object[] arguments = {5L};
+        Object[] arguments = {(Runnable) () -> {}};
         Throwable rollback;
         Comparable<?> status = TimeUnit.DAYS;
     }

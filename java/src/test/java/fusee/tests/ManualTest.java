@@ -24,7 +24,7 @@ class ManualTest extends Scripts {
                 .map(it -> it.group(1))
                 .toList();
         String imports =
-                "import fusee.errors.*; import java.util.*; import org.junit.jupiter.api.*; import static org.junit.jupiter.api.Assertions.*;";
+                "import com.fasterxml.jackson.core.type.TypeReference; import fusee.errors.*; import java.util.*; import org.junit.jupiter.api.*; import static org.junit.jupiter.api.Assertions.*;";
         String cart = """
                 @Test void cart() {
                     try (var engine = TestEngine.open(Engine.builder().workflow(CART, (ctx, total) -> new Cart().run(ctx, total)))) {

@@ -53,7 +53,9 @@ class ModesTest extends Scripts {
                 try {
                     return ctx.step(fail, null);
                 } catch (Declined e) {
-                    return ctx.step(echo, "classified " + e.code);
+                    record Row(Map<String, Object> cells) {}
+                    Row row = ctx.step("row", () -> new Row(Map.of("code", e.code)));
+                    return ctx.step(echo, "classified " + row.cells.get("code"));
                 }
             });
             assertEquals("classified 51", run.result());

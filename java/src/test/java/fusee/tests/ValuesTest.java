@@ -22,18 +22,26 @@ import fusee.errors.EncodeException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.nio.file.Path;
+import java.sql.Timestamp;
 import java.time.Duration;
+import java.time.Instant;
 import java.time.OffsetDateTime;
 import java.time.ZonedDateTime;
 import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
 import java.util.Date;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -76,7 +84,11 @@ class ValuesTest extends Scripts {
         }
     }
 
-    static final class Dog extends Animal {}
+    static final class Dog extends Animal {
+        String breed = "pug";
+    }
+
+    record Ranking(TreeMap<String, Integer> places) {}
 
     record Box(Object value) {}
 
@@ -126,6 +138,87 @@ class ValuesTest extends Scripts {
         assertEquals("null", echo(Quote.class, null).result());
     }
 
+    private static Object generated(Random random, int depth) {
+        List<Object> items = Stream.generate(() -> generated(random, depth - 1))
+                .limit(depth == 0 ? 0 : random.nextInt(4))
+                .toList();
+        long whole = random.nextLong() >> random.nextInt(64);
+        var keyed = new LinkedHashMap<Object, Object>();
+        var sorted = new TreeMap<String, Object>(Comparator.reverseOrder());
+        for (Object item : items) {
+            keyed.put(random.nextBoolean() ? random.nextLong() : new UUID(0, random.nextLong()), item);
+            sorted.put("é" + sorted.size(), item);
+        }
+        List<Object> choices = items.isEmpty()
+                ? Arrays.asList(
+                        null,
+                        true,
+                        'c',
+                        "\0😀",
+                        (byte) whole,
+                        (short) whole,
+                        (int) whole,
+                        whole,
+                        BigInteger.valueOf(whole).pow(2),
+                        Float.intBitsToFloat(random.nextInt()),
+                        Double.longBitsToDouble(random.nextLong()),
+                        1e23f,
+                        -0.0,
+                        Double.NaN,
+                        new UUID(1, whole),
+                        TimeUnit.DAYS,
+                        new byte[] {(byte) whole},
+                        new long[] {whole},
+                        new Card("4"),
+                        items)
+                : List.of(items, items.toArray(), new LinkedHashSet<>(items), keyed, sorted, new Box(items));
+        return choices.get(random.nextInt(choices.size()));
+    }
+
+    @Test
+    void generatedValuesComeBackAsFromJackson() throws Exception {
+        var random = new Random(1);
+        var box = new Box(Stream.generate(() -> generated(random, 3)).limit(500).toList());
+        var jackson = new ObjectMapper();
+        Box expected = jackson.readValue(jackson.writeValueAsString(box), Box.class);
+        assertEquals(
+                "true",
+                start(engine, ctx -> ctx.step("make", () -> box).equals(expected))
+                        .result());
+    }
+
+    @Test
+    void whatJsonHasNoNumberForKeepsItsValue() {
+        record Row(double mean, Float most, Timestamp at, Map<String, Object> rest) {}
+        var at = Timestamp.from(Instant.parse("2030-01-02T03:04:05.123456Z"));
+        var row = new Row(Double.NaN, Float.NEGATIVE_INFINITY, at, Map.of("total", new BigDecimal("19.90")));
+        assertEquals(row.toString(), echo(Row.class, row).result());
+        assertEquals(
+                123_000_000,
+                read("\"2030-01-02T03:04:05.123456Z\"", Timestamp.class).getNanos());
+    }
+
+    @Test
+    void aTokenGivesALambdaItsGenericResult() {
+        var type = new TypeReference<List<Quote>>() {};
+        var run = start(
+                engine,
+                ctx -> ctx.step("quotes", Step.typed(type, () -> quotes(List.of(5L))))
+                        .get(0)
+                        .cents);
+        assertEquals("5", run.result());
+    }
+
+    @Test
+    void stepsWithoutResultsRunTogether() {
+        var run = start(
+                engine,
+                ctx -> ctx.all(List.of(
+                        ctx.startVoidStep("a", () -> {}),
+                        ctx.startVoidStep("b", (Long cents) -> assertEquals(5, cents), 5L))));
+        assertEquals("[null, null] a b", run.result() + " " + marksOf(run));
+    }
+
     @Test
     void aMethodReferenceKeepsItsGenericTypes() {
         var run = start(
@@ -138,16 +231,26 @@ class ValuesTest extends Scripts {
     }
 
     @Test
-    void aValueThatWouldChangeIsRefused() {
+    void aValueThatWouldLoseDataIsRefused() {
         var cycle = new ArrayList<Object>();
         cycle.add(List.of(cycle));
         Map.of(
-                        ".value is a java.lang.Long", echo(Box.class, new Box(5L)),
-                        ".pet is a fusee.tests.ValuesTest$Dog", echo(Owner.class, new Owner(new Dog())),
-                        ".n would come back changed", echo(Doubled.class, new Doubled(1)),
-                        "comparator", echo(Box.class, new Box(new TreeMap<>(String.CASE_INSENSITIVE_ORDER))),
-                        "Infinity", echo(double[].class, new double[] {Double.POSITIVE_INFINITY}),
-                        "cannot store", echo(Box.class, new Box(cycle)))
+                        "another size",
+                        echo(Box.class, new Box(Map.of(1, "a", "1", "b"))),
+                        ".value is a fusee.tests.ValuesTest$Box",
+                        echo(Box.class, new Box(new Box(Map.of(1, "a", "1", "b")))),
+                        ".pet is a fusee.tests.ValuesTest$Dog",
+                        echo(Owner.class, new Owner(new Dog())),
+                        ".n would come back changed",
+                        echo(Doubled.class, new Doubled(1)),
+                        "comparator",
+                        echo(Ranking.class, new Ranking(new TreeMap<>(String.CASE_INSENSITIVE_ORDER))),
+                        "InputStream",
+                        echo(Box.class, new Box(new java.io.ByteArrayInputStream(new byte[1]))),
+                        "Lambda",
+                        echo(Box.class, new Box((Runnable) () -> {})),
+                        "cannot store",
+                        echo(Box.class, new Box(cycle)))
                 .forEach((expected, run) -> contains(causeOf(run, EncodeException.class), expected));
     }
 
@@ -190,7 +293,7 @@ class ValuesTest extends Scripts {
         Animal pet;
         Path path = Path.of("a/b");
         Optional<String> note;
-        Date created = new java.sql.Timestamp(5);
+        Date created = new Timestamp(5);
         private String cache;
 
         @JsonIgnore
