@@ -88,6 +88,10 @@ impl SearchValue {
     pub fn none() -> Self {
         Self(Field::of(&()))
     }
+
+    pub(crate) fn fields<'a>(attributes: impl IntoIterator<Item = (&'a str, Self)>) -> Fields {
+        attributes.into_iter().fold(Fields::default(), |all, (name, value)| all.with(name.to_owned(), value))
+    }
 }
 
 impl From<SearchValue> for Field {

@@ -36,8 +36,11 @@ pub(crate) fn step_code<S, I: Payload, O: Payload, F: Future<Output = Result<O>>
 ) -> StepCode {
     Arc::new(move |attempt| {
         let input = values::decode(&attempt.message.input).map_err(Failure::non_retryable)?;
-        let output = function(Step::of(attempt), input);
-        Ok(Box::pin(async move { values::encode(&output.await?) }))
+        let output = function(Step::of(attempt.clone()), input);
+        Ok(Box::pin(async move {
+            values::encode_result(&output.await?)
+                .inspect_err(|_| lock(&attempt.progress).is_unstorable = true)
+        }))
     })
 }
 
@@ -192,6 +195,8 @@ struct Progress {
     is_closing: bool,
     has_seen_closing: bool,
     has_ended: bool,
+    /// The function has succeeded, but its result cannot be stored.
+    is_unstorable: bool,
     lost_write: Option<Failure>,
     details: Json,
     is_heartbeat_due: bool,
@@ -323,13 +328,13 @@ impl Attempt {
         self.flush_heartbeat();
         let mut progress = lock(&self.progress);
         progress.has_ended = true;
-        let Progress { is_stopped, is_closing, has_seen_closing, .. } = *progress;
+        let Progress { is_stopped, is_closing, has_seen_closing, is_unstorable, .. } = *progress;
         drop(progress);
 
         let has_given_up = |error: &Failure| {
             (is_stopped || is_closing) && is_incidental(error) || is_stopped && error.is(kind::STEP_CANCELLED)
         };
-        let took = began.elapsed();
+        let (took, has_succeeded) = (began.elapsed(), outcome.is_ok());
         let early = self
             .message
             .early
@@ -344,9 +349,14 @@ impl Attempt {
             }
             (Ok(value), _) => finish.value(value).partial(has_seen_closing.then_some(true)),
             (Err(error), _) if has_given_up(&error) => finish.stopped(true),
-            (Err(error), _) => self.failed(&error).partial(has_seen_closing),
+            (Err(error), _) => {
+                self.failed(&error).unstorable(is_unstorable.then_some(true)).partial(has_seen_closing)
+            }
         };
-        _ = session.host.queue(&message).or_else(|error| session.host.queue(&self.failed(&error)));
+        _ = session
+            .host
+            .queue(&message)
+            .or_else(|error| session.host.queue(&self.failed(&error).unstorable(has_succeeded)));
         session.host.flush();
     }
 

@@ -1,10 +1,12 @@
 """What `make test-rust-slow` checks besides `cargo test`."""
 
+import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -104,7 +106,12 @@ def test_the_runs_of_the_last_release_go_on(upgrade, tmp_path):
     assert "differ only in their captured variables" in before
     assert "leaves signal 1 unread" in before
     after = upgrade("continue", tmp_path, is_host_old=False)
-    assert after.stdout.splitlines() == ["old a, new b, ann", "old a, ann", "ann"]
+    assert after.stdout.splitlines() == [
+        "old a, new b, ann",
+        "old a, ann",
+        "ann",
+        "old a, ann, false true",
+    ]
     assert [
         line for line in after.stderr.splitlines() if not re.search("stale/1.*unread", line)
     ] == []
@@ -115,6 +122,44 @@ def test_the_host_of_the_last_release_still_serves(upgrade):
     done = upgrade("use", ":memory:", is_host_old=True)
     assert done.stdout == "new a, new b, ann\n"
     assert "further work is lost [unfinished-tasks]" in done.stderr
+
+
+@pytest.mark.timeout(600)
+def test_a_program_that_aborts_at_a_panic_gets_a_diagnostic(tmp_path):
+    """Cargo would rebuild every dependency for this profile, so rustc builds only the SDK."""
+    build = ["cargo", "build", "-q", "--locked", "--example", "conformance", *FEATURES]
+    lines = subprocess.check_output([*build, "--message-format=json"], cwd=CRATE).splitlines()
+    libraries = {
+        artifact["target"]["name"]: path
+        for artifact in map(json.loads, lines)
+        for path in artifact.get("filenames", ())
+        if path.endswith(".rlib")
+    }
+    manifest = tomllib.loads((CRATE / "Cargo.toml").read_text())
+    rustc = ["rustc", "--edition=2024", "-Cpanic=abort", f"-Ldependency={CRATE}/target/debug/deps"]
+    required = [name for name, entry in manifest["dependencies"].items() if "optional" not in entry]
+    rustc += [f"--extern={name}={libraries[name]}" for name in required]
+    (tmp_path / "main.rs").write_text(
+        """#[tokio::main]
+        async fn main() {
+            let idle = || fusee::Workflow::new("idle").define(async |_: fusee::Ctx, ()| Ok(()));
+            let config = || fusee::Config::new().dir(":memory:").workflow(idle());
+            fusee::Engine::open(config()).await.unwrap().close().await.unwrap();
+            let refusing = config().diagnostic("panic-abort", fusee::options::Action::Error);
+            print!("{}", fusee::Engine::open(refusing).await.unwrap_err());
+        }"""
+    )
+    sdk = ["--crate-type=lib", "--crate-name=fusee", CRATE / "src/lib.rs"]
+    for arguments in (sdk, ["--extern=fusee=libfusee.rlib", "main.rs"]):
+        subprocess.run([*rustc, *arguments], cwd=tmp_path, check=True)
+
+    env = os.environ | {"FUSEE_COMMAND": str(ROOT / ".venv/bin/fusee")}
+    done = subprocess.run(
+        [tmp_path / "main"], env=env, capture_output=True, text=True, timeout=HANG_S, check=True
+    )
+
+    assert re.search(r"WARN.*\[panic-abort\]", done.stderr)
+    assert "panic-abort is an error here" in done.stdout
 
 
 def test_the_public_surface_is_the_recorded_one():

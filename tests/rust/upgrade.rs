@@ -15,6 +15,8 @@ macro_rules! config {
     ($sdk:ident, $dir:expr, $host:expr) => {{
         let script = $sdk::Workflow::new("script").define(async |ctx: $sdk::Ctx, payees: Vec<char>| {
             let (approve, mut paid) = (|| ctx.wait_for($sdk::Signal::<Approval>::new("approve")), String::new());
+            let is_stored = async || ctx.step("null", async |_, _| Ok(()), &Some(None::<u8>)).await.is_ok();
+            let was_stored = ctx.info().id == "values" && is_stored().await;
             for &to in &payees {
                 let pay = move |_, _: u32| async move { Ok(format!("{} {to}, ", stringify!($sdk))) };
                 paid += &ctx.step("pay", pay, &5).await?;
@@ -27,7 +29,11 @@ macro_rules! config {
                 ctx.spawn(ctx.sleep("", Duration::from_hours(1))).detach();
             }
             ctx.set_status("waiting");
-            Ok(paid + &approve().await?.by)
+            paid += &approve().await?.by;
+            if ctx.info().id == "values" {
+                paid += &format!(", {was_stored} {}", is_stored().await);
+            }
+            Ok(paid)
         });
         $sdk::Config::new().dir($dir).command(Command::new($host)).workflow(script)
     }};
@@ -35,7 +41,7 @@ macro_rules! config {
 
 async fn leave_runs(dir: &str, host: &str) -> old::Result<()> {
     let engine = old::Engine::open(config!(old, dir, host)).await?;
-    for (id, payees) in [("held", vec!['a', 'b']), ("open", vec!['a']), ("stale", vec![])] {
+    for (id, payees) in [("held", vec!['a', 'b']), ("open", vec!['a']), ("stale", vec![]), ("values", vec!['a'])] {
         let run = engine.start(old::Workflow::<_, String>::new("script"), id, &payees).await?;
         if payees.is_empty() {
             run.signal(old::Signal::new("approve"), &json!({"by": "stale", "via": "web"})).await?;
@@ -53,7 +59,7 @@ const APPROVE: new::Signal<serde_json::Value> = new::Signal::new("approve");
 
 async fn continue_runs(dir: &str, host: &str) -> new::Result<()> {
     let engine = new::Engine::open(config!(new, dir, host)).await?;
-    for id in ["held", "open", "stale"] {
+    for id in ["held", "open", "stale", "values"] {
         let run = engine.get(SCRIPT, id);
         run.signal(APPROVE, &json!({"by": "ann", "via": "web"})).await?;
         println!("{}", run.result().await?);

@@ -57,6 +57,7 @@ pub use run::{AcceptedUpdate, Reset, RetryRun, Run, SendSignal, SendUpdate};
 pub use start::Start;
 pub use stream::{Entry, StreamReader};
 
+use crate::options::SearchValue;
 use crate::report::RunSummary;
 use crate::session::Session;
 use crate::{Failure, Payload, values};
@@ -84,15 +85,35 @@ impl Client {
 
     /// Lists the runs that match a search query, newest first. An empty query matches all.
     pub fn list(&self, query: &str) -> RunList {
-        RunList {
-            request: Some(self.request("GET", &["runs"]).query("query", Some(query))),
-            page: VecDeque::new(),
-        }
+        self.list_matching(query, &[])
+    }
+
+    /// Like [`Self::list`] for the runs that also have some exact search attributes, as in
+    /// `client.list_matching("", &[("customer", name.into())])`. Pass untrusted values so. Unlike the query,
+    /// they may name an attribute that no run has yet.
+    pub fn list_matching(&self, query: &str, attributes: &[(&str, SearchValue)]) -> RunList {
+        RunList { request: Some(self.search("runs", query, attributes)), page: VecDeque::new() }
     }
 
     /// Returns how many runs match a search query.
     pub async fn count(&self, query: &str) -> Result<u64, Failure> {
-        self.request("GET", &["count"]).query("query", Some(query)).send().await?.get("total")
+        self.count_matching(query, &[]).await
+    }
+
+    /// Returns how many runs [`Self::list_matching`] would list.
+    pub async fn count_matching(
+        &self,
+        query: &str,
+        attributes: &[(&str, SearchValue)],
+    ) -> Result<u64, Failure> {
+        self.search("count", query, attributes).send().await?.get("total")
+    }
+
+    fn search(&self, route: &str, query: &str, attributes: &[(&str, SearchValue)]) -> Request {
+        let mut json = Vec::new();
+        SearchValue::fields(attributes.iter().cloned()).write(&mut json);
+        let json = (!attributes.is_empty()).then(|| String::from_utf8_lossy(&json));
+        self.request("GET", &[route]).query("query", Some(query)).query("match", json)
     }
 
     /// Gives a [completion](crate::Ctx::completion) its result.

@@ -3,12 +3,12 @@
 //! It sees more than JSON has: each `Some`, the names of types and the widths of numbers. It ignores
 //! the order within a collection, because two equal hash sets have different orders.
 
-use serde::ser::{self, Error as _, Serialize};
+use serde::ser::{self, Serialize};
 use serde_json::{Error, Result};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 pub(super) fn fingerprint<T: Serialize>(value: &T) -> Result<u64> {
-    // serde does not name an untagged variant. The module `variants` checks the nested ones.
+    // serde does not name an untagged variant.
     Ok(hash((std::mem::discriminant(value), value.serialize(Printer)?)))
 }
 
@@ -69,11 +69,7 @@ impl ser::Serializer for Printer {
     }
 
     fn serialize_f64(self, number: f64) -> Result<u64> {
-        if number.is_finite() {
-            Ok(hash(number.to_bits()))
-        } else {
-            Err(Error::custom(format!("JSON has no {number}")))
-        }
+        Ok(hash(number.to_bits()))
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64> {

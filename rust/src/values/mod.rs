@@ -1,12 +1,14 @@
-//! Writes and reads users' values, and refuses those that JSON would change silently.
+//! Writes and reads users' values, and refuses those that serde_json cannot read back or that would lose data.
 
 mod fingerprint;
+mod level6;
 mod portable;
 mod sorted;
-mod variants;
 
+pub(crate) use level6::former_refusal;
 pub use portable::{Bytes, IsoDuration, Timestamp};
 
+use crate::diagnostics::catch;
 use crate::fields::Json;
 use crate::{Failure, kind};
 use fingerprint::fingerprint;
@@ -25,7 +27,7 @@ const GAINED_MAX: usize = 100;
 
 /// A type that the engine can store as JSON. Derive `Debug`, `Serialize` and `Deserialize` to get it.
 ///
-/// The SDK uses `Debug` to check that each enum comes back as the same variant. It does not log the value.
+/// The SDK does not log the value.
 pub trait Payload: Serialize + DeserializeOwned + Debug + 'static {}
 
 impl<T: Serialize + DeserializeOwned + Debug + 'static> Payload for T {}
@@ -51,14 +53,23 @@ pub(crate) fn check_of<T: Payload>() -> Option<Check> {
 }
 
 pub(crate) fn encode<T: Payload>(value: &T) -> Result<Json, Failure> {
-    let written = fingerprint(value).and_then(|print| Ok((serde_json::to_string(&Sorted(value))?, print)));
-    let reread = |text: &str| {
-        let copy: T = serde_json::from_str(text)?;
-        Ok((fingerprint(&copy)?, variants::differ(value, &copy)))
-    };
-    verify_written(written, &reread).map_err(|why| {
-        Failure::new(kind::ENCODE, format!("cannot store this {}: {why}", type_name::<T>())).non_retryable()
-    })
+    write(value).map_err(|why| refusal::<T>(&why))
+}
+
+/// Like `encode`, but the error has only the reason, because the host adds that the step has run.
+pub(crate) fn encode_result<T: Payload>(value: &T) -> Result<Json, Failure> {
+    let written = catch(|| write(value)).unwrap_or_else(|panic| Err(panic.to_string()));
+    written.map_err(|why| Failure::new(kind::ENCODE, format!("{}: {why}", type_name::<T>())).non_retryable())
+}
+
+fn write<T: Payload>(value: &T) -> Result<Json, String> {
+    let rewrite =
+        |text: &str| serde_json::from_str::<T>(text).map(|copy| serde_json::to_string(&Sorted(&copy)).ok());
+    verify_written(serde_json::to_string(&Sorted(value)), rewrite)
+}
+
+fn refusal<T>(why: &str) -> Failure {
+    Failure::new(kind::ENCODE, format!("cannot store this {}: {why}", type_name::<T>())).non_retryable()
 }
 
 /// Like `encode`, but `()` is an absent input, so that it can call a function without parameters.
@@ -75,32 +86,43 @@ pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
     Err(Failure::new(kind::PAYLOAD_TOO_LARGE, text).non_retryable())
 }
 
-/// `reread` returns the fingerprint of a text's value, and whether a variant has changed.
+/// `rewrite` reads a text as the value's type, and writes that copy if it can.
 fn verify_written(
-    written: serde_json::Result<(String, u64)>,
-    reread: &dyn Fn(&str) -> serde_json::Result<(u64, bool)>,
+    written: serde_json::Result<String>,
+    rewrite: fn(&str) -> serde_json::Result<Option<String>>,
 ) -> Result<Json, String> {
-    let (text, original) = written.map_err(|error| error.to_string())?;
+    let text = written.map_err(|error| error.to_string())?;
     if is_too_deep(&text) {
         return Err(format!("it has more than {DEPTH_MAX} levels"));
     }
-    let (print, has_other_variant) =
-        reread(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
-    if print != original {
-        return Err("it would come back as another value, because JSON cannot tell `Some` of a null from \
-                    `None`, nor similar variants of an untagged enum from each other"
-            .into());
-    }
-    if has_other_variant {
-        return Err("an enum in it would come back as another variant; remove #[serde(untagged)] from that \
-                    enum, or #[serde(skip)] from its field"
-            .into());
+    let rewritten =
+        rewrite(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
+    if let Some(rewritten) = rewritten.filter(|rewritten| *rewritten != text)
+        && let (Ok(original), Ok(copy)) = (text.parse(), rewritten.parse())
+        && count_fields(&copy) < count_fields(&original)
+    {
+        return Err(
+            "it would come back with fewer fields; if it has an untagged enum, put the variant with the \
+                    most fields first"
+                .into(),
+        );
     }
     // A `RawValue` may have half a surrogate pair or a line break, and either would end the host.
     if text.contains("\\ud") || text.contains("\\uD") {
         serde_json::from_str::<Value>(&text).map_err(|error| error.to_string())?;
     }
     Ok(Json(if text.contains('\n') { text.replace('\n', " ") } else { text }))
+}
+
+/// Counts the fields that are not null, at any depth.
+fn count_fields(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(count_fields).sum(),
+        Value::Object(fields) => {
+            fields.values().map(|one| usize::from(!one.is_null()) + count_fields(one)).sum()
+        }
+        _ => 0,
+    }
 }
 
 fn is_too_deep(text: &str) -> bool {

@@ -28,6 +28,14 @@ fn in_order<T>(items: impl IntoIterator<Item = T>, text_of: fn(&T) -> serde_json
     order.iter().filter_map(|(_, index)| items[*index].take()).collect()
 }
 
+/// Refuses a number that serde_json would write as null.
+fn check_finite<E: ser::Error>(number: f64) -> Result<(), E> {
+    if number.is_finite() {
+        return Ok(());
+    }
+    Err(E::custom(format!("JSON has no {number}; use `None`, or write it as a text with #[serde(with)]")))
+}
+
 type Name = &'static str;
 
 macro_rules! forward {
@@ -87,11 +95,19 @@ impl<S: Serializer> Serializer for Sorted<S> {
         self.0.collect_map(in_order(entries, |(key, _)| serde_json::to_string(key)))
     }
 
+    fn serialize_f32(self, number: f32) -> Result<S::Ok, S::Error> {
+        check_finite(number.into()).and_then(|()| self.0.serialize_f32(number))
+    }
+
+    fn serialize_f64(self, number: f64) -> Result<S::Ok, S::Error> {
+        check_finite(number).and_then(|()| self.0.serialize_f64(number))
+    }
+
     forward! { scalars:
         serialize_i8(v: i8) serialize_i16(v: i16) serialize_i32(v: i32) serialize_i64(v: i64) serialize_i128(v: i128)
         serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64) serialize_u128(v: u128)
         serialize_bool(v: bool) serialize_char(v: char) serialize_str(v: &str) serialize_bytes(v: &[u8])
-        serialize_f32(v: f32) serialize_f64(v: f64) serialize_none() serialize_unit()
+        serialize_none() serialize_unit()
         serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, index: u32, variant: Name)
     }
 

@@ -5,7 +5,7 @@ use super::handle::Handle;
 use super::operation::{Child, Completion, Condition, ContinueAsNew, Operation, StepCall};
 use super::polls::Plan;
 use super::scheduler::MAIN;
-use crate::fields::Fields;
+use crate::fields::{Fields, Json};
 use crate::incoming::{Event, Recorded};
 use crate::options::SearchValue;
 use crate::step::{StepCode, step_code};
@@ -150,7 +150,9 @@ impl<S: 'static> Ctx<S> {
         function: impl Fn(Step<S>, I) -> F + Send + Sync + 'static,
         input: &I,
     ) -> StepCall<O> {
-        let command = values::encode_input(input).map(|input| outgoing::step_command(name).input(input));
+        let command = self
+            .encode_call(input, values::encode_input)
+            .map(|input| outgoing::step_command(name).input(input));
         StepCall::new(self.plan(command, Some(step_code(function))))
     }
 
@@ -158,7 +160,9 @@ impl<S: 'static> Ctx<S> {
     #[track_caller]
     pub fn remote<I: Payload, O: Payload>(&self, step: RemoteStep<I, O>, input: &I) -> StepCall<O> {
         let command = outgoing::step_command(step.name()).pool(&*step.pool);
-        StepCall::new(self.plan(values::encode_input(input).map(|input| command.input(input)), None))
+        StepCall::new(
+            self.plan(self.encode_call(input, values::encode_input).map(|input| command.input(input)), None),
+        )
     }
 
     /// Runs `hand_out` as a step, and waits until a client completes or fails its token.
@@ -193,7 +197,8 @@ impl<S: 'static> Ctx<S> {
     /// Starts a workflow as a separate run, and waits for its result.
     #[track_caller]
     pub fn child<I: Payload, O: Payload>(&self, workflow: Workflow<I, O>, id: &str, input: &I) -> Child<O> {
-        let command = values::encode_input(input)
+        let command = self
+            .encode_call(input, values::encode_input)
             .map(|input| outgoing::child_command(workflow.name(), id).input(input));
         Child::new(self.plan(command, None))
     }
@@ -331,13 +336,26 @@ impl<S: 'static> Ctx<S> {
         applies
     }
 
+    /// Encodes what the code passes to a step, a child or a signal. If release 0.4.0 has refused that value in
+    /// this run, a replay refuses it again, and a patch marks where that ends.
+    #[track_caller]
+    pub(super) fn encode_call<T: Payload>(
+        &self,
+        value: &T,
+        encode: fn(&T) -> Result<Json, Failure>,
+    ) -> Result<Json, Failure> {
+        let json = encode(value)?;
+        let is_old = !self.execution().state().accepts_edits;
+        match is_old.then(|| values::former_refusal(value, &json)) {
+            Some(Some(refusal)) if !self.patched("fusee-values") => Err(refusal),
+            _ => Ok(json),
+        }
+    }
+
     /// Sets search attributes, as in `ctx.set_search([("customer", "ada".into()), ("cents", 990.into())])`.
     #[track_caller]
     pub fn set_search<'a>(&self, attributes: impl IntoIterator<Item = (&'a str, SearchValue)>) {
-        let fields = attributes
-            .into_iter()
-            .fold(Fields::default(), |all, (name, value)| all.with(name.to_owned(), value));
-        self.give(outgoing::search_command(fields));
+        self.give(outgoing::search_command(SearchValue::fields(attributes)));
     }
 
     /// Sets the text that reports and the web UI show for the run.

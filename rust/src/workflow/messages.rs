@@ -104,7 +104,8 @@ impl<S: 'static> Ctx<S> {
     /// Sends a signal to the newest run of another ID.
     #[track_caller]
     pub fn signal<T: Payload>(&self, id: &str, signal: Signal<T>, value: &T) -> Operation {
-        let command = values::encode(value)
+        let command = self
+            .encode_call(value, values::encode)
             .map(|value| outgoing::send_command(signal.name()).value(value).workflow_id(id));
         Operation::new(self.plan(command, None))
     }

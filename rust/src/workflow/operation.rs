@@ -168,9 +168,8 @@ impl<T> Child<T> {
     #[track_caller]
     pub fn signal<V: Payload>(&self, signal: Signal<V>, value: &V) -> Operation {
         let command = outgoing::send_command(signal.name());
-        self.call(
-            self.handle.operation().and_then(|child| Ok(command.child(child).value(values::encode(value)?))),
-        )
+        let encode = || Ctx::<()>::of(&self.handle.execution).encode_call(value, values::encode);
+        self.call(self.handle.operation().and_then(|child| Ok(command.child(child).value(encode()?))))
     }
 
     #[track_caller]

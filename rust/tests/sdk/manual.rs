@@ -127,6 +127,30 @@ async fn shop(client: &Client) -> Result<i64, Failure> {
     run.result().await
 }
 
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Score {
+    #[serde(with = "any_float")]
+    mean: f64,
+}
+
+mod any_float {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub fn serialize<S: Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {
+        if number.is_finite() {
+            return to.serialize_f64(*number);
+        }
+        to.serialize_str(&number.to_string().replace("inf", "Infinity"))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+        match serde_json::Value::deserialize(from)? {
+            serde_json::Value::String(text) => text.parse().map_err(Error::custom),
+            number => f64::deserialize(number).map_err(Error::custom),
+        }
+    }
+}
+
 use fusee::options::Action;
 
 fn careful(config: Config) -> Config {

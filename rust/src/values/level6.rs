@@ -1,13 +1,34 @@
-//! Finds an enum that comes back as another variant.
+//! The values that release 0.4.0 refused.
 //!
-//! serde shows an untagged variant without its name, and safe code cannot read the discriminant of a nested
-//! value. Only `Debug` names each variant.
+//! The journal does not record a call whose input the SDK has refused. To replay a run of format level 6, the
+//! SDK must therefore know those inputs.
 
+use super::{Payload, fingerprint, refusal};
+use crate::Failure;
+use crate::fields::Json;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
+/// Returns the error that release 0.4.0 gave for a value which `encode` has accepted.
+pub(crate) fn former_refusal<T: Payload>(value: &T, json: &Json) -> Option<Failure> {
+    let copy: T = serde_json::from_str(json.or_null()).ok()?;
+    if fingerprint(value).ok() != fingerprint(&copy).ok() {
+        return Some(refusal::<T>(
+            "it would come back as another value, because JSON cannot tell `Some` of a null from `None`, nor \
+             similar variants of an untagged enum from each other",
+        ));
+    }
+    variants_differ(value, &copy).then(|| {
+        refusal::<T>(
+            "an enum in it would come back as another variant; remove #[serde(untagged)] from that enum, or \
+             #[serde(skip)] from its field",
+        )
+    })
+}
+
 /// Reports whether the copy has both lost and gained a name. A skipped field that becomes empty only loses some.
-pub(super) fn differ(original: &dyn Debug, copy: &dyn Debug) -> bool {
+/// serde shows an untagged variant without its name, so this compares the texts of `Debug`.
+fn variants_differ(original: &dyn Debug, copy: &dyn Debug) -> bool {
     let (original, copy) = (format!("{original:?}"), format!("{copy:?}"));
     if original == copy {
         return false;
