@@ -74,7 +74,7 @@ func TestARunIsHeldUntilABuildHasTheErrorThatItSaw(t *testing.T) {
 	defer fusee.Unregister("Gone")
 	var hasFailed atomic.Bool
 	engine := openBuild(t, dir, "a")
-	run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
+	start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 		isGone := errors.Is(failWith(ctx, errGone), errGone)
 		must(fusee.Step(ctx, "note", func(context.Context, none) (bool, error) { return hasFailed.Swap(true), nil }, none{}))
 		_, err := Poke.Wait(ctx, fusee.Forever)
@@ -84,7 +84,7 @@ func TestARunIsHeldUntilABuildHasTheErrorThatItSaw(t *testing.T) {
 	ok(t, engine.Close())
 
 	fusee.Unregister("Gone")
-	run = Script.Get(openBuild(t, dir, "b"), t.Name())
+	run := Script.Get(openBuild(t, dir, "b"), t.Name())
 	ok(t, Poke.Send(t.Context(), run, 0))
 	contains(t, heldText(t, run), "as Gone in build a", "lost-error-class")
 
