@@ -9,8 +9,8 @@ import msgspec
 from msgspec import Raw
 
 from fusee.base.errors import DecodeError
-from fusee.base.language import is_host
 from fusee.record.codec.exact import KEY, parse_with_digits
+from fusee.record.codec.js_tags import for_python
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -34,28 +34,14 @@ def read_or_untag(read: Callable[[bytes], T], data: bytes) -> T:
     The tags come first, because Python code that takes a dict may be reading them itself.
     Only TypeScript has the converters of classes, so Python always gets the form that they store.
     """
-    if b'{"$js":["class",' in data and not is_host():
-        data = msgspec.json.encode(_without_classes(parse_with_digits(data)))
+    if b'{"$js":["class",' in data:
+        data = for_python(data)
     try:
         return read(data)
     except DecodeError:
         if b'{"$js":' not in data:
             raise
     return read(without_tags(data))
-
-
-def _without_classes(tree: Any) -> Any:
-    if type(tree) is list:
-        return [_without_classes(item) for item in cast("list[Any]", tree)]
-    if type(tree) is not dict:
-        return tree
-    members = {key: _without_classes(item) for key, item in cast("dict[str, Any]", tree).items()}
-    tag: Any = members.get(_JS_KEY)
-    match tag:
-        case ["class", str(), _] if len(members) == 1:
-            return tag[2]
-        case _:
-            return members
 
 
 def _plain(tree: Any) -> Any:

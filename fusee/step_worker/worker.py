@@ -44,7 +44,7 @@ from fusee.base.errors import (
 )
 from fusee.base.logging import logger
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
-from fusee.record.codec.undefined import without_undefined
+from fusee.record.codec.js_tags import for_python
 from fusee.record.encryption.cipher import key_id_of
 from fusee.sdk.current import CURRENT
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
@@ -472,4 +472,4 @@ def _arguments_of(spec: StepSpec, call: StepCall) -> bytes:
     else:
         first = next(iter(inspect.signature(spec.fn).parameters), None)
         arguments = msgspec.json.encode({first: call.input} if first else {})
-    return without_undefined(arguments) if call.hosted else arguments
+    return for_python(arguments) if call.hosted else arguments

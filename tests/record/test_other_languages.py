@@ -4,7 +4,7 @@ import pytest
 
 from fusee.base.errors import StepFailed
 from fusee.base.format_levels import FormatLevel, call_at_level
-from fusee.record.codec.undefined import without_undefined
+from fusee.record.codec.js_tags import for_python
 from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.record.failure.exact_fields import DATA_MARK, keep_fields, with_exact_fields
 from fusee.record.failure.report import FailureReader
@@ -46,12 +46,16 @@ def test_an_older_run_and_an_error_of_a_library_record_only_masked_fields(level,
 def test_python_gets_undefined_as_json_would_have_it(given, expected):
     payload = given.replace(b"U", b'{"$js":["undefined"]}')
 
-    assert without_undefined(payload) == (
-        given.replace(b"U", b"null") if expected is None else expected
-    )
+    assert for_python(payload) == (given.replace(b"U", b"null") if expected is None else expected)
+
+
+def test_python_gets_a_converted_class_and_nan_in_their_plain_forms():
+    payload = b'[{"$js":["class","Decimal","9.90"]},{"$js":["number","NaN"]}]'
+
+    assert for_python(payload) == b'["9.90","NaN"]'
 
 
 def test_a_number_beside_undefined_keeps_its_digits():
     payload = b'{"price":1.234567890123456789,"note":{"$js":["undefined"]}}'
 
-    assert without_undefined(payload) == b'{"price":1.234567890123456789}'
+    assert for_python(payload) == b'{"price":1.234567890123456789}'

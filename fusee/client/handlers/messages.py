@@ -27,8 +27,8 @@ from fusee.engine.finishing import RunFinishing
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
+from fusee.record.codec.js_tags import JS_MARK, for_python
 from fusee.record.codec.payload import large_payload
-from fusee.record.codec.undefined import UNDEFINED, without_undefined
 from fusee.record.kinds import AnyRecord, Started
 from fusee.record.schedules import DESCRIBE_QUERY, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartMessage, StartReply
@@ -162,8 +162,8 @@ def _start_with_message(
     local: LocalDispatcher, request: requests.StartRequest, started: Started, message: StartMessage
 ) -> start.StartAdmission:
     started = replace(started, at_us=local.core.log.now_us())  # The call may have waited.
-    if UNDEFINED in message.payload:
-        message = replace(message, payload=without_undefined(message.payload))
+    if JS_MARK in message.payload:
+        message = replace(message, payload=for_python(message.payload))
     following = () if request.options is None else request.options.records(started.at_us)
     policy = StartPolicy(request.on_conflict, request.reuse)
     from fusee.engine.commands.with_start import start_with_message  # A late import (LI-1).
@@ -174,8 +174,8 @@ def _start_with_message(
 async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> bool:
     """Record a signal, and return whether its ID was already used with another value."""
     workflow_id, ordinal, name, payload, _, since, by, reason, call_id = astuple(request)
-    if UNDEFINED in payload:
-        payload = without_undefined(payload)
+    if JS_MARK in payload:
+        payload = for_python(payload)
     if len(payload) > PAYLOAD_BYTES_WARN:
         _check_size(local, f"signal {name!r} to {workflow_id!r}", payload)
     await local.admit()
@@ -235,8 +235,8 @@ async def _send_signal(
 async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> UpdateReply:
     """Send an update, and wait until the run has accepted or refused it."""
     workflow_id, ordinal, name, payload, *_ = astuple(request)
-    if UNDEFINED in payload:
-        payload = without_undefined(payload)
+    if JS_MARK in payload:
+        payload = for_python(payload)
     if len(payload) > PAYLOAD_BYTES_WARN:
         _check_size(local, f"update {name!r} to {workflow_id!r}", payload)
     await local.admit()
@@ -317,8 +317,8 @@ async def _ask_run(local: LocalDispatcher, request: requests.QueryRequest) -> by
     if local.core.is_paused:  # A query needs the run's code to run.
         raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
     workflow_id, ordinal, name, payload = astuple(request)
-    if UNDEFINED in payload:
-        payload = without_undefined(payload)
+    if JS_MARK in payload:
+        payload = for_python(payload)
     answer = await local.wait(
         lambda take: query_command.query(local.core, workflow_id, ordinal, name, payload, take)
     )

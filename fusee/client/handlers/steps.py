@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.api import requests
 from fusee.engine.commands import complete
 from fusee.engine.commands import query as query_command
-from fusee.record.codec.undefined import UNDEFINED, without_undefined
+from fusee.record.codec.js_tags import JS_MARK, for_python
 from fusee.record.kinds import Outcome
 
 if TYPE_CHECKING:
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 async def finish_completion(local: LocalDispatcher, request: requests.CompleteRequest) -> None:
     """Record the outcome of a completion, after its run's code has checked a value (CP-4)."""
     core, token, payload = local.core, request.token, request.payload
-    if UNDEFINED in payload and not request.is_failure:
-        payload = without_undefined(payload)
+    if JS_MARK in payload and not request.is_failure:
+        payload = for_python(payload)
     await local.admit()
     if not request.is_failure and await local.call_or_refuse(complete.is_open, core, token):
         name = f"{complete.CHECK_QUERY}{token.position}"
