@@ -83,9 +83,12 @@ class Reporter:
 
     def _diagnose_unstorable(self, attempt: Attempt, error: BaseException) -> None:
         name, text = attempt.task.name, str(error)
+        # The function of an agent's step has an internal name.
+        text = text.replace(attempt.spec.signature.result_codec.where, "the value")
         if self._core.encryption.encrypts:  # The reason may quote a part of the value.
             kind = error.type if isinstance(error, StepFailed) else type(error).__name__
             text = unstorable_text(name, f"{kind} (encryption hides its message)")
+        text += f" (run {attempt.task.run_key})"
         attempt.take_finding(Finding("unstorable-result", text, name, logger="fusee"))
 
     def timed_out(self, attempt: Attempt, error: Exception) -> None:

@@ -40,10 +40,12 @@ def test_the_command_takes_and_prints_the_plain_forms(tmp_path):
         line = [sys.executable, "-m", "fusee.cli", "runs", *words, "--dir", str(tmp_path)]
         return subprocess.check_output(line)
 
-    with Engine.open(tmp_path, workflows=[report]):
+    with Engine.open(tmp_path, workflows=[report]) as engine:
         command("start", "report", "a", json.dumps({"at": PLAIN[0], "limit": "-Infinity"}))
+        engine.sync.get(report, "a").result()
 
-        assert json.loads(command("result", "a"), parse_constant=pytest.fail) == PLAIN
+        assert json.dumps(PLAIN, separators=",:").encode() in command("show", "a")
+        assert json.loads(command("show", "a", "--output", "json"), parse_constant=pytest.fail)
 
 
 def test_a_field_for_a_number_takes_the_form_that_the_pages_show():

@@ -507,7 +507,10 @@ def test_a_step_worker_without_the_key_needs_a_process_that_may_decrypt():
 def test_an_encrypted_result_may_have_3_mib():
     with served(key=KEY) as (engine, client), working(client.port, keys=[KEY]):
         assert len(engine.run(filling, "a", 3 * 2**20 - 2, {})) == 3 * 2**20 - 2
-        with pytest.raises(fusee.WorkflowFailed, match="PayloadTooLarge: the encrypted result"):
+        with pytest.raises(
+            fusee.WorkflowFailed,
+            match=r"PayloadTooLarge: step .* has run, .*: the encrypted result",
+        ):
             engine.run(filling, "b", 3 * 2**20, {})
 
 

@@ -292,7 +292,7 @@ class _ToolStep:
                 with _fitting_types(name):
                     state.apply(attached(last, _CHANGES) or {})
                 if isinstance(error, fusee.PayloadTooLarge) and "_run_tool" in error.where:
-                    raise too_large("its result", error) from None
+                    raise too_large("its result", error, "it has run, but ") from None
                 if last is error:
                     raise
                 raise (own := own_error(error)) from own.__cause__

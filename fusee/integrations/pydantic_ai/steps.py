@@ -226,9 +226,10 @@ class Call:
         where = f"the {part} of step {self._name!r} in turn {self._context.run_step} of the agent"
         is_request = self._is_model and part == "input"
         reason = "A request holds the whole conversation. " if is_request else ""
+        opening = "the step has run, but " if part == "result" else ""
         return fusee.PayloadTooLarge(
-            f"{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {reason}Store "
-            "files elsewhere and pass their URLs; see 'Large files' in docs/pydantic-ai.md",
+            f"{opening}{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {reason}"
+            "Store files elsewhere and pass their URLs; see 'Large files' in docs/pydantic-ai.md",
             error.size,
             error.limit,
             where,

@@ -158,7 +158,9 @@ def test_a_result_that_is_too_large_is_an_error_and_not_text(decorate):
     async def dump() -> str:
         return "x" * 5 * 2**20
 
-    with pytest.raises(DurabilityError, match=r"tool 'dump': its result has 5,.*Images and files"):
+    with pytest.raises(
+        DurabilityError, match=r"tool 'dump': it has run, but its result has 5,.*Images and files"
+    ):
         ask(assistant(call("dump"), "Sorry.", tools=[dump]))
 
 

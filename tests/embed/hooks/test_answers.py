@@ -109,7 +109,8 @@ async def test_an_answer_of_another_type_fails_the_operation():
     ask = asking(start)
     async with opened(ask) as world:
         with pytest.raises(
-            fusee.WorkflowFailed, match="EncodeError: the value of completion 'approval'"
+            fusee.WorkflowFailed,
+            match=r"EncodeError: step .* has run, .*: the value of completion 'approval'",
         ):
             await world.finish(world.engine.run(ask, "a"))
 
