@@ -35,8 +35,8 @@ EXAMPLES_MVN := MAVEN_OPTS="$$MAVEN_OPTS $$(xargs < java/.mvn/jvm.config)" mvn -
 EXAMPLES_CARGO := -q --manifest-path examples/Cargo.toml --target-dir rust/target
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
-# This leaves out go/bench/rivals, whose dependencies are large.
-GO_MODULES := $(dir $(wildcard go/go.mod go/*/go.mod)) examples/go_shop/ examples/five_languages/go/
+# This leaves out go/bench/rivals and the modules of test-go-libraries, whose dependencies are large.
+GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) examples/go_shop/ examples/five_languages/go/
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -255,7 +255,12 @@ test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it i
 	@.ci/s3 $(BIN)/python
 
 test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, which it installs unless Debian's is there
-	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS)
+	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS) tests/integrations
+
+LIBRARY_TESTS := $(patsubst %,test-%-libraries,typescript go java rust)
+.PHONY: $(LIBRARY_TESTS)
+$(LIBRARY_TESTS): test-%-libraries: $(DEV)
+	@.ci/postgresql $(BIN)/python -q 'tests/integrations/sdk_checks.py::test_libraries[$*]'
 
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
@@ -394,7 +399,7 @@ go-vet:
 
 go-lint: $(STATICCHECK)
 	@go -C go/fuseevet vet ./...
-	@for module in $(GO_MODULES); do (cd $$module && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
+	@for module in $(GO_MODULES) go/fuseeproto; do (cd $$module && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
 
 # Go's cache of results does not know the host's code, hence -count=1. go-vet runs vet.
 GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
