@@ -140,6 +140,70 @@ def test_the_host_of_the_release_logs_a_warning_once_with_its_code(released, cur
     ]
 
 
+VALUES_PROGRAM = """
+import * as fusee from "./dist/index.js";
+const [dir, round] = process.argv.slice(2);
+fusee.registerConverter?.(URL, "URL", { encode: String, decode: (text) => new URL(text) });
+class Rows extends Array {}
+const values = [
+  { mean: NaN }, new Date(NaN), new Rows(), new URL("a:b"),
+  { toJSON: () => 1 }, { [Symbol()]() {} },
+];
+const [go, note] = [fusee.signal("go"), fusee.signal("note")];
+const counts = fusee.query("counts");
+const echo = fusee.step("echo", (value) => value);
+const sink = fusee.workflow("sink", (ctx) => ctx.waitFor(go));
+const validate = (value) => ({ value: { limit: Infinity, ...value } });
+const schema = { "~standard": { version: 1, vendor: "test", validate } };
+const limited = fusee.workflow("limited", async () => 1, { schema });
+const main = fusee.workflow("main", async (ctx) => {
+  const refusals = [];
+  ctx.onQuery(counts, () => refusals);
+  const child = ctx.child(sink, "sink");
+  await child.started();
+  await ctx.child(limited, "limited", {}); // The release does not record this default.
+  for (;;) {
+    let count = 0;
+    for (const call of [
+      ...values.map((value) => () => ctx.step(echo, value)),
+      () => ctx.child(sink, ctx.uuid(), NaN).started(),
+      () => ctx.child(sink, ctx.uuid(), 1, { memo: { mean: NaN } }).started(),
+      () => child.signal(note, NaN),
+      () => ctx.external("sink").signal(note, NaN),
+      () => ctx.write(fusee.stream("means"), NaN),
+    ]) {
+      try {
+        await call();
+      } catch (error) {
+        count++;
+        await ctx.step(echo, error.message);
+      }
+    }
+    refusals.push(count);
+    await ctx.waitFor(go);
+  }
+});
+const engine = await fusee.Engine.open({ dir, workflows: [main, sink, limited] });
+const run = round === "1" ? await engine.start(main, "main") : engine.get(main, "main");
+if (round !== "1") await run.signal(go);
+let seen = [];
+while (seen.length < Number(round)) seen = await run.query(counts);
+console.log(seen.join());
+await engine.close();
+"""
+
+
+def test_a_replay_refuses_the_inputs_that_the_release_refused(released, current, tmp_path):
+    refusals = []
+    for number, sdk in enumerate([released, current, current], 1):
+        program = sdk.package / "values.mjs"
+        program.write_text(VALUES_PROGRAM)
+        command = ["node", program, tmp_path / "data", str(number)]
+        refusals.append(output_of(command, sdk.environment).strip())
+
+    assert refusals == ["11", "11,0", "11,0,0"]
+
+
 def test_mocks_and_readers_of_the_released_reports_still_compile(source, current):
     released = (source / "typescript/src/client/reports.ts").read_text()
     names = re.findall(r"^export (?:type|interface) (\w+)", released, re.MULTILINE)

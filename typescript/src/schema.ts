@@ -128,7 +128,7 @@ function filled(value: unknown, result: unknown, paths: Path[]): unknown {
   return copy;
 }
 
-function isStorable(value: unknown): boolean {
+export function isStorable(value: unknown): boolean {
   try {
     encode(value);
     return true;

@@ -29,6 +29,8 @@ const CHARACTERS_MAX = 8 * 1024 * 1024;
 let characters = 0;
 /** Whether the present `encode` has called a converter. */
 let hasConverted = false;
+/** Whether the caller is inside `withFormerRules`. */
+let isFormer = false;
 
 /** The errors for stored values that the present converters cannot read. */
 const converterErrors = new WeakSet<object>();
@@ -50,6 +52,16 @@ export function encode(value: unknown, where = "value"): Json {
     }
     if (!(error instanceof Refusal)) throw error;
     throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
+  }
+}
+
+/** Calls a function in which `encode` refuses what release 0.4.0 refuses, in the same words. */
+export function withFormerRules<T>(code: () => T): T {
+  isFormer = true;
+  try {
+    return code();
+  } finally {
+    isFormer = false;
   }
 }
 
@@ -88,7 +100,10 @@ function lower(value: unknown, parents: object[], depth: number): Json {
       if (value.isWellFormed()) return value;
       throw new Refusal("the string has half of a surrogate pair; call toWellFormed() on it");
     case "number":
-      if (!Number.isFinite(value)) return tag("number", String(value));
+      if (!Number.isFinite(value)) {
+        if (isFormer) throw new Refusal(`it is ${value}; use null or a string`);
+        return tag("number", String(value));
+      }
       // Python would read the digits of such a number as an integer with another value.
       return Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < EXPONENT_FROM
         ? tag("number", String(value))
@@ -123,7 +138,12 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
   const prototype = Object.getPrototypeOf(value);
   const builtin = prototype === Object.prototype ? "Object" : kindOf(prototype);
   if (builtin === "Object") {
-    if ("toJSON" in value && typeof value.toJSON === "function" && isEnumerable(value, "toJSON")) {
+    if (
+      "toJSON" in value &&
+      !isFormer &&
+      typeof value.toJSON === "function" &&
+      isEnumerable(value, "toJSON")
+    ) {
       return lower(value.toJSON(), parents, depth + 1);
     }
     if (Object.getOwnPropertySymbols(value).some((key) => isData(value, key))) {
@@ -136,7 +156,7 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     ]);
     return isReserved ? tag("object", entries) : Object.fromEntries(entries);
   }
-  const converter = builtin === "Array" ? undefined : writers.get(prototype);
+  const converter = builtin === "Array" || isFormer ? undefined : writers.get(prototype);
   if (converter) {
     let stored: unknown;
     try {
@@ -147,14 +167,16 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     hasConverted = true;
     return tag("class", converter.name, lower(stored, parents, depth + 2));
   }
-  if (Array.isArray(value)) {
+  if (Array.isArray(value) && (builtin === "Array" || !isFormer)) {
     if (Object.keys(value).length > value.length) {
       throw new Refusal("the array has named properties; copy its items with [...array]");
     }
     return Array.from(value, (item, index) => child(item, index, 1));
   }
   if (isPlainDate(value)) {
-    return tag("date", Number.isNaN(value.getTime()) ? "Invalid Date" : value.toISOString());
+    if (!Number.isNaN(value.getTime())) return tag("date", value.toISOString());
+    if (isFormer) throw new Refusal("it is an invalid Date");
+    return tag("date", "Invalid Date");
   }
   if (builtin === "Uint8Array" || builtin === "Buffer") {
     const name = builtin === "Buffer" ? "buffer" : "bytes";
@@ -173,6 +195,10 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     return tag("map", entries);
   }
   if (types.isPromise(value)) throw new Refusal("it is a Promise; await it first");
+  if (isFormer) {
+    const name = prototype.constructor?.name || "a class";
+    throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
+  }
   // A minified library, such as Prisma's Decimal, has its real name only in this property.
   const label = Object.getOwnPropertyDescriptor(prototype, Symbol.toStringTag)?.value;
   const name = String(label || value.constructor?.name || "UnnamedClass");
@@ -189,7 +215,7 @@ function kindOf(prototype: object | null): string | undefined {
 
 /** A method under a symbol, such as the one with which an ORM prints its rows, is no data. */
 function isData(value: object, key: symbol): boolean {
-  return isEnumerable(value, key) && typeof Reflect.get(value, key) !== "function";
+  return isEnumerable(value, key) && (isFormer || typeof Reflect.get(value, key) !== "function");
 }
 
 function isEnumerable(value: object, key: PropertyKey): boolean {

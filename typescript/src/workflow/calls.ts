@@ -1,10 +1,26 @@
 /** What the calls on `ctx` share in taking arguments and returning results. */
 
-import { encode, type Json } from "../values.js";
+import { isStorable } from "../schema.js";
+import { encode, type Json, withFormerRules } from "../values.js";
+import type { Execution } from "./execution.js";
+
+/** The patch that marks where a call has taken a value that release 0.4.0 refuses. */
+const VALUES_PATCH = "fusee-values";
+
+/** Encodes a value of a call. If release 0.4.0 has refused it in this run, a replay does so too. */
+export function encodeCall(execution: Execution, value: unknown, where: string): Json {
+  if (execution.acceptsEdits) return encode(value, where);
+  try {
+    return withFormerRules(() => encode(value, where));
+  } catch (refusal) {
+    if (isStorable(value) && execution.patchedAlone(VALUES_PATCH)) return encode(value, where);
+    throw refusal;
+  }
+}
 
 /** Returns the JSON of an input. A call without one records none. */
-export function inputOf(value: unknown, name: string): Json | undefined {
-  return value === undefined ? undefined : encode(value, `the input of ${name}`);
+export function inputOf(execution: Execution, value: unknown, name: string): Json | undefined {
+  return value === undefined ? undefined : encodeCall(execution, value, `the input of ${name}`);
 }
 
 export function textOf(value: unknown, what: string): string {

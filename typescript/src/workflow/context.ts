@@ -31,7 +31,7 @@ import { withDrawnDefaults } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
 import { callStep } from "../steps/threads/pool.js";
 import { encode, encodeOption, type Json } from "../values.js";
-import { inputOf, mapped, nothing, textOf } from "./calls.js";
+import { encodeCall, inputOf, mapped, nothing, textOf } from "./calls.js";
 import { Continuation } from "./continuation.js";
 import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
 import type { Message } from "./handlers.js";
@@ -220,7 +220,7 @@ export class Context<Input = never> {
       return this.#execution.operation(command, signal, (_, s) => given(s)).promise;
     }
     const name = nameOf(step, "step");
-    let input = inputOf(given, name);
+    let input = inputOf(this.#execution, given, name);
     if (step.schema) input = withDrawnDefaults(step.schema, input);
     const isForNodeWorker = step.code && (options.pool ?? step.options?.pool);
     if (
@@ -479,7 +479,7 @@ export class Context<Input = never> {
     const command: Command = {
       ...wireOptions(options),
       type: "continue",
-      input: inputOf(input, "the next run"),
+      input: inputOf(execution, input, "the next run"),
     };
     if (execution.mayAct()) {
       const refusal = execution.scopes.refusal();
@@ -530,7 +530,7 @@ export class Context<Input = never> {
 
   /** Writes an item to a stream of the run. A replay does not repeat it. */
   write<Item>(stream: Stream<Item>, item: NoInfer<Item>): void {
-    const value = encode(item, "item");
+    const value = encodeCall(this.#execution, item, "item");
     this.#execution.command({ type: "write", stream: nameOf(stream, "stream"), value });
   }
 }

@@ -4,8 +4,7 @@ import { type Arguments, nameOf, type Signal, type WorkflowRef } from "../defini
 import { CancelledError } from "../errors.js";
 import type { Operation } from "../host/protocol.js";
 import { wireOptions } from "../options.js";
-import { encode } from "../values.js";
-import { inputOf, mapped, nothing, textOf } from "./calls.js";
+import { encodeCall, inputOf, mapped, nothing, textOf } from "./calls.js";
 import type { ChildOptions } from "./context.js";
 import type { Execution } from "./execution.js";
 import { onAwait } from "./unawaited.js";
@@ -40,13 +39,14 @@ export function startChild<Output>(
   const { schema, version } = workflow;
   const known = (options.version ?? version) === version ? schema : undefined;
   const input = execution.schemas.sent(known, given, `the input of ${name}`);
+  if (!execution.acceptsEdits) encodeCall(execution, options.memo, "memo"); // Repeats a refusal.
   const wait = execution.operation(
     {
       type: "child",
       workflow: name,
       version,
       workflow_id: textOf(id, "an ID"),
-      input: inputOf(input, name),
+      input: inputOf(execution, input, name),
       options: wireOptions(options),
     },
     signal,
@@ -104,7 +104,8 @@ function signalTo(
     const name = nameOf(signal, "signal");
     const where = `the input of signal ${name}`;
     const given = execution.schemas.sent(signal.schema, rest[0], where);
-    const value = rest.length === 0 && given === undefined ? null : encode(given, where);
+    const value =
+      rest.length === 0 && given === undefined ? null : encodeCall(execution, given, where);
     return perform({ type: "send", name, value });
   };
 }

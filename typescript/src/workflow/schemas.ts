@@ -5,7 +5,7 @@ import { PayloadMismatch } from "../errors.js";
 import { withoutFrames } from "../failures.js";
 import type { Check, Effect } from "../host/protocol.js";
 import { accepts, checkReceived, gives, type Schema, withDefaults } from "../schema.js";
-import { decode } from "../values.js";
+import { decode, withFormerRules } from "../values.js";
 import { effectOf, inOrderOf } from "./effects.js";
 import type { Execution } from "./execution.js";
 
@@ -111,7 +111,9 @@ export class Schemas {
       if (!this.#execution.patched(SCHEMA_PATCH)) return value;
       throw error instanceof PayloadMismatch ? withoutFrames(error) : error;
     }
-    const filled = withDefaults(schema, value, result);
+    const fill = () => withDefaults(schema, value, result);
+    // Release 0.4.0 leaves out a default that it cannot store, such as Infinity.
+    const filled = this.#execution.acceptsEdits ? fill() : withFormerRules(fill);
     return filled !== value && this.#execution.patched(DEFAULTS_PATCH) ? filled : value;
   }
 }
