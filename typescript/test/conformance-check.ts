@@ -7,13 +7,8 @@ import { FUSEE, ROOT } from "./support.js";
 
 export const PACKAGE = fileURLToPath(new URL("typescript/", ROOT));
 export const INTERPRETER = "build/test/conformance";
-/** The options that leave out two scenarios, because a bigint and NaN are written as tags. */
-export const WITHOUT = [
-  "--without",
-  "64-bit integers go to Python",
-  "--without",
-  "NaN and infinity are refused",
-];
+/** The options that leave out one scenario, because a bigint is written as a tag. */
+export const WITHOUT = ["--without", "64-bit integers go to Python"];
 
 /** Runs the suite on the package in a folder, and returns its last words. */
 export function check(folder: string, ...options: string[]): Promise<string> {

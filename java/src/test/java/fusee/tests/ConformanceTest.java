@@ -18,7 +18,6 @@ class ConformanceTest extends Scripts {
     private String check(int expectedCode, String... options) throws Exception {
         var command = new ArrayList<>(List.of(".venv/bin/python", "-m", "conformance", "check"));
         command.addAll(List.of(options));
-        command.addAll(List.of("--without", "NaN and infinity are refused")); // Jackson stores both.
         command.add("--");
         command.addAll(java(overlay.toString(), "fusee.conformance.Main"));
         return output(expectedCode, new ProcessBuilder(command).directory(new File("..")));
