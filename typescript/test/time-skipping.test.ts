@@ -38,7 +38,10 @@ test("time skips for an update and a stream, and no further", async () => {
 test("a skip of 30 days fires 30 daily timers", async () => {
   const check = async (client: Pick<TestEngine, "start" | "skip">) => {
     const run = await client.start(daily, "daily");
+    const began = performance.now();
     await client.skip("30d");
+    // On a TestEngine, real time delays each next timer, and a skip makes up for at most 0.5 s.
+    if (client === engine() && performance.now() - began >= 500) await client.skip("1h");
     assert.equal(await run.query(days), 30);
     await run.terminate();
   };
