@@ -22,7 +22,7 @@ public final class Child<T> extends Task<T> {
 
     /** Sends the child a signal, once it has started. */
     public <V> void signal(Signal<V> signal, V value) {
-        call(new Wire.SendCommand().child(id).name(signal.name()).value(signal.encode(execution.codec, value)));
+        call(new Wire.SendCommand().child(id).name(signal.name()).value(signal.encode(execution, value)));
     }
 
     private void call(Message command) {

@@ -8,6 +8,7 @@ import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.core.json.JsonWriteFeature;
 import com.fasterxml.jackson.databind.BeanProperty;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
@@ -85,11 +86,18 @@ final class Codec {
     private final ObjectMapper withAllKeys;
     private final Differences differences;
     private final Map<Type, Binding> bindings = new ConcurrentHashMap<>();
+    private final Consumer<ObjectMapper> customizer;
+    private Codec former;
 
     Codec(Consumer<ObjectMapper> customizer) {
-        mapper = newMapper();
+        this(customizer, false);
+    }
+
+    private Codec(Consumer<ObjectMapper> customizer, boolean isFormer) {
+        this.customizer = customizer;
+        mapper = newMapper(isFormer);
         customizer.accept(mapper);
-        differences = new Differences(mapper);
+        differences = new Differences(mapper, isFormer);
         var always = new NopAnnotationIntrospector() {
             @Override
             public JsonInclude.Value findPropertyInclusion(Annotated member) {
@@ -100,7 +108,15 @@ final class Codec {
         withAllKeys.setConfig(withAllKeys.getSerializationConfig().withInsertedAnnotationIntrospector(always));
     }
 
-    private static ObjectMapper newMapper() {
+    /** Returns a codec that refuses the values that release 0.4.0 refuses, in the same words. */
+    synchronized Codec former() {
+        if (former == null) {
+            former = new Codec(customizer, true);
+        }
+        return former;
+    }
+
+    private static ObjectMapper newMapper(boolean isFormer) {
         var durations = new JsonSerializer<Duration>() {
             @Override
             public void serialize(Duration value, JsonGenerator out, SerializerProvider provider) throws IOException {
@@ -148,7 +164,9 @@ final class Codec {
                 .disable(
                         DeserializationFeature.ACCEPT_FLOAT_AS_INT,
                         DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
-        if (ModuleLayer.boot().findModule("java.sql").isPresent()) { // A runtime from jlink may lack it.
+        if (isFormer) {
+            builder.disable(JsonWriteFeature.WRITE_NAN_AS_STRINGS);
+        } else if (ModuleLayer.boot().findModule("java.sql").isPresent()) { // A runtime from jlink may lack it.
             builder.addModule(JdbcValues.module());
         }
         return builder.build();
@@ -178,7 +196,9 @@ final class Codec {
             var blueprint = (DefaultDeserializationContext) mapper.getDeserializationContext();
             requireReadable(
                     resolved, blueprint.createDummyInstance(mapper.getDeserializationConfig()), new HashSet<>());
-            return new Binding(mapper.readerFor(resolved), mapper.writerFor(resolved));
+            // Jackson tells a serializer the declared type only for a field, and JdbcValues needs it.
+            return new Binding(
+                    mapper.readerFor(resolved), mapper.writerFor(resolved).withAttribute(JavaType.class, resolved));
         } catch (JsonMappingException | RuntimeException e) {
             throw new EncodeException("cannot store the type " + resolved.toCanonical() + ": " + textOf(e), null);
         }

@@ -116,7 +116,7 @@ public final class Context {
         execution.act();
         execution.check(step.name(), step.input, step.output);
         Message command =
-                stepCommand(step.name(), options).pool(step.pool()).input(execution.codec.encode(input, step.input));
+                stepCommand(step.name(), options).pool(step.pool()).input(execution.encodeCall(input, step.input));
         return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
     }
 
@@ -135,7 +135,7 @@ public final class Context {
         execution.act();
         Signature types = execution.require("the step", name, () -> Signature.of(original));
         execution.check(name, types.input(), types.output());
-        Message command = stepCommand(name, options).input(execution.codec.encode(input, types.input()));
+        Message command = stepCommand(name, options).input(execution.encodeCall(input, types.input()));
         return execution.begin(
                 new Task<O>(execution, reader(types.output(), name)), command, Attempt.codeOf(types, function));
     }
@@ -416,7 +416,7 @@ public final class Context {
     public <I, O> Child<O> startChild(Workflow<I, O> workflow, String id, I input, ChildOptions... options) {
         execution.act();
         execution.check(workflow.name(), workflow.input, workflow.output);
-        Json recorded = execution.codec.encode(input, workflow.input);
+        Json recorded = execution.encodeCall(input, workflow.input);
         Message merged = new Message().putAll(options);
         Child<O> child =
                 beginChild(workflow, id, new Wire.ChildCommand().input(recorded).options(merged));
@@ -440,7 +440,7 @@ public final class Context {
         begin(new Wire.SendCommand()
                         .workflowId(Json.name(id))
                         .name(signal.name())
-                        .value(signal.encode(execution.codec, value)))
+                        .value(signal.encode(execution, value)))
                 .await();
     }
 

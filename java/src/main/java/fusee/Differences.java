@@ -63,7 +63,11 @@ final class Differences {
     private final ObjectReader trees;
     private final Map<Class<?>, Form> forms = new ConcurrentHashMap<>();
 
-    Differences(ObjectMapper mapper) {
+    /** Whether another class or the loss of any comparator is a difference, as in release 0.4.0. */
+    private final boolean isFormer;
+
+    Differences(ObjectMapper mapper, boolean isFormer) {
+        this.isFormer = isFormer;
         this.mapper = mapper;
         this.trees = mapper.reader(DeserializationFeature.FAIL_ON_READING_DUP_TREE_KEY);
     }
@@ -112,11 +116,15 @@ final class Differences {
         }
         if (value instanceof Map.Entry<?, ?> a && copy instanceof Map.Entry<?, ?> b) {
             // A key without a declared type stays a text. If two keys have one text, their map loses an entry.
-            Object key = b.getKey() instanceof String && !(a.getKey() instanceof String) ? b.getKey() : a.getKey();
+            Object key = !isFormer && b.getKey() instanceof String && !(a.getKey() instanceof String)
+                    ? b.getKey()
+                    : a.getKey();
             return ofItems(Arrays.asList(key, a.getValue()), Arrays.asList(b.getKey(), b.getValue()), seen);
         }
         if (value instanceof Map<?, ?> a && copy instanceof Map<?, ?> b) {
-            if (a instanceof SortedMap<?, ?> sorted && sorted.comparator() != null && !(b instanceof LinkedHashMap)) {
+            if (a instanceof SortedMap<?, ?> sorted
+                    && sorted.comparator() != null
+                    && (isFormer || !(b instanceof LinkedHashMap))) {
                 return " would lose its comparator; copy it into a LinkedHashMap";
             }
             return ofItems(a.entrySet(), inOrderOf(a.keySet(), b.entrySet(), Map.Entry::getKey), seen);
@@ -124,7 +132,7 @@ final class Differences {
         if (value instanceof Collection<?> a && copy instanceof Collection<?> b) {
             if ((a instanceof SortedSet<?> sorted
                             && sorted.comparator() != null
-                            && !(b instanceof LinkedHashSet || b instanceof List))
+                            && (isFormer || !(b instanceof LinkedHashSet || b instanceof List)))
                     || (a instanceof PriorityQueue<?> queue && queue.comparator() != null)) {
                 return " would lose its comparator; copy it into a List";
             }
@@ -155,6 +163,13 @@ final class Differences {
     /** Reports whether two values have the same JSON, as a Long and an Integer or a record and a Map may. */
     @SuppressWarnings("JavaUtilDate")
     private boolean hasSameData(Object value, Object copy) {
+        if (isFormer) {
+            return value == null
+                    ? copy.equals(Optional.empty())
+                    : value.getClass().getName().equals("java.sql.Timestamp")
+                            && copy instanceof Date time
+                            && ((Date) value).toInstant().equals(time.toInstant());
+        }
         if (value instanceof Long whole && copy instanceof Integer small) { // Rows have many of these.
             return whole == small.longValue();
         }

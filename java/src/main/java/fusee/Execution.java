@@ -1,5 +1,6 @@
 package fusee;
 
+import fusee.errors.EncodeException;
 import fusee.errors.ReadOnlyViolationException;
 import java.lang.System.Logger.Level;
 import java.lang.reflect.Type;
@@ -379,6 +380,29 @@ final class Execution {
 
     Json encode(Object value, Type type, String name) {
         return require("a value of", name, () -> codec.encode(value, type));
+    }
+
+    /**
+     * Encodes what the code passes to a step, a child or a signal. If release 0.4.0 has refused that value in this run, a
+     * replay refuses it again, and a patch marks where that ends.
+     */
+    Json encodeCall(Object value, Type type) {
+        if (acceptsEdits) {
+            return codec.encode(value, type);
+        }
+        try {
+            return codec.former().encode(value, type);
+        } catch (EncodeException refusal) {
+            try {
+                Json json = codec.encode(value, type);
+                if (context.patched("fusee-values")) {
+                    return json;
+                }
+            } catch (EncodeException stillRefused) {
+                throw refusal; // The journal may have its text.
+            }
+            throw refusal;
+        }
     }
 
     /** Holds the run after an Error in a task, or after any exception in a predicate. */

@@ -5,6 +5,7 @@ import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.BeanProperty;
 import com.fasterxml.jackson.databind.DeserializationContext;
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.SerializerProvider;
@@ -37,7 +38,7 @@ final class JdbcValues {
     static SimpleModule module() {
         return new SimpleModule("fusee-jdbc")
                 .addSerializer(Array.class, new ArrayWriter())
-                .addSerializer(java.sql.Date.class, new DayWriter(Object.class))
+                .addSerializer(java.sql.Date.class, new DayWriter(null))
                 .addSerializer(Timestamp.class, new TimestampWriter())
                 .addDeserializer(Timestamp.class, new DateDeserializers.TimestampDeserializer() {
                     @Override
@@ -73,25 +74,29 @@ final class JdbcValues {
         }
     }
 
-    /** Jackson reads a bare day as midnight in UTC. Where that would change a field, this writes the local time too. */
+    /** Jackson reads a bare day as midnight in UTC. Where that would change a declared date, this writes the local time too. */
     private static final class DayWriter extends SqlDateSerializer {
-        private final Class<?> declared;
+        /** Null outside a field. */
+        private final JavaType fieldType;
 
-        DayWriter(Class<?> declared) {
-            this.declared = declared;
+        DayWriter(JavaType fieldType) {
+            this.fieldType = fieldType;
         }
 
         @Override
         public JsonSerializer<?> createContextual(SerializerProvider provider, BeanProperty field)
                 throws JsonMappingException {
             JsonSerializer<?> formatted = super.createContextual(provider, field);
-            return field != null && formatted instanceof DayWriter
-                    ? new DayWriter(field.getType().getRawClass())
-                    : formatted;
+            return field != null && formatted instanceof DayWriter ? new DayWriter(field.getType()) : formatted;
         }
 
         @Override
         public void serialize(java.sql.Date value, JsonGenerator out, SerializerProvider provider) throws IOException {
+            JavaType type = fieldType == null ? (JavaType) provider.getAttribute(JavaType.class) : fieldType;
+            while (type != null && type.getContentType() != null) {
+                type = type.getContentType();
+            }
+            Class<?> declared = type == null ? Object.class : type.getRawClass();
             var local = Instant.ofEpochMilli(value.getTime()).atZone(ZoneId.systemDefault());
             int offset = local.getOffset().getTotalSeconds();
             if (!_asTimestamp(provider)

@@ -43,7 +43,15 @@ public final class Signal<T> {
     }
 
     Json encode(Codec codec, T value) {
-        return codec.encode(Objects.requireNonNull(value, "the value of a signal must not be null"), type);
+        return codec.encode(required(value), type);
+    }
+
+    Json encode(Execution execution, T value) {
+        return execution.encodeCall(required(value), type);
+    }
+
+    private T required(T value) {
+        return Objects.requireNonNull(value, "the value of a signal must not be null");
     }
 
     /** What code gets for a signal without a value. Unlike null, it cannot be mistaken for a timeout. */

@@ -7,12 +7,20 @@ import fusee.Engine;
 import fusee.Run;
 import fusee.Signal;
 import fusee.Workflow;
+import fusee.errors.EncodeException;
 import java.io.File;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.sql.Timestamp;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.Date;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.stream.Stream;
 import javax.tools.ToolProvider;
 import org.junit.jupiter.api.BeforeAll;
@@ -28,8 +36,13 @@ class ReleaseTest extends Scripts {
     private static final Signal<Approval> APPROVAL = Signal.of("approval", Approval.class);
     private static final Signal<NewerApproval> NEWER = Signal.of("approval", NewerApproval.class);
 
+    private static final Workflow<Double, String> SINK = Workflow.of("sink", Double.class, String.class);
+    private static final Signal<Double> MEAN = Signal.of("mean", Double.class);
+
     @TempDir
     static Path release;
+
+    record Row(Object any, Date time, Optional<String> note) {}
 
     record Approval(String by, String note) {}
 
@@ -52,13 +65,50 @@ class ReleaseTest extends Scripts {
                     first.cancel();
                     mark(ctx, "expired");
                 }
+                case "values" -> {
+                    results.add(passValues(ctx, "before"));
+                    ctx.waitFor(Signal.of("upgraded"));
+                    results.add(passValues(ctx, "after"));
+                }
                 default -> {}
             }
             return results + " " + ctx.waitFor(APPROVAL).by();
         }
 
+        /** Returns how many calls have refused their input. The release accepts only the first. */
+        @SuppressWarnings("NullOptional")
+        static int passValues(Context ctx, String id) {
+            var child = ctx.startChild(SINK, id, 1.0);
+            child.awaitStart();
+            var calls = new ArrayList<Runnable>();
+            Stream.of(
+                            new Row(1, new Timestamp(1), null),
+                            new Row(1, Timestamp.valueOf("2020-01-02 03:04:05.123456"), null),
+                            new Row(1L, null, null),
+                            new Row(Map.of(1, 2), null, null),
+                            new Row(new TreeMap<String, String>(Comparator.reverseOrder()), null, null),
+                            new Row(new TreeSet<String>(Comparator.reverseOrder()), null, null))
+                    .forEach(row -> calls.add(() -> ctx.step("save", (Row any) -> "saved", row)));
+            calls.add(() -> ctx.startChild(SINK, id + "-nan", Double.NaN).awaitStart());
+            calls.add(() -> child.signal(MEAN, Double.NaN));
+            calls.add(() -> ctx.signal(id, MEAN, Double.NaN));
+            int refused = 0;
+            for (Runnable call : calls) {
+                try {
+                    call.run();
+                } catch (EncodeException e) {
+                    refused += ctx.step("report", (String text) -> 1, e.getMessage());
+                }
+            }
+            mark(ctx, id);
+            return refused;
+        }
+
         static Engine.Builder builder(Path data) {
-            return Engine.builder().directory(data).workflow(KEPT, Program::run);
+            return Engine.builder()
+                    .directory(data)
+                    .workflow(KEPT, Program::run)
+                    .workflow(SINK, (ctx, mean) -> ctx.waitFor(APPROVAL).by());
         }
 
         static void leaveAStaleSignal(Engine engine, String id) {
@@ -74,6 +124,8 @@ class ReleaseTest extends Scripts {
                 eventually(() -> open.journal().size() == 3);
                 contains(open.journal().get(0), "captured");
                 contains(heldText(engine.start(KEPT, "released-held", "held")), "differ only in");
+                Run<String> values = engine.start(KEPT, "released-values", "values");
+                eventually(() -> marksOf(values).contains("before"));
                 leaveAStaleSignal(engine, "released-stale");
                 engine.start(KEPT, "released-waiting", "waiting").signal(NEWER, new NewerApproval("ann", "web"));
             }
@@ -113,6 +165,12 @@ class ReleaseTest extends Scripts {
             assertEquals("[] bob", approve(engine.get(KEPT, "released-stale")));
             assertEquals("[] ann", heldText(engine.get(KEPT, "released-waiting")));
             assertEquals(List.of(), logOf(engine.get("released-captures")));
+            Run<String> values = engine.get(KEPT, "released-values");
+            values.signal(Signal.of("upgraded"));
+            eventually(() -> marksOf(values).contains("after"));
+        }
+        try (Engine engine = Program.builder(data).open()) {
+            assertEquals("[8, 0] bob", approve(engine.get(KEPT, "released-values")));
         }
     }
 

@@ -38,6 +38,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
+import java.util.TimeZone;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
@@ -136,6 +137,36 @@ class ValuesTest extends Scripts {
         bird.legs = 2;
         assertEquals("2 legs", echo(Animal.class, bird).result());
         assertEquals("null", echo(Quote.class, null).result());
+    }
+
+    /** It needs a process of its own, because it sets the time zone. */
+    public static final class Days {
+        private Days() {}
+
+        record Due(List<java.sql.Date> days, Optional<java.sql.Date> last, Object any) {}
+
+        public static void main(String[] zones) {
+            var list = new TypeReference<List<java.sql.Date>>() {};
+            for (String zone : zones) {
+                TimeZone.setDefault(TimeZone.getTimeZone(zone));
+                try (TestEngine own = TestEngine.open(Scripts.builder())) {
+                    var day = java.sql.Date.valueOf("2030-02-01");
+                    var due = new Due(List.of(day), Optional.of(day), day);
+                    Run<String> run = Scripts.start(
+                            own,
+                            ctx -> List.of(
+                                    ctx.step("day", () -> day),
+                                    ctx.step("list", Step.typed(list, () -> List.of(day))),
+                                    ctx.step("due", () -> due)));
+                    assertEquals(List.of(day, List.of(day), due).toString(), run.result(), zone);
+                }
+            }
+        }
+    }
+
+    @Test
+    void anSqlDateKeepsItsDayInEachTimeZone() throws Exception {
+        output(0, new ProcessBuilder(java("", Days.class.getName(), "UTC", "Asia/Tokyo", "America/New_York")));
     }
 
     private static Object generated(Random random, int depth) {
