@@ -65,8 +65,8 @@ export function registrationOf(value: object, name: string): string {
 }
 
 function conversionOf(value: object, name: string): [encode: string, decode: string] {
-  const json = jsonOf(value);
-  if (typeof json === "string") return ["value.toJSON()", `new ${name}(stored)`];
+  const json = jsonOf(() => value);
+  if (typeof json === "string") return ["value.toJSON()", parserOf(value, name, json)];
   if (json && "fromObject" in Object(value.constructor)) {
     return ["value.toJSON()", `${name}.fromObject(stored)`];
   }
@@ -79,9 +79,23 @@ function conversionOf(value: object, name: string): [encode: string, decode: str
     : ["({ ...value })", `Object.setPrototypeOf(stored, ${name}.prototype)`];
 }
 
-function jsonOf(value: object): unknown {
+/** Returns code that restores a value from its text. Some constructors of dates ignore a text. */
+function parserOf(value: object, name: string, json: string): string {
+  const valueClass = Object(value.constructor);
+  const parsers: Record<string, (text: string) => object> = {
+    [`${name}.fromISO(stored)`]: (text) => valueClass.fromISO(text),
+    [`new ${name}(stored)`]: (text) => new valueClass(text),
+  };
+  for (const [code, parse] of Object.entries(parsers)) {
+    // The other text comes first, because the value may be the present time.
+    if (jsonOf(() => parse("?")) !== json && jsonOf(() => parse(json)) === json) return code;
+  }
+  return "/* parse stored */";
+}
+
+function jsonOf(make: () => object): unknown {
   try {
-    return Object(value).toJSON?.();
+    return Object(make()).toJSON?.();
   } catch {
     return undefined;
   }

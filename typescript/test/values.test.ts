@@ -169,3 +169,16 @@ test("values from Python lose no digits, and its tags read as their plain form",
   assert.deepEqual(decode(parseJson(text)), [9007199254740993n, 9007199254740991, "9.90"]);
   assert.equal(decode({ $fusee: ["exact", "NaN", { float: true }] }), "NaN");
 });
+
+test("the suggested converter calls only a parser that restores the value", () => {
+  class Moment {
+    text = "now";
+    toJSON = () => this.text;
+  }
+  class DateTime extends Moment {
+    static fromISO = (text: string) => Object.assign(new DateTime(), { text });
+  }
+
+  assert.throws(() => encode(new Moment()), /\(stored\) => \/\* parse stored \*\//);
+  assert.throws(() => encode(new DateTime()), /\(stored\) => DateTime\.fromISO\(stored\)/);
+});
