@@ -43,7 +43,7 @@ export function encode(value: unknown, where = "value"): Json {
     characters = 0;
     hasConverted = false;
     const json = lower(value, [], 0);
-    if (hasConverted) decode(json); // The journal must get no value that nobody can read.
+    if (hasConverted) decode(json); // The journal must get no value that a replay cannot read.
     return json;
   } catch (error) {
     if (isConverterError(error)) throw new EncodeError(`cannot store ${where}: ${error.message}`);
