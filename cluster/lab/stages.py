@@ -169,15 +169,23 @@ def upgrade(lab: Lab) -> str:
 
 
 def rollback(lab: Lab) -> str:
-    """An installed release is activated by its ID."""
+    """An installed release is activated by its ID, once it can continue all open runs."""
     current = lab.releases()[0]
     previous = lab.hosts[0].run(f"ls -t /opt/fusee/releases | grep -v {current} | head -1")
-    # Without load: version 1 has no code for a run of version 2 that is still open.
+    # Version 1 has no code for an open run of version 2, so this stage has no load.
+    (waiting,), pids = lab.place_orders(1, LARGE_ORDER), lab.pids()
+    lab.controller.play("rolling_upgrade", fusee_release=previous, refusal="check has failed")
+    restarted = sum(old != new for old, new in zip(pids, lab.pids(), strict=True))
+    require(restarted == 1, f"{restarted} replicas were restarted")
+    require(set(lab.releases()) == {current}, "a host has kept the release that failed its check")
+    lab.hosts[0].run(f"fusee runs signal {waiting} approval true")
+    lab.require_paid([waiting])
+
     lab.controller.play("rolling_upgrade", fusee_release=previous)
     require(set(lab.releases()) == {previous}, "a host was left out")
     lab.controller.shop_version = 1
     lab.controller.build_wheels()
-    return f"every host runs the release {previous} again"
+    return f"an open order stopped it at one host; then every host returned to {previous}"
 
 
 def broken_release(lab: Lab) -> str:
