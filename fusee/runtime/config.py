@@ -40,8 +40,6 @@ from fusee.base.limits import (
     STREAM_BYTES_MAX,
     SYNC_THREADS_MAX,
 )
-from fusee.journal.links import ChildLimits
-from fusee.journal.machine import JournalLimits
 from fusee.runtime import setting_types as types
 from fusee.runtime.setting_types import SettingType
 from fusee.sdk.retry import Duration
@@ -430,16 +428,6 @@ def policy_of(config: EngineConfig) -> Policy:
     unchecked = () if config.check_inputs else _INPUT_CHECKS
     actions: dict[str, Action] = dict.fromkeys(unchecked, "warn")
     return Policy(config.strict, {**actions, **(config.diagnostics or {})})
-
-
-def journal_limits_of(config: EngineConfig) -> JournalLimits:
-    """Return the bounds that the settings give to the journal and the streams of a run."""
-    return JournalLimits(config.journal_operations, config.journal_bytes, config.stream_bytes)
-
-
-def child_limits_of(config: EngineConfig) -> ChildLimits:
-    """Return the bounds that the settings give to the children of a run."""
-    return ChildLimits(config.open_children, config.child_depth)
 
 
 TABLES: dict[str, type[Any]] = {

@@ -39,9 +39,10 @@ from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.backends.interface import WorkerHost
-from fusee.runtime.config import child_limits_of, journal_limits_of, policy_of
+from fusee.runtime.config import policy_of
 from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
+from fusee.runtime.run_limits import child_limits_of, journal_limits_of
 from fusee.runtime.service_list import ServiceList
 from fusee.runtime.tick_scheduler import TickScheduler
 from fusee.runtime.time_slicer import TimeSlicer

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import seconds
 from fusee.replay.deploy_check import DeployCheck
 from fusee.replay.runs import ReplayOptions
-from fusee.runtime.config import child_limits_of, journal_limits_of, policy_of
+from fusee.runtime.config import policy_of
+from fusee.runtime.run_limits import child_limits_of, journal_limits_of
 
 if TYPE_CHECKING:
     from fusee.io.host.environment import Environment
