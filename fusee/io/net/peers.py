@@ -5,9 +5,9 @@
     peers.call({1: ("10.0.0.2", 7001)})       # connects, and reconnects from now on
     peers.send(1, message)                    # dropped if there is no connection
 
-Of two replicas, the one with the lower slot connects, so each pair has one protocol connection. A
-new connection replaces the old one. A disconnect is only a hint that the peer has failed (N-11).
-Reconnects back off from 5 ms to 200 ms.
+Either of two replicas connects, but the one with the higher slot waits a little first. Each pair
+has one protocol connection, and a new one replaces the old one. A disconnect is only a hint that
+the peer has failed (N-11). Reconnects back off from 5 ms to 200 ms.
 
 Each pair has a second connection for forwarded client calls (`fusee.io.net.rpc`). Operators'
 commands use the same listener (`fusee.io.net.admin_connection`).
@@ -159,8 +159,9 @@ class Peers:
     def call(self, addresses: Mapping[int, tuple[str, int]]) -> None:
         """Maintain connections to exactly these members.
 
-        A member with a lower slot normally connects to this one. After a membership change it may
-        not know this address, so this replica connects to it if it stays away.
+        A member with a lower slot normally connects to this one. It may not know this address
+        after a membership change, or DNS may still give it an old one. So this replica connects to
+        it if it stays away.
         """
         self._addresses = addresses
         is_member = any(row.incarnation == self.me.incarnation for row in self.me.members)
@@ -168,7 +169,7 @@ class Peers:
             (slot, purpose, *address)
             for slot, address in self._redirected(addresses).items()
             for purpose in (Purpose if is_member else (Purpose.PROTOCOL,))
-            if (slot > self.me.slot or self.me.epoch > FIRST_EPOCH)
+            if (slot != self.me.slot or self.me.epoch > FIRST_EPOCH)
             and self._may_have(slot, purpose)
         }
         for call in self._calls.keys() - wanted:

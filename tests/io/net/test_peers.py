@@ -105,6 +105,25 @@ async def test_a_replica_that_comes_back_is_called_again():
         await again.peers.close()
 
 
+@pytest.mark.parametrize("moved", [0, 1])
+@in_loop
+async def test_a_replica_connects_although_its_peer_has_an_old_address_of_it(moved):
+    replicas = Replica(replica("a")), Replica(replica("b"))
+    *ports, old_port = free_ports(3)
+    try:
+        for one, port in zip(replicas, ports, strict=True):
+            await one.peers.listen("127.0.0.1", port)
+        replicas[1 - moved].peers.call({moved: ("127.0.0.1", old_port)})
+        replicas[moved].peers.call({1 - moved: ("127.0.0.1", ports[1 - moved])})
+
+        await until(lambda: all(one.peers.connected for one in replicas))
+
+        assert [one.came for one in replicas] == [[1], [0]]
+    finally:
+        for one in replicas:
+            await one.peers.close()
+
+
 @in_loop
 async def test_a_member_is_called_again_whatever_a_call_has_raised():
     a = Replica(replica("a"))
