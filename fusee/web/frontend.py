@@ -61,7 +61,7 @@ class WebFrontend:
     @property
     def chain_end(self) -> ChainEnd | None:
         """When the certificate of its ports expires; None unless it serves HTTPS."""
-        return self._servers[0].chain_end if self._servers else None
+        return next((one.tls.chain_end for one in self._servers if one.tls is not None), None)
 
     def serve_ui(self, address: tuple[str, int]) -> str:
         """Serve the web UI alone; see `serve`."""

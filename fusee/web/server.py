@@ -7,25 +7,23 @@ handlers and its logging configuration.
 from __future__ import annotations
 
 import asyncio
-import ssl
 import threading
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import uvicorn
 
 from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
 from fusee.base.limits import WEB_CONNECTIONS_MAX
-from fusee.io.net.tls import presented_chain_end
 from fusee.web.access import AUTHENTICATION_SETTINGS, is_loopback
 from fusee.web.events import THREAD
-from fusee.web.guard import CERTIFICATE_KEY
 from fusee.web.listener import WebListener
+from fusee.web.protocol import WebProtocol
+from fusee.web.tls import WebTls
 
 if TYPE_CHECKING:
-    from starlette.types import ASGIApp, Receive, Scope, Send
+    from starlette.types import ASGIApp
 
-    from fusee.io.net.tls import ChainEnd
     from fusee.runtime.config import WebConfig
     from fusee.web.access import AccessPolicy
 
@@ -53,10 +51,11 @@ class WebServer:
                 f"other machines can reach {join_address(*address)}, and no authentication is"
                 f" configured; set {AUTHENTICATION_SETTINGS}, or use 127.0.0.1"
             )
-        tls, self.chain_end = _load_tls(config)
+        tls = self.tls = WebTls.load(config)
         settings = uvicorn.Config(
             app,
             interface="asgi3",
+            http=WebProtocol,
             ws="none",
             lifespan="off",
             log_config=None,
@@ -67,7 +66,6 @@ class WebServer:
         )
         settings.load()
         settings.ssl = tls
-        _adapt_protocol(settings)
         self._server = uvicorn.Server(settings)
         listener = WebListener(*address, uses_tls=tls is not None)
         self.url = f"http{'s' if tls else ''}://{join_address(host, listener.getsockname()[1])}"
@@ -80,6 +78,8 @@ class WebServer:
     def _run(self, listener: WebListener) -> None:
         THREAD.server = self._server
         with listener, asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+            if self.tls is not None:
+                runner.get_loop().call_soon(self.tls.watch)
             runner.run(self._server.serve([listener]))
 
     def close(self) -> None:
@@ -95,57 +95,3 @@ class WebServer:
             if not self._thread.is_alive():
                 return
             await asyncio.sleep(_POLL_S)
-
-
-def _adapt_protocol(settings: uvicorn.Config) -> None:
-    """Keep URLs out of the log, and pass on the name in a client's certificate.
-
-    URLs may have completion tokens, and an open page polls. uvicorn's own setting changes a logger
-    that the application's server uses too. uvicorn does not put certificates into the scope.
-    """
-    create_protocol: Any = settings.http_protocol_class
-
-    def create_adapted_protocol(**arguments: Any) -> Any:
-        protocol = create_protocol(**arguments)
-        protocol.access_log = False
-        app: ASGIApp = protocol.app
-
-        async def serve(scope: Scope, receive: Receive, send: Send) -> None:
-            certificate: Any = protocol.transport.get_extra_info("peercert") or {}
-            await app({**scope, CERTIFICATE_KEY: _name_in(certificate)}, receive, send)
-
-        if settings.ssl is not None:
-            protocol.app = serve
-        return protocol
-
-    vars(settings)["http_protocol_class"] = create_adapted_protocol
-
-
-def _name_in(certificate: dict[str, Any]) -> str:
-    """Return a certificate's common name, or else its first alternative name."""
-    subject = [pair for part in certificate.get("subject", ()) for pair in part]
-    common = [value for key, value in subject if key == "commonName"]
-    alternative = [value for _, value in certificate.get("subjectAltName", ())]
-    return str(next(iter(common + alternative), ""))
-
-
-def _load_tls(config: WebConfig) -> tuple[ssl.SSLContext | None, ChainEnd | None]:
-    if not (config.cert_file or config.key_file or config.client_ca_file):
-        return None, None
-    if not (config.cert_file and config.key_file):
-        raise ConfigError("HTTPS and client certificates need both web.cert_file and web.key_file")
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    files = f"web.cert_file {config.cert_file} and web.key_file {config.key_file}"
-    try:
-        context.load_cert_chain(config.cert_file, config.key_file, password="")
-        chain_end = presented_chain_end(context)
-        if config.client_ca_file:
-            files = f"web.client_ca_file {config.client_ca_file}"
-            context.load_verify_locations(config.client_ca_file)
-            context.verify_mode = ssl.CERT_REQUIRED
-    except OSError as error:
-        raise ConfigError(
-            f"cannot load {files} ({error.strerror}); use PEM files, and a key without a password"
-            " that belongs to the certificate"
-        ) from None
-    return context, chain_end

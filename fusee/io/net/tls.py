@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import ssl
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -22,7 +23,8 @@ from fusee.base.errors import EngineError
 from fusee.base.logging import logger
 
 if TYPE_CHECKING:
-    from pathlib import Path
+    from collections.abc import Iterable
+    from os import PathLike
 
 
 LOGGER = logger("fusee.peers")
@@ -247,11 +249,15 @@ def _common_name_of(certificate: dict[str, Any]) -> str:
 
 
 def _fingerprint_of(files: TlsFiles) -> list[tuple[int, ...] | None]:
+    return fingerprint_of((files.authority, files.certificate, files.key))
+
+
+def fingerprint_of(paths: Iterable[str | PathLike[str]]) -> list[tuple[int, ...] | None]:
     """Return a fingerprint that changes when a file, or the target of its symlink, changes."""
     found: list[tuple[int, ...] | None] = []
-    for path in (files.authority, files.certificate, files.key):
+    for path in paths:
         try:
-            now = path.stat()
+            now = Path(path).stat()
         except OSError:
             found.append(None)
         else:
