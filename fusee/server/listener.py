@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, cast
 from fusee.admin.socket.address import bind_owner, owner_address, unbind_owner
 from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
-from fusee.base.limits import SESSION_BACKLOG_BYTES, WAITING_FOR_HELLO_MAX
+from fusee.base.limits import SESSION_BACKLOG_BYTES, SESSIONS_MAX, WAITING_FOR_HELLO_MAX
 from fusee.io.host import fork
 from fusee.io.host.busy_poll import BusyPoller
 from fusee.io.net.listener import Listener
@@ -37,6 +37,8 @@ HANDSHAKE_S = 10.0
 LINGER_S = 1.0
 """How long a closed connection may take to read the reason. Closing with unread input would reset
 the connection, and the peer could lose that message."""
+CONNECTIONS_MAX = SESSIONS_MAX + 2 * WAITING_FOR_HELLO_MAX
+"""The bound that includes such lingering connections. A further one is dropped at once."""
 _CREDENTIALS = struct.Struct("iII")
 """`struct ucred` of Linux: the process, user and group IDs."""
 _NOT_OPEN = SessionEnd(
@@ -211,6 +213,9 @@ class _Connection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
+        if len(self._listener.connections) >= CONNECTIONS_MAX:
+            self.abort()
+            return
         self._transport.set_write_buffer_limits(SESSION_BACKLOG_BYTES, SESSION_BACKLOG_BYTES // 4)
         self._listener.connections.add(self)
         coordinator = self._listener.coordinator()
