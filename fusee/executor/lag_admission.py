@@ -8,6 +8,9 @@ a function computes or waits, so steps start a few at a time, with a measurement
                                                   └── late: start none, and measure again later
 
 A measurement takes about 5 ms when the steps wait for I/O, so 32 of them run after some 40 ms.
+
+On a busy machine the node's thread is late whatever the steps do, and fewer steps would not help
+it. So a measurement counts as late only if this process's threads have used the CPU meanwhile.
 """
 
 from __future__ import annotations
@@ -27,6 +30,8 @@ BURST = 4
 """How many more steps may start after a measurement that was on time."""
 LAG_NS_MAX = 20_000_000
 """A longer measurement is late. A handful of threads that compute is enough to cause one."""
+CPU_NS_MAX = LAG_NS_MAX // 2
+"""Threads that use no more CPU time than this during a measurement are not the cause of its lag."""
 RETRY_S = 0.02
 """The pause after a late measurement."""
 RECOVERY_MEASUREMENTS = 2
@@ -39,12 +44,16 @@ class LagAdmission:
     def __init__(
         self,
         measure: MeasureLag,
+        cpu_ns: Callable[[], int],
         loop: asyncio.AbstractEventLoop,
         clock: Clock,
         on_room: Callable[[], None],
     ) -> None:
         """`on_room` is called when a step that was refused should ask again."""
         self._measure = measure
+        self._cpu_ns = cpu_ns
+        self._began_cpu_ns = 0
+        """The CPU time at the start of the last measurement."""
         self._loop = loop
         self._monotonic_ns = clock.monotonic_ns
         self._on_room = on_room
@@ -67,8 +76,8 @@ class LagAdmission:
             self._asked_ns = self._monotonic_ns()
             # Measure after the steps of this iteration have started, to include their load.
             pause_s = RETRY_S if self._owed == RECOVERY_MEASUREMENTS else 0
-            self._loop.call_later(pause_s, self._measure, self._measured)
-        if self._owed or self._monotonic_ns() - self._asked_ns > LAG_NS_MAX:
+            self._loop.call_later(pause_s, self._begin_measurement)
+        if self._owed or self._is_late(self._monotonic_ns() - self._asked_ns):
             return False
         if self._vacated[name]:
             self._vacated[name] -= 1
@@ -88,10 +97,17 @@ class LagAdmission:
         else:
             self._vacated.clear()
 
+    def _begin_measurement(self) -> None:
+        self._began_cpu_ns = self._cpu_ns()
+        self._measure(self._measured)
+
+    def _is_late(self, lag_ns: int) -> bool:
+        return lag_ns > LAG_NS_MAX and self._cpu_ns() - self._began_cpu_ns > CPU_NS_MAX
+
     def _measured(self, lag_ns: int) -> None:
         self._asked_ns = None
         self._credit = BURST
-        if lag_ns > LAG_NS_MAX:
+        if self._is_late(lag_ns):
             self._owed = RECOVERY_MEASUREMENTS
             self._vacated.clear()
         elif self._owed:

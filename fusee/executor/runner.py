@@ -185,8 +185,8 @@ class StepRunner:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""
         from fusee.executor.lag_admission import LagAdmission  # A late import (LI-1).
 
-        clock = self._environment.clock
-        self._admission = LagAdmission(measure, self._loop, clock, self.start_waiting)
+        clock, cpu_ns = self._environment.clock, self._threads.cpu_ns
+        self._admission = LagAdmission(measure, cpu_ns, self._loop, clock, self.start_waiting)
 
     @property
     def running(self) -> list[Attempt]:

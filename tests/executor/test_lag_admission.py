@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import fusee
 from fusee import Context
-from fusee.executor.lag_admission import BURST, LAG_NS_MAX, LagAdmission
+from fusee.executor.lag_admission import BURST, CPU_NS_MAX, LAG_NS_MAX, LagAdmission
 from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
@@ -20,10 +20,10 @@ class Node:
     """A node's thread and its clock, both moved by the test."""
 
     def __init__(self) -> None:
-        self.now_ns = 0
+        self.now_ns = self.cpu_ns = 0
         self.asked: list[Callable[[int], None]] = []
         self.admission = LagAdmission(
-            self.asked.append, asyncio.get_running_loop(), self, lambda: None
+            self.asked.append, lambda: self.cpu_ns, asyncio.get_running_loop(), self, lambda: None
         )
 
     def monotonic_ns(self) -> int:
@@ -33,8 +33,9 @@ class Node:
         """Ask for forty steps beside one that runs; return how many may start."""
         return sum(self.admission.admit(name, is_alone=False) for _ in range(40))
 
-    async def answer(self, lag_ns: int) -> None:
+    async def answer(self, lag_ns: int, cpu_ns: int = LATE_NS) -> None:
         await until(lambda: bool(self.asked))
+        self.cpu_ns += cpu_ns
         (on_lag,), self.asked[:] = self.asked, []
         on_lag(lag_ns)
 
@@ -52,6 +53,18 @@ async def test_each_measurement_that_is_on_time_admits_one_burst():
     assert node.admitted() == 0, "one good measurement after a late one may be luck"
     await node.answer(0)
     assert node.admitted() == BURST
+
+
+@in_loop
+async def test_the_lag_of_a_busy_machine_stops_only_steps_that_use_the_cpu():
+    node = Node()
+    node.admitted()
+
+    for _ in range(3):
+        await node.answer(50 * LATE_NS, cpu_ns=CPU_NS_MAX)
+        assert node.admitted() == BURST
+    await node.answer(50 * LATE_NS, cpu_ns=CPU_NS_MAX + 1)
+    assert node.admitted() == 0
 
 
 @in_loop
@@ -83,6 +96,7 @@ async def test_a_measurement_that_does_not_return_counts_as_late():
     node.admission.ended("step", others_wait=True)
 
     node.now_ns += LATE_NS
+    node.cpu_ns += LATE_NS
 
     assert node.admitted() == 0
 

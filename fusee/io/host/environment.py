@@ -39,6 +39,10 @@ class Threads(Protocol):
         """The number of functions that are queued or running."""
         ...
 
+    def cpu_ns(self) -> int:
+        """Return a counter of the CPU time that the functions may have used."""
+        ...
+
     def submit(
         self,
         function: Callable[[], Any],

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import queue
 import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -59,6 +60,10 @@ class StepThreads:
     def has_room(self) -> bool:
         """Whether another job may be submitted."""
         return self._unfinished < self._max_threads + SYNC_STEPS_WAITING_MAX
+
+    def cpu_ns(self) -> int:
+        """Return the CPU time of all threads but the owner's, because a job may start threads."""
+        return time.process_time_ns() - time.thread_time_ns()
 
     def submit(
         self,

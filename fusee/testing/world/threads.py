@@ -75,6 +75,10 @@ class SimThreads:
         self._events: set[Event] = set()
         self._is_closed = False
 
+    def cpu_ns(self) -> int:
+        """Return the time. A simulated function cannot wait, so it counts as computing."""
+        return self._scheduler.now_us * 1000
+
     def submit(
         self,
         function: Callable[[], Any],
