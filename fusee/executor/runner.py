@@ -200,6 +200,10 @@ class StepRunner:
         held = (database.held for database in self._databases.values())
         return [one for waiting in (*self._queues, self._delayed, *held, remote) for one in waiting]
 
+    def count_active(self) -> int:
+        """Return how many attempts run here, or wait only for a thread, a process or a slot."""
+        return len(self._attempts) + sum(map(len, self._queues))
+
     # ------------------------------------------------------------ StepExecutor
 
     def start(self, task: StepTask) -> None:
