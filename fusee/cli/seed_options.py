@@ -61,6 +61,24 @@ def parse_addresses(
     return tuple(dict.fromkeys(seeds))
 
 
+def parse_named_addresses(
+    context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
+) -> dict[str, str]:
+    """Parse REPLICA=ADDRESS pairs that are separated by spaces or commas."""
+    wanted: dict[str, str] = {}
+    for text in " ".join(values).replace(",", " ").split() or values:
+        name, _, given = text.partition("=")
+        try:
+            if not (name and given):
+                raise ValueError(f"{text!r}: write REPLICA=ADDRESS, such as b=10.0.5.12:7001")
+            address = join_address(*split_address(given))
+            if wanted.setdefault(name, address) != address:
+                raise ValueError(f"{name} is given two addresses")
+        except ValueError as error:
+            raise click.BadParameter(str(error), context, parameter) from None
+    return wanted
+
+
 _seed = click.option(
     "--seed",
     "seeds",

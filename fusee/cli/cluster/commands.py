@@ -15,6 +15,7 @@ from fusee.cli.cluster.decide import decide
 from fusee.cli.cluster.failover import failover
 from fusee.cli.cluster.grow import grow
 from fusee.cli.cluster.init import init
+from fusee.cli.cluster.reconcile import reconcile
 from fusee.cli.cluster.recover import recover
 from fusee.cli.cluster.replace import replace
 from fusee.cli.cluster.set_address import set_address
@@ -46,6 +47,7 @@ _WRITE_COMMANDS = (
     grow,
     shrink,
     replace,
+    reconcile,
     set_address,
     upgrade,
     decide,

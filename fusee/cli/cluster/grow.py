@@ -65,7 +65,7 @@ def grow(
     view = require_initialised(target.poll())
     target, grace = target.pinned_to(view), StepGrace(grace_s)
     try:
-        members, now = asyncio.run(_grow(target, view, addresses, timeout_s, grace))
+        members, now = asyncio.run(add_members(target, view, addresses, timeout_s, grace))
     except CannotJoin as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     except NoAnswer as error:
@@ -82,13 +82,17 @@ def grow(
         )
 
 
-async def _grow(
+async def add_members(
     target: GroupTarget,
     view: GroupView,
     addresses: tuple[str, ...],
     timeout_s: float,
     grace: StepGrace,
 ) -> tuple[tuple[Member, ...], GroupView]:
+    """Add two members. Return them, and the group once it has a primary with them.
+
+    Raises `CannotJoin`, `NoAnswer` and `CommandFailed`.
+    """
     deadline = asyncio.get_running_loop().time() + timeout_s
     new = [await status_at(target, address) for address in addresses]
     members = members_since(view, new)

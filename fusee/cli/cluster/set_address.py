@@ -16,13 +16,14 @@ from fusee.admin.plans.set_address import (
     table_with,
 )
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
-from fusee.base.addresses import join_address, split_address
+from fusee.base.addresses import split_address
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.handover import grace_option
 from fusee.cli.cluster.learners import POLL_S, wait_for_primary
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
+from fusee.cli.seed_options import parse_named_addresses
 from fusee.cli.target.group import (
     GroupTarget,
     group_options,
@@ -39,27 +40,9 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Member
 
 
-def _parse_pairs(
-    context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
-) -> dict[str, str]:
-    """Parse REPLICA=ADDRESS pairs that are separated by spaces or commas."""
-    wanted: dict[str, str] = {}
-    for text in " ".join(values).replace(",", " ").split() or [""]:
-        name, _, given = text.partition("=")
-        try:
-            if not (name and given):
-                raise ValueError(f"{text!r}: write REPLICA=ADDRESS, such as b=10.0.5.12:7001")
-            address = join_address(*split_address(given))
-            if wanted.setdefault(name, address) != address:
-                raise ValueError(f"{name} is given two addresses")
-        except ValueError as error:
-            raise click.BadParameter(str(error), context, parameter) from None
-    return wanted
-
-
 @click.command("set-address")
 @click.argument(
-    "wanted", metavar="REPLICA=ADDRESS...", nargs=-1, required=True, callback=_parse_pairs
+    "wanted", metavar="REPLICA=ADDRESS...", nargs=-1, required=True, callback=parse_named_addresses
 )
 @waiting_option("How long to wait for the replicas to connect and catch up.", 60.0, max_s=3600)
 @grace_option
