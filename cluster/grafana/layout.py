@@ -609,6 +609,12 @@ RUNS = Dashboard(
                 {"open": f"max(fusee_runs_open{{{GROUP}}})"},
             ),
             Panel(
+                "Active steps",
+                "Steps that run or wait for a thread. Steady growth calls for more workers.",
+                "short",
+                {"steps": f"sum(fusee_steps_active{{{GROUP}}})"},
+            ),
+            Panel(
                 "Timers in memory",
                 "Should follow the runs that sleep, wait with a timeout or retry.",
                 "short",

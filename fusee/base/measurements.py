@@ -178,6 +178,7 @@ class Measurements:
         self.retrying_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and range of attempts. It is replaced as a whole, never changed."""
         self.pending_timers: int | None = None
+        self.active_steps = 0
         self.limits: dict[str, LimitUsage] = {}
         """By name. It is replaced as a whole, never changed."""
         self.pools: dict[str, PoolUsage] = {}

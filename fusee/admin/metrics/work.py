@@ -204,6 +204,12 @@ WORK_METRICS = (
         ("workflow", "outcome"),
     ),
     Metric(
+        "fusee_steps_active",
+        "Step attempts that this process runs, or that wait for one of its threads, processes or"
+        " slots.",
+        _single(lambda it: it.active_steps),
+    ),
+    Metric(
         "fusee_step_retries_total",
         "Failed step attempts after which a retry was committed.",
         _measured(lambda it: {(name,): one.step_retries for name, one in it.workflows.items()}),
