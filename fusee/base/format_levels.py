@@ -195,6 +195,8 @@ class FormatLevel(IntEnum):
     """A run records which build of the application runs its code."""
     ORDINARY_VALUES = 7
     """Payloads may have naive datetimes, NaN, infinities, and keys without annotation."""
+    PENDING_POSITIONS = 7
+    """A run that is parked or paused records which of its operations are still pending."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import DiagnosticHold, stop_text
 from fusee.base.errors import CodeError, DecodeError, NonDeterminism, RunHeld
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.control import keep_deadline
 from fusee.engine.encryption import hold_text_without_data
 from fusee.engine.inbox import clear_inbox, record_inbox
@@ -29,6 +30,17 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import HoldReason, Program
     from fusee.engine.run_state import RunState
+
+PENDING_POSITIONS_MAX = 100
+"""A run with more pending operations does not list them each time its code leaves memory."""
+
+
+def pending_positions(core: Core, run: RunState) -> tuple[int, ...] | None:
+    """Return what a description must know of a run's code once that is unloaded."""
+    program = run.live_program
+    if program is None or core.log.format_level < FormatLevel.PENDING_POSITIONS:
+        return None
+    return tuple(program.pending) if len(program.pending) <= PENDING_POSITIONS_MAX else None
 
 
 def unload(core: Core, run: RunState) -> None:

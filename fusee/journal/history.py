@@ -164,6 +164,8 @@ class History(msgspec.Struct):
     reviews: dict[object, int] = {}
     """By codec, how many outcomes in a row the replay has reviewed without a correction; and by
     missing error class, how often the replay has met it."""
+    last_pending: tuple[int, tuple[int, ...]] = (0, ())
+    """The last position and the pending ones, at the last record that lists those."""
     builds: list[BuildSpan] = []
     """In order. What precedes the first of them was recorded by an unknown build (J-18)."""
 
@@ -335,7 +337,9 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.stage = record.stage
         case Closed():
             history.closed = record
-        case Parked() | Continues() | Resumed() | Hung() | Stalled() | ParentNotified():
+        case Parked():
+            _add_pending(history, record)
+        case Continues() | Resumed() | Hung() | Stalled() | ParentNotified():
             _add_resumption(history, record)  # Otherwise only the store and the engine use these.
         case Patched():
             history.patches.setdefault((record.position, record.patch_id), len(history.deliveries))
@@ -403,6 +407,11 @@ def add_stall(stalls: tuple[Stalled, ...], record: AnyRecord) -> tuple[Stalled, 
     return () if isinstance(record, Resumed) and record.request_id else stalls
 
 
+def _add_pending(history: History, record: Parked | Controlled) -> None:
+    if record.pending is not None:
+        history.last_pending = history.position_last, record.pending
+
+
 def _add_resumption(history: History, record: AnyRecord) -> None:
     """Note a hang or a stall, or an operator's retry of the held run."""
     history.stalls = add_stall(history.stalls, record)
@@ -419,6 +428,8 @@ def _add_control(history: History, record: ControlRecord) -> None:
     if history.control is None:
         history.control = ControlState()
     history.control.apply(record)
+    if type(record) is Controlled:
+        _add_pending(history, record)
     if type(record) is Debounced:
         history.started = history.control.replaced(history.started)
     is_resumed = isinstance(record, Controlled) and record.action == Action.RESUME

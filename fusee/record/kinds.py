@@ -313,6 +313,9 @@ class Parked(Record, frozen=True, tag=9):
     awaited: tuple[int, ...] | None = None
     """The code can go on only when a child at one of these positions ends, or any child if there
     are none (QU-16). None if it may go on otherwise. From format level 6 on (K-4)."""
+    pending: tuple[int, ...] | None = None
+    """The positions of the code's pending operations, for display; None if unknown. No other record
+    shows that the code has cancelled a sleep or a wait. From format level 7 on (K-4)."""
 
 
 class Described(Record, frozen=True, tag=10):
@@ -695,6 +698,8 @@ class Controlled(Record, frozen=True, tag=13):
     request_id: bytes = b""
     by: str = ""
     """Who made the request. From format level 5 on (K-4)."""
+    pending: tuple[int, ...] | None = None
+    """In a pause, which unloads the code: as `Parked.pending`."""
 
 
 CANCEL_POSITION = -3

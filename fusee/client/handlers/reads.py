@@ -17,6 +17,7 @@ from fusee.base.ids import Ticket
 from fusee.client.results import within
 from fusee.engine.commands.query import view_of
 from fusee.engine.encryption import check_readable, without_data
+from fusee.engine.lifecycle import is_loading
 from fusee.engine.long_replay import decoder_if_long
 from fusee.engine.lookup import not_found
 from fusee.engine.reports import describe
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
-"""The answer to a reset or a retry waits this long for the replay, to report a hold."""
+"""An answer waits this long for a replay, to report a hold or what the code waits for."""
 _CONTINUED, _FAILED, _TERMINATED = Status.CONTINUED, Status.FAILED, Status.TERMINATED
 
 
@@ -83,7 +84,7 @@ async def newest(local: LocalDispatcher, request: requests.NewestRequest) -> int
 
 
 async def show(
-    local: LocalDispatcher, request: requests.ShowRequest
+    local: LocalDispatcher, request: requests.ShowRequest, *, awaits_replay: bool = True
 ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
     """Describe a run, and list its operations if the caller wants them."""
     if request.signal_id is not None and (brief := await _signal_state(local, request)):
@@ -99,6 +100,12 @@ async def show(
         history = build_history(turns)
     shown, ticket = without_data(found) if hides_data else found, ticket_of(found)
     info = describe.describe_history(shown, history, turns, core.journal_limits, core.corrections)
+    if awaits_replay and isinstance(found, RunState) and _may_have_cancelled(found, history, info):
+        for _ in range(REPLAY_POLLS_MAX):
+            await asyncio.sleep(REPLAY_POLL_S)
+            if not is_loading(found):
+                break
+        return await show(local, request, awaits_replay=False)
     entries: list[describe.JournalEntry] = []
     if request.with_journal:
         from fusee.engine.reports.journal_entries import fill_journal  # A late import (LI-1).
@@ -114,6 +121,14 @@ async def show(
     await local.committed(core.log.appended if info.later_runs else ticket)
     await local.confirmed()
     return info, entries
+
+
+def _may_have_cancelled(run: RunState, history: History, info: describe.RunInfo) -> bool:
+    """Return whether a replay is about to show if a sleep or a wait is still pending."""
+    return is_loading(run) and any(
+        one.kind in ("sleep", "wait") and one.position > history.last_pending[0]
+        for one in info.pending
+    )
 
 
 async def _decode(

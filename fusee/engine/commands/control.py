@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.errors import KeyMissing, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.command_types import ControlResult
 from fusee.engine.commands.cancel import cancel
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import note_appended, state_of
-from fusee.engine.lifecycle import reload
+from fusee.engine.lifecycle import pending_positions, reload
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.next_start import is_unreadable
 from fusee.engine.reserved_ids import check_not_schedule
@@ -86,6 +88,7 @@ def _set_paused(core: Core, run: RunState, record: Controlled) -> Ticket:
     """
     if state_of(run).is_paused == (record.action == Action.PAUSE):
         return run.last_ticket
+    record = replace(record, pending=pending_positions(core, run))
     core.append(run, [record])
     note_appended(core, run, record)
     if run.held is None:

@@ -6,6 +6,7 @@ A live engine and the offline tools use the same functions, so both report the s
 from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
+from math import inf
 from typing import TYPE_CHECKING, Any, Literal, cast
 
 import msgspec
@@ -589,10 +590,11 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
     done |= set(history.immediate)
     found: list[PendingOperation] = []
     program = run.live_program if isinstance(run, RunState) else None
+    known_to, pending = history.last_pending if program is None else (inf, program.pending)
     for position, record in history.scheduled.items():
         if isinstance(record, Immediate) or position in done:
             continue
-        if program is not None and position not in program.pending and record.op != OpKind.UPDATE:
+        if position <= known_to and position not in pending and record.op != OpKind.UPDATE:
             continue  # The code cancelled it.
         failed = history.attempts.get(position)
         due_us = failed.due_us if failed else record.due_us

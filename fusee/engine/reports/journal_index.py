@@ -350,6 +350,7 @@ class JournalIndex:
         program = run.live_program
         awaited = calls if program is None else program.pending
         chosen = {*page, *islice(awaited, each), *islice(reversed(calls), each)}
+        chosen.update(history.last_pending[1][:each])
         chosen.update(islice((one for one in history.attempts if one in awaited), each))
         scheduled = {
             position: calls[position]
@@ -429,7 +430,9 @@ class JournalIndex:
 def _has_more_pending(run: RunState, history: History, shown: History) -> bool:
     if (program := run.live_program) is not None:
         return len(program.pending) > len(shown.scheduled)
-    return len(history.scheduled) - len(history.undelivered) > len(shown.scheduled)
+    known_to, pending = history.last_pending
+    others = history.scheduled.keys() - shown.scheduled.keys() - history.undelivered.keys()
+    return any(position > known_to or position in pending for position in others)
 
 
 def _pending_focus(pending: Sequence[PendingOperation]) -> int:

@@ -15,7 +15,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.lifecycle import hold_woken, is_loading, unload
+from fusee.engine.lifecycle import hold_woken, is_loading, pending_positions, unload
 from fusee.engine.ops import HANDLERS
 from fusee.engine.outbox.awaited import awaited_when_parked
 from fusee.engine.run_index import Due
@@ -271,13 +271,15 @@ class RunParker:
         sites = program.condition_sites() if program and records_sites else ()
         has_children = program is not None and program.machine.uses_outbox
         awaited = awaited_when_parked(core, program) if program and has_children else None
+        pending = pending_positions(core, run)
         unload(core, run)
         # A correction of group time may have moved the recorded timer (TM-6).
         if run.is_parked and not (core.corrections.entries and run.parked().due_us < due_us):
             self._arm(run)  # It was loaded only for a query.
             return
         run.parked_op = _NOT_COMMITTED
-        ticket = core.append(run, [Parked(core.log.now_us(), due_us, sites, awaited)], PARKS)
+        record = Parked(core.log.now_us(), due_us, sites, awaited, pending)
+        ticket = core.append(run, [record], PARKS)
         run.parked_turns = len(run.groups)
         core.gate.when(ticket, self._is_committed, (run, run.parked_turns))
         self._arm(run)

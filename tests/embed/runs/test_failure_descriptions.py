@@ -204,3 +204,34 @@ async def test_a_wait_and_a_handler_give_the_same_warnings_about_signals(flow, i
     assert wrong_type.startswith("w/1 cannot read the value of signal 'paid' (")
     assert "str" in wrong_type
     assert wrong_type.endswith(waits)
+
+
+@workflow
+async def outlives_its_timer(ctx: Context) -> None:
+    wait = asyncio.ensure_future(ctx.sleep(0.001))
+    await ctx.condition(wait.done, timeout="1d")
+    await ctx.wait(incident.paid)
+
+
+@pytest.mark.parametrize("leaves_by", ["parking", "pause", "restart"])
+@pytest.mark.stays("whether the run is loaded")
+@in_loop
+async def test_the_cancelled_timer_of_a_condition_is_not_pending(leaves_by):
+    async def kinds(run):
+        return [one.kind for one in (await run.describe()).pending]
+
+    async with opened(outlives_its_timer) as world:
+        run = await world.engine.start(outlives_its_timer, "w")
+        await until(lambda: kinds(run), lambda found: found == ["wait"])
+        if leaves_by == "parking":
+            world.scheduler.parking.park(world.run_of("w"))
+        elif leaves_by == "pause":
+            await run.pause()
+        await world.settle()
+
+    async with opened(outlives_its_timer, log=world.log) as world:
+        assert world.run_of("w").program is None
+        assert await kinds(world.engine.get(outlives_its_timer, "w")) == ["wait"]
+        page = await world.engine.runtime.client.call(JournalPageRequest("w", None, 0, 1))
+
+    assert ([one.kind for one in page.info.pending], page.has_more_pending) == (["wait"], False)
