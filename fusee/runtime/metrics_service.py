@@ -109,6 +109,7 @@ class MetricsService(Service):
         workflows: Iterable[str],
         check_space: Callable[[], None],
         pool_usage: Callable[[], dict[str, PoolUsage]],
+        count_active_steps: Callable[[], int],
     ) -> None:
         self._core = core
         self._backend = backend
@@ -117,6 +118,7 @@ class MetricsService(Service):
         self._environment = environment
         self._check_space = check_space
         self._pool_usage = pool_usage
+        self._count_active_steps = count_active_steps
         self.measurements = Measurements(workflows)
         self._meter = Meter(self.measurements, core.gate, environment.clock.monotonic_ns)
         self._sampled_op = core.log.committed_op
@@ -149,6 +151,7 @@ class MetricsService(Service):
         measurements.applied_op = core.table.index.applied_op
         measurements.is_encrypted = has_marker(core)
         measurements.pools = self._pool_usage()
+        measurements.active_steps = self._count_active_steps()
         measurements.diagnostics = {one.code: one.count for one in core.diagnostics.tallies()}
         guard = core.crash_guard
         measurements.stall_suspects = 0 if guard is None else guard.stall_suspects

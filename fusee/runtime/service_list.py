@@ -127,6 +127,7 @@ class ServiceList:
             workflows=[name for name, _ in parts.registry.code],
             check_space=self.check_space,
             pool_usage=lambda: {} if local.broker is None else local.broker.usage(),
+            count_active_steps=parts.runner.count_active,
         )
         return self.metrics
 
