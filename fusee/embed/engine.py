@@ -374,8 +374,9 @@ class Engine(OpenableEngine):
             self._check_workflows(self._state.runtime.diagnostics.policy)
             self._serve_health()
             if self.config.ui is not False or self.config.api is not False:
-                self.frontend.open()
-                self._state.runtime.web_chain_end = self.frontend.chain_end
+                frontend = self.frontend
+                frontend.open()
+                self._state.runtime.web_chain_end = lambda: frontend.chain_end
             await self._open(self._state.runtime)
         except BaseException as error:
             detach(self._state.runtime.diagnostics)

@@ -127,7 +127,7 @@ class Runtime:
         self._end: asyncio.Future[None] = loop.create_future()
         self.was_opened = False
         """Whether opening has succeeded. It stays true after closing."""
-        self.web_chain_end: ChainEnd | None = None
+        self.web_chain_end: Callable[[], ChainEnd | None] = lambda: None
         """When the certificate of the web port expires, if the engine serves HTTPS."""
         self.deploy_check: DeployCheck | None = None
         self._deploy_files: DeployFiles | None = None
@@ -153,7 +153,7 @@ class Runtime:
 
     def port_certificates(self) -> PortCertificates:
         """Any thread: judge the certificates that the engine shows to others than its peers."""
-        web, backend = self.web_chain_end, self.backend
+        web, backend = self.web_chain_end(), self.backend
         return PortCertificates(
             None if web is None else web.expiry(self.environment.clock.wall_us() / 1e6),
             backend.own_certificate() if isinstance(backend, WorkerHost) else None,
