@@ -47,6 +47,13 @@ class ThreadLoop(HostLoop):
         if not self._is_over:
             self.call_soon(callback, *args, context=context)
 
+    def on_received(self, size_bytes: int) -> None:
+        """Do nothing: only at the progress level does a message take time."""
+
+    def busy_us(self) -> int:
+        """Return how long the bytes that this thread sends now wait for its earlier work."""
+        return 0
+
     def turn_now(self) -> None:
         """Run what is ready, without waiting for its time: somebody stands still meanwhile."""
         if self._due is not None:

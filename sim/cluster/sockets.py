@@ -276,7 +276,7 @@ class SimSocket:
 
     def _send(self, data: bytes) -> None:
         network = self._network
-        due_us = network.scheduler.now_us + self._delay_us()
+        due_us = network.scheduler.now_us + self._loop.busy_us() + self._delay_us()
         if self._sent:
             due_us = max(due_us, self._sent[-1][0])
         self._sent.append((due_us, data))
@@ -326,6 +326,7 @@ class SimSocket:
     def _receive(self, data: bytes) -> None:
         if self.is_over:
             return
+        self._loop.on_received(len(data))
         if isinstance(data, CorruptPacket):
             data.noise.deliver(self, data, self._loop)
         else:

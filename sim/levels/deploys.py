@@ -7,14 +7,14 @@ away.
 
 from __future__ import annotations
 
-import traceback
 from dataclasses import dataclass
 from typing import Final
 
 import fusee.replay.deploy_check  # noqa: F401  # pyright: ignore[reportUnusedImport]
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
+from fusee.testing.world.outcome import SeedOutcome
 from fusee.testing.world.seeds import stream
+from sim.cluster.trial_outcome import outcome_of
 from sim.deploys.builds import BAD_BUILDS, HARMLESS
 from sim.deploys.trial import ENDINGS, FAULTS, MODES, DeployTrial, Plan
 from sim.tracebacks import portable_tracebacks
@@ -53,27 +53,4 @@ def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     plan = plan_of(seed, (options or Options()).without)
     trial = DeployTrial(seed, plan)
-    group, world = trial.group, trial.world
-    verdict, violations = SeedVerdict.CLEAN, list[str]()
-    try:
-        world.run(trial.play())
-    except Stuck as stuck:
-        verdict, violations = SeedVerdict.STUCK, [f"{stuck}: {group.describe()}"]
-    except Exception as error:
-        verdict, violations = SeedVerdict.CRASHED, traceback.format_exception(error)[::-1]
-    group.end()
-    if world.bugs:
-        verdict, violations = SeedVerdict.CRASHED, [*violations, *map(repr, world.bugs)]
-    if blamed := group.ledger.violations:
-        verdict, violations = SeedVerdict.VIOLATION, [*dict.fromkeys(blamed), *violations]
-    outcome = SeedOutcome(
-        seed,
-        verdict,
-        (*violations, repr(plan)) if violations else (),
-        world.trace.hash,
-        {"events": world.scheduler.events_run},
-        world.marks.names(),
-        () if verdict is SeedVerdict.CLEAN else tuple(world.trace.lines()),
-    )
-    group.dismantle()
-    return outcome
+    return outcome_of(seed, trial.group, trial.play(), plan)
