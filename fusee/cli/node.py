@@ -12,7 +12,6 @@ import click
 
 from fusee.admin.plans.failover import FailoverRefused, plan_failover
 from fusee.admin.status.candidates import loss_of
-from fusee.admin.status.poll import poll_group
 from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.cluster.status_output import document_of, print_replicas
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -21,6 +20,7 @@ from fusee.cli.output import JSON, TSV, print_json, visible
 from fusee.cli.target.group import (
     GroupTarget,
     group_options,
+    reply_timeout_option,
     require_initialised,
     unknown_replica_failure,
 )
@@ -67,6 +67,7 @@ def _one_replica(command: F) -> F:
 
 
 @node.command("status")
+@reply_timeout_option
 @output_option
 @_one_replica
 def status(target: GroupTarget, view: GroupView, replica: ReplicaView, output: str) -> None:
@@ -165,7 +166,7 @@ async def _wait_until_spare(
     """
     deadline = time.monotonic() + timeout_s
     while True:
-        now = target.evaluate(await poll_group(target.seeds, target.tls))
+        now = target.evaluate(await target.ask_all())
         loss = None if now is None else loss_of(now, replica.name)
         if loss is not None and loss.keeps_quorum and not loss.leads:
             return loss

@@ -47,6 +47,7 @@ OF_A_REPLICA = {
     "repaired_ago_ms": "fusee_repair_timestamp_seconds",
     "flags": "fusee_replica_flag",
     "has_expired_certificate": "fusee_tls_certificate_expiry_timestamp_seconds",
+    "is_seen_by_peers": "fusee_peer_silence_seconds",
     "log_fault": "fusee_problem",
     "missing_code": "fusee_problem",
     "deploy_check": "fusee_problem",

@@ -44,6 +44,8 @@ class Surfaces:
     def _check(self, codes):
         state, exit_code = ("degraded", 3) if codes else ("healthy", 0)
         status, check = self._command("status"), self._command("check")
+        if {"no_workers", "disk_hung"}.intersection(codes) or "64 shards have no" in status.stdout:
+            state, exit_code = "unavailable", 4
         document = json.loads(self._command("check", "-o", "json").stdout)
         page, overview = (
             html.unescape(self._ui.get(name).data.decode()) for name in ("cluster", "overview")

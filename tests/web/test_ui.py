@@ -312,7 +312,7 @@ def test_a_server_and_its_worker_show_runs_and_take_actions(tmp_path):
                 lambda page: "No worker" in page,
                 every_s=0.01,
             )
-            assert "Degraded" in page
+            assert "Unavailable" in page
 
     with tempfile.TemporaryDirectory() as sockets:
         asyncio.run(main())

@@ -12,7 +12,8 @@ from fusee.admin.health.checks import Check, EngineStage, holds
 from fusee.admin.metrics.replica import Metric, Samples, flags_of_backup, has_primary
 from fusee.admin.status.certificates import certificate_problems
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, ReasonCode
-from fusee.admin.status.members import is_clock_apart, is_silent
+from fusee.admin.status.members import is_clock_apart
+from fusee.admin.status.peer_reports import is_silent
 from fusee.admin.status.problems import EngineFacts, problems_of
 from fusee.base.deploy_verdict import DeployRank, rank_of
 from fusee.vr.quorum import quorum_size

@@ -38,6 +38,8 @@ class FailoverPlan(msgspec.Struct, frozen=True):
 def plan_failover(view: GroupView, to: str | None) -> FailoverPlan:
     """Choose the primary's successor. Raises `FailoverRefused` with each candidate's state."""
     leader = view.primary
+    if leader is None and any(one.is_seen_by_peers for one in view.replicas):
+        raise FailoverRefused(f"{view.reasons[0].text}. {remedy_of(view.reasons[0])}")
     if leader is None:
         raise FailoverRefused(
             f"{view.reasons[0].text}: there is no primary that could hand over. A quorum of"
@@ -82,7 +84,10 @@ def view_change_targets(view: GroupView) -> list[ReplicaView]:
         raise FailoverRefused(
             f"{view.primary.replica} is the primary and answers: leave out --unplanned"
         )
-    if (first := view.reasons[0]).code is ReasonCode.CERTIFICATE_EXPIRED or first.remedy:
+    first = view.reasons[0]
+    # A quorum may replace a primary that only the operator cannot reach.
+    has_other_remedy = first.remedy and (first.replica is None or view.answering < view.quorum)
+    if first.code is ReasonCode.CERTIFICATE_EXPIRED or has_other_remedy:
         raise FailoverRefused(f"{first.text}. {remedy_of(first)}")
     if view.answering < view.quorum:
         raise FailoverRefused(

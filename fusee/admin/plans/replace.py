@@ -32,7 +32,7 @@ def check_old(view: GroupView, old: ReplicaView, new: StatusReply, *, is_sure: b
             f"{old.name} is the only replica and holds the only copy of the data: first add"
             " replicas with fusee cluster grow"
         )
-    if old.is_active and not is_sure:
+    if (old.is_active or old.is_seen_by_peers) and not is_sure:
         raise CannotJoin(
             f"{old.name} answers and is an active member. To replace it anyway, add --yes, and"
             " never start it on its old directory again"

@@ -120,8 +120,14 @@ def loss_of(view: GroupView, name: str) -> LossImpact | None:
         for one in there
         if not one.counts_after_loss
     ]
+    # Only the replica itself can say that it is not drained.
+    unasked = [
+        f"{one.name} works, but does not answer here"
+        for one in view.replicas
+        if one.is_seen_by_peers and one is not lost
+    ]
     names = ", ".join(one.name for one in left) or "none"
-    who = "; ".join([names, *leaving, *unfit, *apart])
+    who = "; ".join([names, *leaving, *unfit, *apart, *unasked])
     said = f"{len(left)} of {len(view.replicas)} would remain ({who})"
     if len(left) < view.quorum:
         return LossImpact(

@@ -25,7 +25,7 @@ from fusee.admin.messages import (
 )
 from fusee.admin.status.group_view import BLOCKED, ReplicaRole, RunCounts, State
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
-from fusee.admin.status.problems import BACKUP_FAILING_S, EngineFacts, problems_of
+from fusee.admin.status.problems import BACKUP_FAILING_S, EngineFacts, problems_of, state_of
 from fusee.admin.status.replies import PollFailure
 from fusee.admin.status.schedules import failing_schedules
 from fusee.engine.reports.list_types import NO_CODE, RunPage
@@ -45,8 +45,6 @@ if TYPE_CHECKING:
     Count = Callable[[str], Awaitable[RunCount | None]]
     """Counts the runs that match a query. It returns None if the engine does not count them."""
 
-COUNT_S = 3.0
-"""How long the primary may take for a count. An older release reads each open run."""
 BLOCKED_S = LOOP_SILENT_MS_MAX / 1000
 """A primary whose engine does not answer within this time is blocked, as for `/livez`."""
 _HELD_SCHEDULES = f"workflow = '{SCHEDULE_WORKFLOW}' AND held IS NOT NULL GROUP BY held"
@@ -62,7 +60,7 @@ class EngineStatus(NamedTuple):
     @property
     def state(self) -> State:
         """Its overall state."""
-        return State.DEGRADED if self.reasons else State.HEALTHY
+        return state_of(self.reasons, self.info.workers)
 
 
 async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> EngineStatus:
@@ -78,18 +76,23 @@ async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> Engine
     return EngineStatus(info, runs, problems_of(facts))
 
 
-async def with_engine_status(view: GroupView, tls: Tls | None) -> GroupView:
+async def with_engine_status(
+    view: GroupView, tls: Tls | None, timeout_s: float = MEMBER_S
+) -> GroupView:
     """Return the view with the primary's runs, workers and problems; unchanged without one."""
     if view.primary is None:
         return view
 
     async def count(query: str) -> RunCount | None:
-        return count_of(await ask_primary(view, AskCount(query), tls))
+        return count_of(await ask_primary(view, AskCount(query), tls, timeout_s))
 
     async def find(request: ListRequest) -> RunPage | None:
-        return page_of(await ask_primary(view, AskRuns(request), tls))
+        return page_of(await ask_primary(view, AskRuns(request), tls, timeout_s))
 
-    info, is_blocked = await _ask_info(view.replicas[view.primary.slot], tls, BLOCKED_S)
+    primary = view.replicas[view.primary.slot]
+    # A slow connection must not count as a blocked engine.
+    blocked_s = BLOCKED_S + (primary.rtt_us or 0) // 1_000_000
+    info, is_blocked = await _ask_info(primary, tls, max(timeout_s, blocked_s))
     runs = None if info is None else await _count_runs(count)
     facts = EngineFacts(is_blocked=is_blocked) if info is None else _facts_of(info, runs)
     if runs is not None:
@@ -98,23 +101,28 @@ async def with_engine_status(view: GroupView, tls: Tls | None) -> GroupView:
     if info is not None:
         reasons += _problems_on(view.primary.replica, EngineFacts(certificates=info.certificates))
         backups = [one for one in view.replicas if one.role is ReplicaRole.BACKUP]
-        for found in await asyncio.gather(*(_backup_problems(one, info, tls) for one in backups)):
+        asking = (_backup_problems(one, info, tls, timeout_s) for one in backups)
+        for found in await asyncio.gather(*asking):
             reasons += found
+    workers = None if info is None else info.workers
+    keeps_state = view.state is State.UNAVAILABLE or not reasons
     return replace(
         view,
         runs=runs,
-        workers=None if info is None else info.workers,
-        state=State.DEGRADED if reasons else view.state,
+        workers=workers,
+        state=view.state if keeps_state else state_of(reasons, workers),
         reasons=(*view.reasons, *reasons),
     )
 
 
-async def ask_primary(view: GroupView, request: Request, tls: Tls | None) -> Answer | None:
+async def ask_primary(
+    view: GroupView, request: Request, tls: Tls | None, timeout_s: float = MEMBER_S
+) -> Answer | None:
     """Return the answer of the primary's engine; None without a primary or a timely answer."""
     if view.primary is None:
         return None
     try:
-        return await ask_engine(view.replicas[view.primary.slot], request, tls, COUNT_S)
+        return await ask_engine(view.replicas[view.primary.slot], request, tls, timeout_s)
     except NoAnswer:
         return None
 
@@ -155,10 +163,10 @@ async def _ask_info(
 
 
 async def _backup_problems(
-    replica: ReplicaView, primary: OwnerInfo, tls: Tls | None
+    replica: ReplicaView, primary: OwnerInfo, tls: Tls | None, timeout_s: float
 ) -> tuple[Reason, ...]:
     """Report a replica's certificates, and an archive that only the primary can continue."""
-    info, _ = await _ask_info(replica, tls, MEMBER_S)
+    info, _ = await _ask_info(replica, tls, timeout_s)
     if info is None:
         return ()
     facts = EngineFacts(certificates=info.certificates)

@@ -3,8 +3,9 @@
 The steps are: select the group and its newest member table, find the primary, describe each member,
 and collect the reasons why the group is not healthy.
 
-A replica counts as the primary only if a quorum reports status normal in its view. Of two such
-replicas, the one with the later view counts (AD-1). The newest table defines the members (AD-3).
+A replica counts as the primary only if a quorum is in status normal in its view. For a member that
+does not answer, that replica's own report decides. Of two such replicas, the one with the later
+view counts (AD-1). The newest table defines the members (AD-3).
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ from fusee.admin.status.members import (
     with_connectivity,
 )
 from fusee.admin.status.moved import with_moved
+from fusee.admin.status.peer_reports import followers_of, hears_primary, is_normal_in
 from fusee.admin.status.replies import NoReply, PollResult, Reply, group_of
 from fusee.admin.status.takeover import takeover_problems
 from fusee.base.ids import OpNumber
@@ -79,7 +81,28 @@ class _Answers(msgspec.Struct, frozen=True):
 
     def normal_in(self, view: int) -> int:
         """Return how many members answered that they are normal in a view."""
-        return sum(1 for heard in self.by_slot.values() if _is_normal_in(heard.report, view))
+        return sum(1 for heard in self.by_slot.values() if is_normal_in(heard.report, view))
+
+    def silent_followers(self, primary: StatusReply) -> set[int]:
+        """Return the slots that do not answer the poll, but do answer this primary."""
+        if any(heard.report.log_view > primary.view for heard in self.by_slot.values()):
+            return set()  # It is deposed, and has not noticed.
+        return followers_of(primary) & self._silent_slots()
+
+    def silent_primary(self) -> int | None:
+        """Return the slot of a primary that does not answer the poll, but that a quorum follows."""
+        view = self.newest.report.view
+        reports = [heard.report for heard in self.by_slot.values()]
+        backups = sum(one.view == view and hears_primary(one) for one in reports)
+        slot = view % len(self.members)
+        return slot if backups + 1 >= self.quorum and slot in self._silent_slots() else None
+
+    def _silent_slots(self) -> set[int]:
+        """Leave out the members with an expired certificate, which have their own rule (AD-23)."""
+        silent = {
+            one.address for one in self.others if isinstance(one, NoReply) and not one.is_expired
+        }
+        return {one.slot for one in self.members if one.address in silent} - self.by_slot.keys()
 
     def reached_by(self, slot: int) -> int:
         """Return how many responding members a member is connected to, including itself."""
@@ -141,7 +164,7 @@ def evaluate_group(
     return GroupView(
         cluster=newest.cluster,
         group_id=newest.group_id,
-        state=_state(leader, reasons, answers),
+        state=_state(leader, reasons, replicas, answers),
         reasons=tuple(reasons),
         epoch=answers.epoch,
         quorum=answers.quorum,
@@ -162,11 +185,22 @@ def evaluate_group(
     )
 
 
-def _state(leader: Reply | None, reasons: Sequence[Reason], answers: _Answers) -> State:
-    if leader is None:
-        is_hidden = reasons[0].code is ReasonCode.CERTIFICATE_EXPIRED
-        commits = is_hidden and any(_has_primary(one.report) for one in answers.by_slot.values())
-        return State.DEGRADED if commits else State.UNAVAILABLE
+def _state(
+    leader: Reply | None,
+    reasons: Sequence[Reason],
+    replicas: Sequence[ReplicaView],
+    answers: _Answers,
+) -> State:
+    if leader is None and reasons[0].code is ReasonCode.CERTIFICATE_EXPIRED:
+        commits = any(_has_primary(one.report) for one in answers.by_slot.values())
+    elif leader is None:
+        commits = reasons[0].code is ReasonCode.REPLICA_UNREACHABLE  # Only this poll misses it.
+    else:
+        # A primary keeps its role for a while after its backups or their disks stop (AD-27).
+        there = [one for one in replicas if one.is_active or one.is_seen_by_peers]
+        commits = sum("disk_hung" not in one.flags for one in there) >= answers.quorum
+    if not commits:
+        return State.UNAVAILABLE
     return State.DEGRADED if reasons else State.HEALTHY
 
 
@@ -195,12 +229,6 @@ def _sorted(asked: Sequence[PollResult], group_id: bytes) -> _Answers | None:
     return _Answers(latest.epoch, latest.members, newest, by_slot, others)
 
 
-def _is_normal_in(report: StatusReply, view: int) -> bool:
-    return (
-        report.status == ReplicaCondition.NORMAL and report.view == view and not report.is_abdicated
-    )
-
-
 def _claims(answers: _Answers) -> list[Reply]:
     """Return the valid claims to be primary: one, none, or two if an invariant is broken."""
     claims = [
@@ -208,8 +236,9 @@ def _claims(answers: _Answers) -> list[Reply]:
         for one in answers.by_slot.values()
         if one.report.is_leading
         and one.report.epoch == answers.epoch
-        and _is_normal_in(one.report, one.report.view)
-        and answers.normal_in(one.report.view) >= answers.quorum
+        and is_normal_in(one.report, one.report.view)
+        and answers.normal_in(one.report.view) + len(answers.silent_followers(one.report))
+        >= answers.quorum
     ]
     view = max((one.report.view for one in claims), default=0)
     return [one for one in claims if one.report.view == view]
@@ -299,7 +328,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
     if leader is None or heard is leader:
         return found
     peer = _peer(leader.report, member.slot) or PeerReport(member.slot)
-    if not _is_normal_in(report, leader.report.view):
+    if not is_normal_in(report, leader.report.view):
         slot = leader.report.slot
         return as_outsider(found, peer, _peer(report, slot) or PeerReport(slot))
     return as_backup(found, peer, leader.report.head_op)
@@ -342,10 +371,12 @@ def _silent(
             found, trouble="other_replica", text=_describe_foreign(there.report, answers)
         )
     elif there is not None:
+        seen = answers.silent_followers(leader.report) if leader else {answers.silent_primary()}
         found = replace(
             found,
             trouble=there.trouble,
             text=there.text,
+            is_seen_by_peers=member.slot in seen,
             has_expired_certificate=there.is_expired,
             certificate_expired_at_s=answers.certificate_expired_at_s(member.slot),
         )
@@ -383,6 +414,8 @@ def _without_a_primary(
     reasons: list[Reason],
 ) -> list[Reason]:
     """Return the reasons, led by the one that says why the poll has found no primary."""
+    if not claims and (slot := answers.silent_primary()) is not None:
+        return sorted(reasons, key=lambda one: one.replica != replicas[slot].name)
     first = _no_primary_reason(answers, claims)
     stopped = [one.name for one in replicas if one.certificate_expired_at_s is not None]
     if first.code is ReasonCode.NO_QUORUM and len(answers.by_slot) + len(stopped) >= answers.quorum:
@@ -400,11 +433,7 @@ def _without_a_primary(
 
 def _has_primary(report: StatusReply) -> bool:
     """Whether a member is a primary with a quorum, or a backup that hears from its primary."""
-    if not _is_normal_in(report, report.view):
-        return False
-    primary = _peer(report, report.view % len(report.members))
-    heard_ms = None if primary is None else primary.heard_ms
-    return report.is_leading or (heard_ms is not None and heard_ms <= (report.silence_ms or 0))
+    return (report.is_leading and is_normal_in(report, report.view)) or hears_primary(report)
 
 
 def _no_primary_reason(answers: _Answers, claims: Sequence[Reply]) -> Reason:

@@ -76,7 +76,7 @@ class State(StrEnum):
     DEGRADED = "degraded"
     """The group commits, but needs an operator's attention."""
     UNAVAILABLE = "unavailable"
-    """As far as the poll shows, the group cannot commit."""
+    """As far as the poll shows, the group cannot commit, or nothing runs its workflows."""
 
 
 class ReasonCode(StrEnum):
@@ -144,7 +144,7 @@ class ReasonCode(StrEnum):
     CERTIFICATE_UNTRUSTED = "certificate_untrusted"
     """A connected worker or client and a server would refuse each other in a new handshake."""
     WEB_CERTIFICATE_EXPIRING = "web_certificate_expiring"
-    """The certificate of the web port expires soon or has expired. Only a restart renews it."""
+    """The certificate of the web port expires soon or has expired."""
     SCHEDULE_CANNOT_START = "schedule_cannot_start"
     STEP_STALLS_PRIMARY = "step_stalls_primary"
     QUEUE_DEADLOCK = "queue_deadlock"
@@ -265,6 +265,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """The build of its application, or None if that is unknown."""
     mode: str = ""
     """Whether it is an engine or a server, as `mode_of` returns it."""
+    is_seen_by_peers: bool = False
+    """It does not answer this poll, but follows the primary, or is the primary of a quorum."""
 
     @property
     def is_reachable(self) -> bool:

@@ -29,6 +29,7 @@ from fusee.admin.status.group_view import (
     ReplicaRole,
     ReplicaView,
 )
+from fusee.admin.status.peer_reports import CUT_OFF_MS, is_silent
 from fusee.admin.status.replies import Reply
 from fusee.base.limits import WINDOW_BATCHES_MAX
 from fusee.vr.clocks import APART_US_MAX
@@ -43,8 +44,6 @@ if TYPE_CHECKING:
 
 # ---------------------------------------------------------------- lag of backups
 
-CUT_OFF_MS = 2_000
-"""A backup that has answered no heartbeat for this long is shown as cut off."""
 _FOLLOWING = ReplicaCondition.NORMAL, ReplicaCondition.VIEW_CHANGE, ReplicaCondition.SYNCING
 """A member in one of these conditions follows a primary as soon as it can."""
 
@@ -83,11 +82,6 @@ def as_outsider(replica: ReplicaView, peer: PeerReport, primary: PeerReport) -> 
         return replica
     text += ": check the network between them, and the logs of both"
     return replace(replica, flags=(*replica.flags, CUT_OFF), text=text)
-
-
-def is_silent(heard_ms: float | None) -> bool:
-    """Whether no message at all has come from a peer for so long that it is cut off."""
-    return heard_ms is None or is_cut_off(heard_ms)
 
 
 def is_cut_off(echo_ms: float) -> bool:
@@ -215,6 +209,10 @@ _ONLY_REPLICA_FULL_REMEDY = (
     f" directory. It may also be out of inodes. {_MOVE}"
 )
 _ONLY_REPLICA_STUCK_REMEDY = f"Check the disk. {_MOVE}"
+_UNREACHED_REMEDY = (
+    "The group commits. Check the network and the name look-ups from this host to the replicas, or"
+    " wait longer: fusee cluster status --timeout 30"
+)
 
 
 def is_clock_apart(ahead_ms: float | None) -> bool:
@@ -236,6 +234,9 @@ def reason_of(replica: ReplicaView, leader: Reply | None) -> Reason | None:
         return Reason(ReasonCode.CERTIFICATE_EXPIRED, f"certificate of {name} out of date", name)
     if replica.certificate_expired_at_s is not None:
         return stopped_replica_problem(name, replica.certificate_expired_at_s)
+    if replica.is_seen_by_peers:
+        text = f"{name} works with its peers, but does not answer here"
+        return Reason(ReasonCode.REPLICA_UNREACHABLE, text, name, _UNREACHED_REMEDY)
     if not replica.is_reachable:
         return Reason(ReasonCode.REPLICA_UNREACHABLE, f"{name} unreachable", name)
     if "disk_hung" in replica.flags:  # This also keeps it from joining a view.

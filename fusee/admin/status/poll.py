@@ -1,8 +1,8 @@
 """Send admin requests to replicas: one request to one replica, or a status poll of the group.
 
-A poll asks the seeds for their status, and then every member that a reply lists. By default each
-replica has one second, and the whole poll three. An address that does not answer yields a `NoReply`
-with the cause.
+A poll asks the seeds for their status, and then every member that a reply lists. It waits long
+for a member that its peers still hear, and only briefly for one that they have lost too (AD-26). An
+address that does not answer yields a `NoReply` with the cause.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
+from fusee.admin.status.peer_reports import awaited_addresses
 from fusee.admin.status.replies import NoReply, PollFailure, PollResult, Reply
 from fusee.base.addresses import split_address
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
@@ -37,14 +38,18 @@ from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKi
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, HandshakeRefusal, RefusalReason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Sequence
 
     from fusee.io.net.tls import Tls
 
 A = TypeVar("A", bound=Answer)
 
-MEMBER_S = 1.0
-"""How long one replica may take."""
+MEMBER_S = 5.0
+"""How long one replica may take by default, including the name look-up and the connection."""
+BRIEF_S = 1.0
+"""The least time for an address that the poll can do without, and the pause between requests."""
+_SLOWER_MAX = 2
+"""Such an address may also take this many times as long as the slowest reply."""
 _ROUNDS = 3
 """A whole poll may take this many times as long as one replica."""
 _READ_BYTES = 64 * 1024
@@ -91,37 +96,88 @@ async def ask(
 
 
 async def poll_group(
-    seeds: Sequence[str], tls: Tls | None = None, member_s: float = MEMBER_S
+    seeds: Sequence[str],
+    tls: Tls | None = None,
+    member_s: float = MEMBER_S,
+    *,
+    needed: Collection[str] = (),
+    needs_backups: bool = True,
+    brief_s: float = BRIEF_S,
 ) -> list[PollResult]:
     """Get the status of the seeds and, transitively, of every replica that a reply lists.
 
-    Return one result per address, in order of arrival.
+    Return one result per address, in order of arrival. The addresses in `needed` are also asked,
+    and get all of `member_s` whatever the members say of them. Without `needs_backups`, the poll
+    waits for the others only for `brief_s` once a primary has answered.
     """
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + _ROUNDS * member_s
-    known: set[str] = set()
-    calls: set[asyncio.Task[PollResult]] = set()
-    found: list[PollResult] = []
+    async with asyncio.TaskGroup() as tasks:
+        poll = _Poll(tasks, tls, member_s, brief_s)
+        poll.add([*seeds, *needed])
+        await poll.wait(needed, needs_backups=needs_backups)
+        return poll.end()
 
-    def call(addresses: Iterable[str]) -> None:
+
+class _Poll:
+    """The requests of one poll, and the newest result from each address."""
+
+    def __init__(
+        self, group: asyncio.TaskGroup, tls: Tls | None, member_s: float, brief_s: float
+    ) -> None:
+        self._group, self._tls, self._member_s = group, tls, member_s
+        self._now = asyncio.get_running_loop().time
+        self._deadline = self._now() + _ROUNDS * member_s
+        self._brief_s = brief_s
+        self._tasks: list[asyncio.Task[None]] = []
+        self._pending: dict[str, float] = {}
+        """When each address that has no result yet was asked."""
+        self._found: dict[str, PollResult] = {}
+        self._changed = asyncio.Event()
+
+    def add(self, addresses: Iterable[str]) -> None:
         for address in addresses:
-            if address not in known:
-                known.add(address)
-                timeout_s = min(member_s, max(0.0, deadline - loop.time()))
-                calls.add(asyncio.create_task(_poll_replica(address, tls, timeout_s)))
+            if address not in self._pending and address not in self._found:
+                self._pending[address] = self._now()
+                self._tasks.append(self._group.create_task(self._follow(address)))
 
-    call(seeds)
-    while calls:
-        done, calls = await asyncio.wait(calls, return_when=asyncio.FIRST_COMPLETED)
-        for asked in [task.result() for task in done]:
-            found.append(asked)
-            if isinstance(asked, Reply):
-                report = asked.report
-                call([*(member.address for member in report.members), *report.named])
-    return found
+    async def wait(self, needed: Collection[str], *, needs_backups: bool) -> None:
+        """Return when every address has a result, or those without one are not worth the wait."""
+        while self._pending:
+            reports = [one.report for one in self._found.values() if isinstance(one, Reply)]
+            awaited = awaited_addresses(reports, needs_backups=needs_backups)
+            may_end = awaited is not None and awaited.union(needed).isdisjoint(self._pending)
+            end = max(self._pending.values()) + self._brief_s if may_end else None
+            self._changed.clear()
+            try:
+                async with asyncio.timeout_at(end):
+                    await self._changed.wait()
+            except TimeoutError:
+                return
+
+    def end(self) -> list[PollResult]:
+        for task in self._tasks:
+            task.cancel()
+        for address, asked_at in self._pending.items():
+            took_s = self._now() - asked_at
+            text = f"no answer from {address} within {took_s:.0f} s"
+            self._found[address] = NoReply(address, PollFailure.NO_ANSWER, text, int(took_s * 1000))
+        return list(self._found.values())
+
+    async def _follow(self, address: str) -> None:
+        """Ask a replica repeatedly, so that its reply is current however long the others take."""
+        timeout_s = min(self._member_s, max(0.0, self._deadline - self._now()))
+        while True:
+            result = self._found[address] = await poll_replica(address, self._tls, timeout_s)
+            took_s = self._now() - self._pending.pop(address, self._now())
+            self._changed.set()
+            if not isinstance(result, Reply):
+                return
+            self._brief_s = max(self._brief_s, _SLOWER_MAX * took_s)
+            self.add([*(member.address for member in result.report.members), *result.report.named])
+            await asyncio.sleep(BRIEF_S)
 
 
-async def _poll_replica(address: str, tls: Tls | None, timeout_s: float) -> PollResult:
+async def poll_replica(address: str, tls: Tls | None, timeout_s: float) -> PollResult:
+    """Get the status of one replica."""
     start_ns = time.monotonic_ns()
     try:
         answer = await ask(address, GetStatus(), tls, timeout_s)

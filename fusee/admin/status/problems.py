@@ -19,7 +19,7 @@ from fusee.admin.status.certificates import (
     session_certificate_problems,
     web_certificate_problems,
 )
-from fusee.admin.status.group_view import Reason, ReasonCode
+from fusee.admin.status.group_view import Reason, ReasonCode, State
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
 from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
@@ -150,9 +150,9 @@ _REMEDIES = {
     " no failover. Put the authorities of both sides into the ca.pem of every server, worker and"
     " client; the files are used without a restart. To see their paths on a host: fusee config"
     " show",
-    ReasonCode.WEB_CERTIFICATE_EXPIRING: "Renew web.cert_file and web.key_file, then restart the"
-    " process, which reads them only when it starts. To see their paths on its host: fusee config"
-    " show",
+    ReasonCode.WEB_CERTIFICATE_EXPIRING: "Renew web.cert_file and web.key_file. The process uses"
+    " renewed files within a minute, and logs why if it cannot. To see their paths on its host:"
+    " fusee config show",
     ReasonCode.SCHEDULE_CANNOT_START: "Deploy the workflow that the schedule starts, make room in"
     " its queue, or replace its definition. It tries again at least every 5 minutes. To see the"
     " error: fusee schedule show NAME",
@@ -239,6 +239,16 @@ class EngineFacts(msgspec.Struct, frozen=True, kw_only=True):
 def problems_of(facts: EngineFacts) -> tuple[Reason, ...]:
     """Return the problems of an engine, the most urgent first."""
     return tuple(_problems(facts))
+
+
+def state_of(problems: Sequence[Reason], workers: WorkerReport | None) -> State:
+    """Return the state of an engine. It is unavailable if a fault stops all its runs (AD-27)."""
+    stopping = {ReasonCode.ENGINE_BLOCKED, ReasonCode.DISK_HUNG, ReasonCode.NO_WORKERS}
+    if workers is not None and not workers.shards["held"]:
+        stopping |= {ReasonCode.SHARDS_RESERVED, ReasonCode.SHARDS_UNOWNED}
+    if any(one.code in stopping for one in problems):
+        return State.UNAVAILABLE
+    return State.DEGRADED if problems else State.HEALTHY
 
 
 def remedy_of(reason: Reason) -> str:

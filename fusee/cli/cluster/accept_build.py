@@ -22,6 +22,7 @@ from fusee.cli.target.group import (
     GroupTarget,
     StandaloneDirectory,
     group_options,
+    reply_timeout_option,
     require_initialised,
 )
 from fusee.io.host.environment import Environment
@@ -32,8 +33,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.admin.status.group_view import GroupView, ReplicaView
-
-ANSWER_S = 5.0
 
 
 def _or_standalone(command: Callable[..., None]) -> Callable[..., None]:
@@ -47,7 +46,7 @@ def _or_standalone(command: Callable[..., None]) -> Callable[..., None]:
         try:
             command(build=build, output=output, **more)
         except StandaloneDirectory as standalone:
-            _accept_in(standalone.directory, build)
+            _accept_in(standalone.directory, build, more["reply_s"])
             _print_result(build, [str(standalone.directory)], output)
 
     return run
@@ -55,6 +54,7 @@ def _or_standalone(command: Callable[..., None]) -> Callable[..., None]:
 
 @click.command("accept-build")
 @click.argument("build")
+@reply_timeout_option
 @output_option
 @_or_standalone
 @group_options
@@ -80,7 +80,9 @@ async def _accept_at_replicas(target: GroupTarget, view: GroupView, build: str) 
 
     async def accepts(replica: ReplicaView) -> bool:
         try:
-            return isinstance(await ask_engine(replica, request, target.tls, ANSWER_S), OwnerInfo)
+            return isinstance(
+                await ask_engine(replica, request, target.tls, target.reply_s), OwnerInfo
+            )
         except NoAnswer:
             return False
 
@@ -89,9 +91,9 @@ async def _accept_at_replicas(target: GroupTarget, view: GroupView, build: str) 
     return [one.name for one, has_accepted in zip(members, answers, strict=True) if has_accepted]
 
 
-def _accept_in(directory: Path, build: str) -> None:
+def _accept_in(directory: Path, build: str, timeout_s: float) -> None:
     try:
-        with OwnerClient.connect(directory, ANSWER_S) as client:
+        with OwnerClient.connect(directory, timeout_s) as client:
             answer = client.ask(AcceptBuild(build, operator_name()))
     except NoOwner:
         answer = None

@@ -17,7 +17,7 @@ from fusee.admin.plans.unreadable_batch import (
     question_of,
 )
 from fusee.admin.status.group_view import ReasonCode
-from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer
 from fusee.cli.cluster.handover import operator_name
 from fusee.cli.cluster.recover_backup import end_of_backup
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -58,7 +58,7 @@ def decide(
     if accept_data_loss != (drop_op is not None):
         raise click.UsageError("--drop-op OP and --accept-data-loss must be given together")
     began = time.monotonic()
-    asked = asyncio.run(poll_group(target.seeds, target.tls))
+    asked = asyncio.run(target.ask_all())
     view = require_initialised(target.evaluate_or_fail(asked))
     target = target.pinned_to(view)
     try:
@@ -188,9 +188,9 @@ async def _drop(
         for replica in view.replicas:
             if replica.is_reachable:
                 with suppress(NoAnswer):  # The next poll shows the outcome.
-                    await ask(replica.address, question, target.tls)
+                    await target.ask(replica.address, question)
         await asyncio.sleep(POLL_S)
-        now = target.evaluate(await poll_group(target.seeds, target.tls))
+        now = target.evaluate(await target.ask_all())
         if now is not None and now.primary is not None:
             return now
         if time.monotonic() >= deadline:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
+from fusee.admin.status.poll import NoAnswer
 from fusee.base.limits import HANDOVER_SETTLE_S
 from fusee.cli.cluster.handover import cut_off_rows, interruption_lines, note, operator_name
 from fusee.wire.admin_messages import NoteOperator, Replace, Replaced, RequestRefusal, Shrink
@@ -59,8 +59,8 @@ class StepGrace:
             await _tell_backups(
                 target, view, NoteOperator(view.group_id, question.epoch, command, self._by)
             )
-        answer_s = question.within_ms / 1000 + self.extra_s + MEMBER_S
-        answer = await ask(primary.address, question, target.tls, answer_s)
+        work_s = question.within_ms / 1000 + self.extra_s
+        answer = await target.ask(primary.address, question, work_s)
         if isinstance(answer, Replaced | RequestRefusal):
             self._cut_off += answer.cut_off
             for line in interruption_lines(primary.name, answer.cut_off, answer.note):
@@ -87,7 +87,7 @@ async def _tell_backups(target: GroupTarget, view: GroupView, noted: NoteOperato
 
     async def tell(backup: ReplicaView) -> None:
         with suppress(NoAnswer):
-            await ask(backup.address, noted, target.tls)
+            await target.ask(backup.address, noted)
 
     assert view.primary is not None
     backups = (one for one in view.replicas if one.slot != view.primary.slot)

@@ -10,7 +10,7 @@ import click
 
 from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.grow import members_since, slots_of
-from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.poll import NoAnswer
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.handover import grace_option
 from fusee.cli.cluster.learners import (
@@ -61,7 +61,7 @@ def grow(
     The group keeps serving requests. Exits with 0 once the new members hold the log and the
     enlarged group has a primary. If the command is interrupted, repeat it to resume.
     """
-    asyncio.run(wait_until_listening(addresses, target.tls, timeout_s))
+    asyncio.run(wait_until_listening(addresses, target, timeout_s))
     view = require_initialised(target.poll())
     target, grace = target.pinned_to(view), StepGrace(grace_s)
     try:
@@ -99,7 +99,7 @@ async def add_members(
     epoch = view.epoch
     if not members:
         rows = [
-            await make_learner(view, slot, said, partial(ask, at, tls=target.tls, timeout_s=DISK_S))
+            await make_learner(view, slot, said, partial(target.ask, at, work_s=DISK_S))
             for slot, said, at in zip(slots_of(view, new), new, addresses, strict=True)
         ]
         members = tuple(sorted(rows, key=lambda row: row.slot))

@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.admin.plans.failover import outcome_of
-from fusee.admin.status.evaluate import evaluate_group
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import Seconds, waiting_option
@@ -83,9 +82,8 @@ async def hand_over(
     if apart := " and ".join(move.to.unconnected):
         note(f"warning: {move.to.name} has no connection to {apart}, where calls will then wait")
     cut_off: tuple[InterruptedStep, ...] = ()
-    answer_s = grace_s + HANDOVER_SETTLE_S + MEMBER_S
     try:
-        answer = await ask(move.primary.address, question, target.tls, answer_s)
+        answer = await target.ask(move.primary.address, question, grace_s + HANDOVER_SETTLE_S)
     except NoAnswer as error:
         if not error.was_sent:
             raise failure_of_call(error) from None
@@ -118,7 +116,7 @@ async def set_drained(
 ) -> None:
     """Bar a replica from becoming primary, or lift the bar. Fails with exit code 5, 7 or 8."""
     try:
-        answer = await ask(replica.address, Drain(view.group_id, is_drained), target.tls)
+        answer = await target.ask(replica.address, Drain(view.group_id, is_drained))
     except NoAnswer as error:
         raise failure_of_call(error) from None
     if isinstance(answer, RequestRefusal):
@@ -133,7 +131,7 @@ async def request_view_change(
     async def one(member: ReplicaView) -> None:
         question = LeaveView(view.group_id, member.view or 0, operator_name())
         try:
-            answer = await ask(member.address, question, target.tls)
+            answer = await target.ask(member.address, question)
         except NoAnswer as error:
             note(str(error))
             return
@@ -155,9 +153,8 @@ async def wait_for_new_primary(
     Fails with exit code 6 after `timeout_s`.
     """
     deadline = time.monotonic() + timeout_s
-    addresses = [replica.address for replica in view.replicas]
     while True:
-        now = evaluate_group(await poll_group(addresses, target.tls), group_id=view.group_id)
+        now = await target.pinned_to(view).find_primary()
         leader = outcome_of(now, ended_view, head_op) if now is not None else None
         if now is not None and leader is not None:
             note(

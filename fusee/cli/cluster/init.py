@@ -13,12 +13,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+from msgspec.structs import replace
 
 from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_init, refused
 from fusee.admin.status.evaluate import evaluate_group
-from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.cli.cluster.learners import DISK_S
 from fusee.cli.cluster.startup import wait_until_listening
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option, waiting_option
@@ -34,8 +36,6 @@ if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView
     from fusee.admin.status.replies import PollResult
 
-REPLY_S = 10.0
-"""How long a replica may take to answer. All must answer, and some requests wait for a flush."""
 POLL_S = 0.05
 
 
@@ -88,8 +88,8 @@ def init(
 async def _init(
     target: GroupTarget, output: str, log_of: str | None, level_max: int | None, timeout_s: float
 ) -> None:
-    await wait_until_listening(target.seeds, target.tls, timeout_s)
-    asked = await poll_group(target.seeds, target.tls, REPLY_S)
+    await wait_until_listening(target.seeds, target, timeout_s)
+    asked = await _ask_seeds(target)
     if evaluate_group(asked) is None:
         raise unreachable_failure(asked)
     if log_of is not None:
@@ -98,7 +98,7 @@ async def _init(
     _say(output, f"group {plan.group_id.hex()} of cluster {plan.cluster}")
     for place in plan.places:
         _say(output, f"  slot {place.slot}  {place.name}  {place.address}")
-    table = await carry_out(plan, lambda address, asked: ask(address, asked, target.tls, REPLY_S))
+    table = await carry_out(plan, lambda address, asked: target.ask(address, asked, DISK_S))
     view = await _wait_for_primary(target, plan, timeout_s)
     assert view.primary is not None
     if output == JSON:
@@ -108,6 +108,11 @@ async def _init(
         click.echo(
             f"initialised: {view.primary.replica} is the primary in view {view.primary.view}"
         )
+
+
+async def _ask_seeds(target: GroupTarget) -> list[PollResult]:
+    """Poll the replicas. All must answer, and one may be waiting for a flush."""
+    return await poll_group(target.seeds, target.tls, target.reply_s + DISK_S, needed=target.seeds)
 
 
 def _replica_of(log_of: str, asked: Iterable[PollResult]) -> str:
@@ -127,9 +132,9 @@ def _replica_of(log_of: str, asked: Iterable[PollResult]) -> str:
 async def _wait_for_primary(target: GroupTarget, plan: InitPlan, timeout_s: float) -> GroupView:
     """Wait until the group has a primary. The replicas open their directories meanwhile."""
     deadline = time.monotonic() + timeout_s
-    addresses = [*target.seeds, *(place.address for place in plan.places)]
+    created = replace(target, group_id=plan.group_id)
     while True:
-        view = evaluate_group(await poll_group(addresses, target.tls), group_id=plan.group_id)
+        view = await created.find_primary(*(place.address for place in plan.places))
         if view is not None and view.primary is not None:
             return view
         if time.monotonic() >= deadline:
@@ -142,9 +147,9 @@ async def _wait_for_primary(target: GroupTarget, plan: InitPlan, timeout_s: floa
 
 
 async def _abort(target: GroupTarget) -> None:
-    reserved = plan_abort(target.seeds, await poll_group(target.seeds, target.tls, REPLY_S))
+    reserved = plan_abort(target.seeds, await _ask_seeds(target))
     for one in reserved:
-        answer = await ask(one.address, Release(one.report.group_id), target.tls, REPLY_S)
+        answer = await target.ask(one.address, Release(one.report.group_id), DISK_S)
         if not isinstance(answer, Released):
             raise refused(answer)
         click.echo(f"{one.report.name} is blank again")

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of
-from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import waiting_option
 from fusee.wire.admin_messages import GetStatus, StatusReply
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     """Builds the request to the primary from the group's state and a timeout in milliseconds."""
 
 POLL_S = 0.05
-DISK_S = 10.0
-"""How long a new replica may take to answer, including the creation of its directory."""
+DISK_S = 5.0
+"""How much longer a new replica may take to answer, because it creates its directory."""
 
 join_timeout_option = waiting_option(
     "How long to wait for a new replica to start, and then for it to copy the whole log.",
@@ -35,7 +35,7 @@ join_timeout_option = waiting_option(
 
 async def status_at(target: GroupTarget, address: str) -> StatusReply:
     """Return the status of the replica at `address`. Raises `CannotJoin` and `NoAnswer`."""
-    said = await ask(address, GetStatus(), target.tls)
+    said = await target.ask(address, GetStatus())
     if not isinstance(said, StatusReply):
         raise CannotJoin(f"{address} did not report its status")
     return said
@@ -52,7 +52,7 @@ async def wait_until_members(
     loop = asyncio.get_running_loop()
     missing = "the group has no primary"
     while (left_s := deadline - loop.time()) > 0:
-        view = target.evaluate(await poll_group(target.seeds, target.tls))
+        view = await target.find_primary()
         if view is not None and view.primary is not None:
             asked = question(view, round(left_s * 1000))
             try:
@@ -76,7 +76,7 @@ async def wait_for_primary(
 ) -> GroupView:
     """Wait until the new membership has a primary with a quorum. Fails with exit code 6."""
     while True:
-        view = target.evaluate(await poll_group((*target.seeds, *addresses), target.tls))
+        view = await target.find_primary(*addresses)
         if view is not None and view.primary is not None and view.epoch >= epoch:
             return view
         if asyncio.get_running_loop().time() >= deadline:

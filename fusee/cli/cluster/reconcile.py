@@ -10,7 +10,7 @@ from msgspec.structs import asdict, replace
 
 from fusee.admin.plans.add_learners import CannotJoin
 from fusee.admin.plans.reconcile import Change, Wait, next_step
-from fusee.admin.status.poll import NoAnswer, poll_group
+from fusee.admin.status.poll import NoAnswer
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.grow import add_members
 from fusee.cli.cluster.handover import grace_option, note
@@ -98,7 +98,7 @@ async def _reconcile(
     changes: list[Change] = []
     noted = None
     while True:
-        asked = await poll_group((*target.seeds, *wanted.values()), target.tls)
+        asked = await target.ask_all(wanted.values())
         view = target.evaluate(asked)
         if view is None:
             failure = unreachable_failure(asked)

@@ -13,7 +13,6 @@ import click
 from msgspec.structs import replace
 
 from fusee.admin.plans.recover import CannotRecover, plan_recovery
-from fusee.admin.status.poll import poll_group
 from fusee.base.clock_corrections import NO_CORRECTIONS
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.cli.cluster.recover_backup import BackupComparison, compare_with_backup
@@ -31,7 +30,7 @@ from fusee.cli.output import (
     print_warning,
     timestamp,
 )
-from fusee.cli.target.group import GroupTarget, seeded_options
+from fusee.cli.target.group import GroupTarget, reply_timeout_option, seeded_options
 from fusee.io.disk.new_directory import check_new
 from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_replica_log
 from fusee.log.superblock import Origin
@@ -86,6 +85,7 @@ _NOT_PAUSED = (
     help="Run nothing on the recovered data until `fusee backup resume`. Recommended.",
 )
 @output_option
+@reply_timeout_option
 @seeded_options
 def recover(
     target: GroupTarget,
@@ -176,7 +176,7 @@ async def _ask_members(
 ) -> Sequence[PollResult]:
     """Poll the seeds and every member that any of the directories lists."""
     known = [one.address for log in remains.values() for one in log.superblock.members]
-    return await poll_group([*target.seeds, *dict.fromkeys(known)], target.tls)
+    return await target.ask_all([*target.seeds, *known])
 
 
 def _corrections_of(remains: dict[str, ReadOnlyLog], best: str) -> ClockCorrections:

@@ -9,7 +9,7 @@ import click
 
 from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.replace import check_again, check_old, election_warning, successor_of
-from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.poll import NoAnswer
 from fusee.base.addresses import join_address, split_address
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.handover import grace_option
@@ -70,7 +70,7 @@ def replace(
         address = join_address(*split_address(address))
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--with") from None
-    asyncio.run(wait_until_listening([address], target.tls, timeout_s))
+    asyncio.run(wait_until_listening([address], target, timeout_s))
     view = require_initialised(target.poll())
     target, grace = target.pinned_to(view), StepGrace(grace_s)
     if (old := view.named(replica)) is not None and (warning := election_warning(view, old)):
@@ -137,7 +137,7 @@ async def _commit_replacement(
         raise unknown_replica_failure(view, name)
     check_old(view, old, new, is_sure=is_sure)
     member = await make_learner(
-        view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S)
+        view, old.slot, new, lambda asked: target.ask(address, asked, DISK_S)
     )
 
     def question(now: GroupView, within_ms: int) -> Replace:

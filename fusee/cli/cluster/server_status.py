@@ -13,7 +13,7 @@ import click
 
 from fusee.admin.messages import AskCount, AskInfo, AskRuns, OwnerInfo, Refusal
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
-from fusee.admin.status.engine_status import BLOCKED_S, count_of, page_of, standalone_status
+from fusee.admin.status.engine_status import count_of, page_of, standalone_status
 from fusee.cli.cluster.status_output import (
     CLEAR,
     EXITS,
@@ -63,7 +63,7 @@ def or_standalone(command: Callable[..., None]) -> Callable[..., None]:
             if every_s is not None and output != JSON and sys.stdout.isatty():
                 click.echo(CLEAR, nl=False)
             try:
-                status = ask_standalone(standalone)
+                status = ask_standalone(standalone, more["reply_s"])
             except CommandFailed as failure:
                 if ends_unless_healthy or failure is standalone:
                     raise
@@ -80,9 +80,9 @@ def or_standalone(command: Callable[..., None]) -> Callable[..., None]:
     return run
 
 
-def ask_standalone(standalone: StandaloneDirectory) -> EngineStatus:
+def ask_standalone(standalone: StandaloneDirectory, timeout_s: float) -> EngineStatus:
     """Return the status of the directory's engine or server. Raises `CommandFailed`."""
-    with _connect(standalone, BLOCKED_S) as (client, info):
+    with _connect(standalone, timeout_s) as (client, info):
 
         async def count(query: str) -> RunCount | None:
             try:

@@ -15,7 +15,7 @@ from fusee.admin.plans.set_address import (
     table_of,
     table_with,
 )
-from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer
 from fusee.base.addresses import split_address
 from fusee.cli.cluster.grace import StepGrace
 from fusee.cli.cluster.handover import grace_option
@@ -92,7 +92,7 @@ async def record_addresses(
     """
     deadline = asyncio.get_running_loop().time() + timeout_s
     # Only the given seeds choose the group: a wrong address may lead to another one (AD-8).
-    asked = await poll_group((*target.seeds, *wanted.values()), target.tls)
+    asked = await target.ask_all(wanted.values())
     view = require_initialised(target.evaluate_or_fail(asked))
     for name in wanted:
         if view.named(name) is None:
@@ -132,7 +132,7 @@ async def _commit(
                 " fusee cluster status",
             )
         await asyncio.sleep(POLL_S)
-        asked = await poll_group(target.seeds, target.tls)
+        asked = await target.ask_all([row.address for row in moved])
 
 
 async def _try_once(
@@ -173,7 +173,7 @@ def _is_at(reply: Reply, members: Sequence[Member]) -> bool:
 async def _redirect(target: GroupTarget, member: Reply, redirect: Redirect) -> None:
     """Redirect one member. The next round tries again if it does not answer."""
     try:
-        answer = await ask(member.address, redirect, target.tls)
+        answer = await target.ask(member.address, redirect)
     except NoAnswer:
         return
     if isinstance(answer, RequestRefusal):

@@ -12,7 +12,7 @@ import click
 
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.engine_status import with_engine_status
-from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.poll import NoAnswer
 from fusee.admin.status.replies import Reply
 from fusee.admin.status.view_history import changes_of
 from fusee.cli.cluster.server_status import ask_standalone, or_standalone
@@ -33,6 +33,7 @@ from fusee.cli.target.group import (
     GroupTarget,
     StandaloneDirectory,
     group_options,
+    reply_timeout_option,
     require_initialised,
     unknown_replica_failure,
     unreachable_failure,
@@ -66,6 +67,7 @@ if TYPE_CHECKING:
     is_flag=True,
     help="With --watch: stop as soon as the group is not healthy, with the matching exit code.",
 )
+@reply_timeout_option
 @output_option
 @or_standalone
 @group_options
@@ -83,10 +85,10 @@ def status(
     earlier: dict[bytes, Reply] = {}
     known = target
     while True:
-        asked = asyncio.run(poll_group(known.seeds, known.tls))
+        asked = asyncio.run(known.ask_all())
         view = known.evaluate(asked, tuple(earlier.values()))
         if view is not None:
-            view = asyncio.run(with_engine_status(view, known.tls))
+            view = asyncio.run(with_engine_status(view, known.tls, known.reply_s))
         _print_status(asked, view, output, is_wide=is_wide, watches=every_s is not None)
         if every_s is None or needs_all:
             if view is None:
@@ -130,6 +132,7 @@ def _print_status(
 
 
 @click.command("members")
+@reply_timeout_option
 @output_option
 @group_options
 def members(target: GroupTarget, output: str) -> None:
@@ -155,6 +158,7 @@ def members(target: GroupTarget, output: str) -> None:
 
 
 @click.command("history")
+@reply_timeout_option
 @output_option
 @group_options
 def history(target: GroupTarget, output: str) -> None:
@@ -201,8 +205,11 @@ def history(target: GroupTarget, output: str) -> None:
 
 async def _histories(target: GroupTarget, view: GroupView) -> dict[int, tuple[ViewBegun, ...]]:
     async def one(replica: ReplicaView) -> tuple[int, tuple[ViewBegun, ...]]:
+        if not replica.is_reachable:
+            click.echo(f"note: the history of {replica.name} is missing: {replica.text}", err=True)
+            return replica.slot, ()
         try:
-            answer = await ask(replica.address, GetViewHistory(), target.tls)
+            answer = await target.ask(replica.address, GetViewHistory())
         except NoAnswer as error:
             click.echo(f"note: the history of {replica.name} is missing: {error}", err=True)
             return replica.slot, ()
@@ -221,7 +228,7 @@ def _or_check_standalone(command: Callable[..., None]) -> Callable[..., None]:
         except StandaloneDirectory as standalone:
             if name is not None:
                 raise
-            found = ask_standalone(standalone)
+            found = ask_standalone(standalone, more["reply_s"])
             print_problems(found.state, found.reasons, {}, output)
             raise click.exceptions.Exit(EXITS[found.state]) from None
 
@@ -236,6 +243,7 @@ def _or_check_standalone(command: Callable[..., None]) -> Callable[..., None]:
     help="Check only whether the group keeps its quorum without this replica. Exits with 0 if so,"
     " else 1.",
 )
+@reply_timeout_option
 @output_option
 @_or_check_standalone
 @group_options
@@ -245,7 +253,7 @@ def check(target: GroupTarget, name: str | None, output: str) -> None:
     Without --can-lose, the problems and the exit code are those of `fusee cluster status`.
     """
     if name is None:
-        view = asyncio.run(with_engine_status(target.poll(), target.tls))
+        view = asyncio.run(with_engine_status(target.poll(), target.tls, target.reply_s))
         print_problems(
             view.state, view.reasons, {one.name: one.slot for one in view.replicas}, output
         )

@@ -294,7 +294,7 @@ def advice_on(view: GroupView) -> list[str]:
     for replica in view.replicas:
         if replica.text:
             lines.append(f"{replica.name}: {visible(replica.text)}")
-        if replica.trouble == "connection_refused":
+        if replica.trouble == "connection_refused" and not replica.is_seen_by_peers:
             lines.append(
                 "    its process has exited or its port is closed: check its log on that host"
             )
@@ -318,6 +318,7 @@ def advice_on(view: GroupView) -> list[str]:
     lines += remedy_lines([one for one in view.reasons if one.code not in _ADVISED])
     silent = [one for one in view.replicas if not (one.is_reachable or one.has_expired_certificate)]
     gone = [one.name for one in silent if one.trouble != SET_BACK]
+    is_working = view.primary is not None and view.state is not State.UNAVAILABLE
     if any(RESERVED in one.flags for one in view.replicas):
         lines.append(_interrupted_init_advice(view))
     elif ReasonCode.NO_QUORUM in codes and not view.reasons[0].remedy:
@@ -330,7 +331,10 @@ def advice_on(view: GroupView) -> list[str]:
         causes = [one for one in view.reasons if one.code is ReasonCode.NO_PRIMARY and one.remedy]
         wait = "A view change takes about a second at most: check again, or use --watch 1"
         lines += [line for line in remedy_lines(causes) or [wait] if line not in lines]
-    elif view.primary is not None and codes.difference(ENGINE_CODES) and not view.spare:
+    elif unreached := {one.name for one in view.replicas if one.is_seen_by_peers}:
+        remedies = remedy_lines([one for one in view.reasons if one.replica in unreached])
+        lines += [line for line in remedies if line not in lines]
+    elif is_working and codes.difference(ENGINE_CODES) and not view.spare:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
         lines.append(f"Losing one more replica stops commits{remedy}")
     return lines
@@ -467,6 +471,8 @@ def _replica_document(replica: ReplicaView) -> dict[str, Any]:
         if known is not None:
             age = {} if known.age_ms is None else {"age_s": known.age_ms // 1000}
             past = age | _present(known, ("view", "durable_op", "commit_op", "version"))
+        if replica.is_seen_by_peers:
+            found["seen_by_peers"] = True
         return found | {"error": replica.trouble, "text": replica.text, "last_known": past}
     numbers = ("view", "durable_op", "commit_op", "lag_ms", "lag_ops", "lag_bytes", "rtt_us")
     found |= {"role": replica.role, "status": replica.status, "flags": replica.flags}

@@ -13,7 +13,7 @@ from fusee.admin.messages import AskInfo, FinalizeUpgrade, OwnerInfo, Refusal
 from fusee.admin.plans.upgrade import target_level, upgrade_obstacles
 from fusee.admin.socket.client import OwnerLost
 from fusee.admin.status.engine_status import ask_primary
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, poll_group
+from fusee.admin.status.poll import MEMBER_S, NoAnswer
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.worker_report import session_obstacles
 from fusee.cli.cluster.grace import StepGrace
@@ -146,7 +146,7 @@ async def _with_workers(target: GroupTarget, view: GroupView) -> GroupView | Non
     """Return the view with the primary's workers; None if it may have some, and does not say."""
     if view.format_level < FormatLevel.SERVER_MODE:
         return view
-    info = await ask_primary(view, AskInfo(), target.tls)
+    info = await ask_primary(view, AskInfo(), target.tls, target.reply_s)
     return replace(view, workers=info.workers) if isinstance(info, OwnerInfo) else None
 
 
@@ -181,7 +181,7 @@ async def _finalize(
         if loop.time() >= deadline + (grace.extra_s if was_asked else 0):
             raise _timed_out(level, was_asked=was_asked)
         await asyncio.sleep(POLL_S)
-        now = target.evaluate(await poll_group(target.seeds, target.tls))
+        now = await target.find_primary()
 
 
 async def _ask_primary(

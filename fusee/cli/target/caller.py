@@ -247,9 +247,10 @@ def target_options(command: F) -> F:
     ) -> Any:
         group = None
         if seeds := seeds_instead_of(directory, seeds):
-            from fusee.cli.target.group import GroupTarget, tls_of
+            from fusee.cli.target.group import GroupTarget, reply_time_within, tls_of
 
-            group = GroupTarget(seeds, tls_of(tls_cert, tls_key, tls_ca))
+            tls = tls_of(tls_cert, tls_key, tls_ca)
+            group = GroupTarget(seeds, tls, reply_s=reply_time_within(timeout_s))
         # With a group, the directory is never read.
         place = require_directory(directory) if group is None else directory or Path()
         target = Target(place, timeout_s, group, command_cipher())

@@ -6,7 +6,7 @@ import asyncio
 import dataclasses
 import functools
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
@@ -15,22 +15,37 @@ import msgspec
 
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import GroupView, Reason, ReasonCode
-from fusee.admin.status.poll import NoAnswer, poll_group
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
 from fusee.base.addresses import split_address
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.host_config import config_defaults
-from fusee.cli.options import optional_dir_option, require_directory
+from fusee.cli.options import Seconds, optional_dir_option, require_directory
 from fusee.cli.seed_options import addresses_of, is_on_command_line, with_seed_flags
 from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
 from fusee.offline.directory import NoFuseeDirectory, read_superblock
 
 if TYPE_CHECKING:
     from fusee.runtime.config import ClusterConfig
+    from fusee.wire.admin_messages import Answer, Question
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+REPLY_S_MAX = 30.0
+"""The most that one request gets of a `--timeout` that covers a whole operation."""
+
+reply_timeout_option = click.option(
+    "--timeout",
+    "reply_s",
+    type=Seconds(0, min_open=True),
+    default=MEMBER_S,
+    show_default=True,
+    metavar="SECONDS",
+    help="How long to wait for a replica's answer. Also takes a duration, such as 2m.",
+)
+"""For a command that has no other `--timeout`. Its value arrives as `GroupTarget.reply_s`."""
 
 
 class StandaloneDirectory(CommandFailed):
@@ -51,10 +66,25 @@ class GroupTarget(msgspec.Struct, frozen=True):
     """The replica whose directory or configuration supplied the seeds; empty with `--seed`."""
     group_id: bytes = b""
     """The ID of the intended group; empty while only the seeds identify it."""
+    reply_s: float = MEMBER_S
+    """How long a replica may take to answer."""
+
+    async def ask(self, address: str, question: Question, work_s: float = 0.0) -> Answer:
+        """Send a request, on which the replica may work for `work_s`. Raises `NoAnswer`."""
+        return await ask(address, question, self.tls, self.reply_s + work_s)
+
+    async def ask_all(self, needed: Collection[str] = ()) -> list[PollResult]:
+        """Poll the group, and wait for the addresses in `needed` even if no member hears them."""
+        return await poll_group(self.seeds, self.tls, self.reply_s, needed=needed)
+
+    async def find_primary(self, *more_seeds: str) -> GroupView | None:
+        """Poll the group without waiting long for backups. Return None if no member answers."""
+        seeds = (*self.seeds, *more_seeds)
+        return self.evaluate(await poll_group(seeds, self.tls, self.reply_s, needs_backups=False))
 
     def poll(self) -> GroupView:
         """Poll the group and return its state. Fails with exit code 7 or 8 if none answers."""
-        return self.evaluate_or_fail(asyncio.run(poll_group(self.seeds, self.tls)))
+        return self.evaluate_or_fail(asyncio.run(self.ask_all()))
 
     def evaluate_or_fail(self, asked: Sequence[PollResult]) -> GroupView:
         """Evaluate poll results. Fails with exit code 7 or 8 if no member answered."""
@@ -144,7 +174,8 @@ def group_options(command: F) -> F:
         if not target.seeds or (
             is_on_command_line("directory") and not is_on_command_line("seeds")
         ):
-            target = _target_on_this_host(directory, target.tls)
+            local = _target_on_this_host(directory, target.tls)
+            target = msgspec.structs.replace(local, reply_s=target.reply_s)
         return command(*args, target=target, **kwargs)
 
     return cast("F", optional_dir_option(_seed_options(run)))
@@ -167,7 +198,7 @@ def seeded_options(command: F) -> F:
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, **kwargs: Any) -> Any:
         if not target.seeds and (cluster := config_defaults().cluster) is not None:
-            target = GroupTarget(addresses_of(cluster), target.tls)
+            target = msgspec.structs.replace(target, seeds=addresses_of(cluster))
         return command(*args, target=target, **kwargs)
 
     return cast("F", _seed_options(run))
@@ -183,10 +214,17 @@ def _seed_options(command: F) -> F:
         tls_ca: Path | None,
         **kwargs: Any,
     ) -> Any:
-        target = GroupTarget(seeds, tls_of(tls_cert, tls_key, tls_ca))
+        reply_s = kwargs.pop("reply_s", None) or reply_time_within(kwargs["timeout_s"])
+        target = GroupTarget(seeds, tls_of(tls_cert, tls_key, tls_ca), reply_s=reply_s)
         return command(*args, target=target, **kwargs)
 
     return with_seed_flags(cast("F", run))
+
+
+def reply_time_within(timeout_s: float) -> float:
+    """Return how long a replica may take to answer, given the `--timeout` of a whole operation."""
+    is_given = is_on_command_line("timeout_s")
+    return min(max(timeout_s, MEMBER_S), REPLY_S_MAX) if is_given else MEMBER_S
 
 
 def tls_of(certificate: Path | None, key: Path | None, authority: Path | None) -> Tls | None:

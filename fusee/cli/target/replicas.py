@@ -6,26 +6,21 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.admin.messages import Refusal, RefusalKind, decode_answer, encode_message
-from fusee.admin.status.poll import NoAnswer, ask
+from fusee.admin.status.poll import BRIEF_S, NoAnswer, ask, poll_replica
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.target.group import failure_of_call, unreachable_failure
 from fusee.wire.admin_messages import (
-    GetStatus,
     RequestRefusal,
     RequestRefusalReason,
     RunsAnswer,
     RunsRequest,
-    StatusReply,
 )
 from fusee.wire.frame import BadFrame, WireFrameFault
 
 if TYPE_CHECKING:
     from fusee.admin.messages import Answer, Request
     from fusee.cli.target.group import GroupTarget
-
-PROBE_S = 2.0
-"""How long a replica may take to answer a status probe before the next one is tried."""
 
 
 def ask_replicas(group: GroupTarget, request: Request, timeout_s: float, changes: bool) -> Answer:
@@ -39,24 +34,48 @@ def ask_replicas(group: GroupTarget, request: Request, timeout_s: float, changes
     return asyncio.run(_ask_in_turn(group, request, timeout_s, changes))
 
 
+class _Probes:
+    """Asks the replicas for their status in turn. A slow one does not hold up the next."""
+
+    def __init__(self, group: GroupTarget, timeout_s: float) -> None:
+        self._tls, self._timeout_s = group.tls, timeout_s
+        self._known, self._untried = set(group.seeds), list(group.seeds)
+        self._open: list[asyncio.Task[Reply | NoReply]] = []
+
+    async def next(self) -> Reply | NoReply | None:
+        """Return the next result, or None after the last. `asyncio.run` ends the open probes."""
+        while not (done := [task for task in self._open if task.done()]):
+            if self._untried:
+                probe = poll_replica(self._untried.pop(0), self._tls, self._timeout_s)
+                self._open.append(asyncio.create_task(probe))
+            if not self._open:
+                return None
+            await asyncio.wait(self._open, timeout=BRIEF_S, return_when=asyncio.FIRST_COMPLETED)
+        self._open.remove(done[0])
+        if isinstance(result := done[0].result(), Reply):
+            members = [one.address for one in result.report.members]
+            self._untried += [address for address in members if address not in self._known]
+            self._known.update(members)
+        return result
+
+
 async def _ask_in_turn(
     group: GroupTarget, request: Request, timeout_s: float, changes: bool
 ) -> Answer:
-    addresses = list(group.seeds)
+    probes = _Probes(group, min(group.reply_s, timeout_s))
     unreachable: list[Reply | NoReply] = []
     declined: list[str] = []
-    for address in addresses:  # The list grows as replicas report the other members.
-        is_sent = False
+    while (probed := await probes.next()) is not None:
+        if isinstance(probed, NoReply):
+            unreachable.append(probed)
+            continue
+        address = probed.address
         try:
-            report = await ask(address, GetStatus(), group.tls, min(PROBE_S, timeout_s))
-            if isinstance(report, StatusReply):
-                addresses += [m.address for m in report.members if m.address not in addresses]
-            is_sent = True
             reply = await ask(address, RunsRequest(encode_message(request)), group.tls, timeout_s)
         except NoAnswer as error:
-            if is_sent and error.was_sent and changes:
+            if error.was_sent and changes:
                 raise failure_of_call(error) from None
-            if is_sent and error.trouble is PollFailure.NO_ANSWER:  # The whole timeout has passed.
+            if error.trouble is PollFailure.NO_ANSWER:  # The whole timeout has passed.
                 raise CommandFailed(ExitCode.UNAVAILABLE, str(error)) from None
             unreachable.append(NoReply(address, error.trouble, str(error), 0))
             continue

@@ -12,7 +12,8 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.admin.status.evaluate import evaluate_group
-from fusee.admin.status.poll import poll_group
+from fusee.admin.status.group_view import State
+from fusee.admin.status.poll import BRIEF_S, poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import group_of
 from fusee.api.requests import NewestRequest
@@ -89,9 +90,9 @@ async def _find_outage(target: WebTarget) -> Outage | None:
     if group is None:
         trouble = target.server_trouble()
         return Outage("No server answers", [(trouble, _SERVER_REMEDY)]) if trouble else None
-    asked = await poll_group(group.seeds, group.tls)
+    asked = await poll_group(group.seeds, group.tls, BRIEF_S)
     view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
-    if view is None or view.primary is not None:
+    if view is None or view.primary is not None or view.state is not State.UNAVAILABLE:
         return None
     summary = f"The group has no {'quorum' if view.answering < view.quorum else 'primary'}"
     return Outage(summary, [(reason.text, remedy_of(reason)) for reason in view.reasons])

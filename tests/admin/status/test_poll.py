@@ -65,7 +65,7 @@ async def trouble_of(address: str) -> NoAnswer:
 
 
 @in_loop_ahead
-async def test_a_replica_that_hangs_costs_its_second_and_no_more(loop: LoopAhead):
+async def test_a_replica_that_hangs_costs_its_five_seconds_and_no_more(loop: LoopAhead):
     async def never(question):
         let_pass(60)
         await asyncio.Event().wait()
@@ -76,7 +76,7 @@ async def test_a_replica_that_hangs_costs_its_second_and_no_more(loop: LoopAhead
         assert str(error) == f"no answer from {address} within 60 s"
         (one,) = await poll_group([address])
         assert isinstance(one, NoReply)
-        assert one.text == f"no answer from {address} within 1 s"
+        assert one.text == f"no answer from {address} within 5 s"
 
 
 async def trouble_with_who_says(said: bytes) -> NoAnswer:

@@ -184,7 +184,7 @@ async def test_a_primary_whose_engine_does_not_answer_is_blocked():
         let_pass(BLOCKED_S)
         view = await asking
 
-    assert (view.state, [one.code for one in view.reasons]) == ("degraded", ["engine_blocked"])
+    assert (view.state, [one.code for one in view.reasons]) == ("unavailable", ["engine_blocked"])
 
 
 @pytest.mark.parametrize("others", [(), ("no-code",)])

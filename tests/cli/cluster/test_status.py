@@ -155,9 +155,9 @@ def test_a_replica_that_hangs_does_not_hang_the_command(fusee):
     with staged() as group:
         says = group.say
         group.say = lambda slot, question: never() if slot == 2 else says(slot, question)
-        result = ask(fusee, group, "status")
+        result = ask(fusee, group, "status", "--timeout", 2.5)
     assert result.exit_code == 3
-    assert f"r2: no answer from {group.addresses[2]} within 1 s" in result.stdout
+    assert f"r2: no answer from {group.addresses[2]} within 2.5 s" in result.stdout
 
 
 def test_the_members_come_from_the_table(fusee):
