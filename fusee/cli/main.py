@@ -28,6 +28,7 @@ MODULES = {
     "export": "fusee.cli.export",
     "host": "fusee.cli.host",
     "keys": "fusee.cli.keys",
+    "kubernetes": "fusee.cli.kubernetes.command",
     "limit": "fusee.cli.limit",
     "queue": "fusee.cli.queue",
     "log": "fusee.cli.log",
