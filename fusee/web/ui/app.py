@@ -41,7 +41,7 @@ from fusee.web.ui import (
 )
 from fusee.web.ui.outage import page_or_outage
 from fusee.web.ui.page import Page, PageCall
-from fusee.web.ui.status_problems import with_problem_lines
+from fusee.web.ui.status_problems import problem_lines, replica_problem_lines, with_problem_lines
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -121,7 +121,8 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
     bulk = bulk_actions.BulkPages()
     forms = {**FORMS, "/bulk": (bulk.confirmation_page, bulk.execute)}
     pages = {**PAGES, "/cluster": cluster_page, "/bulk-progress": bulk.progress_page}
-    pages["/overview"] = partial(with_problem_lines, pages["/overview"], polls)
+    pages["/"] = partial(with_problem_lines, replica_problem_lines, pages["/"], polls)
+    pages["/overview"] = partial(with_problem_lines, problem_lines, pages["/overview"], polls)
     pages["/bulk-runs"] = bulk.runs_page
     for path in PAGES.keys() - {"/cluster"}:
         pages[path] = partial(page_or_outage, pages[path], polls)

@@ -1,4 +1,4 @@
-"""The problems of `fusee cluster status`, for the overview and the page of the cluster (AD-12)."""
+"""The problems of `fusee cluster status`, for the pages that show them (AD-12)."""
 
 from __future__ import annotations
 
@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     from fusee.web.target import GroupAddress, WebTarget
     from fusee.web.ui.page import Page, PageCall
 
+LIST_PRIMARY_S, LIST_BACKUP_S = 2.0, 0.2
+"""How long the list of runs waits for a replica. The primary says which silent backups are dead."""
+
 
 class ProblemLine(NamedTuple):
     """One problem, as a page shows it."""
@@ -36,13 +39,16 @@ class ProblemLine(NamedTuple):
 
 
 async def with_problem_lines(
-    page_of: Callable[[PageCall], Awaitable[Page]], polls: asyncio.Semaphore, call: PageCall
+    lines_of: Callable[[WebTarget], Awaitable[list[ProblemLine]]],
+    page_of: Callable[[PageCall], Awaitable[Page]],
+    polls: asyncio.Semaphore,
+    call: PageCall,
 ) -> Page:
     """Return a page with the values for `status_problems.html`. `polls` bounds the polls."""
 
     async def lines() -> list[ProblemLine]:
         async with polls:
-            return await problem_lines(call.target)
+            return await lines_of(call.target)
 
     asking = asyncio.create_task(lines())
     try:
@@ -64,6 +70,21 @@ async def problem_lines(target: WebTarget) -> list[ProblemLine]:
     if status is None:
         return []
     return [ProblemLine(status.state, one.code, one.text, remedy_of(one)) for one in status.reasons]
+
+
+async def replica_problem_lines(target: WebTarget) -> list[ProblemLine]:
+    """Return a line for each problem of a replica. It asks no engine, so it counts no runs."""
+    if (group := target.group()) is None:
+        return []
+    asked = await poll_group(
+        group.seeds, group.tls, LIST_PRIMARY_S, needs_backups=False, brief_s=LIST_BACKUP_S
+    )
+    view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
+    if view is None or view.primary is None:
+        return []  # So short a poll proves nothing. A real outage has its own page.
+    only_slow = {one.name for one in view.replicas if one.is_seen_by_peers}
+    reasons = [one for one in view.reasons if one.replica not in only_slow]
+    return [ProblemLine(view.state, one.code, one.text, remedy_of(one)) for one in reasons]
 
 
 async def group_status(group: GroupAddress) -> GroupView:
