@@ -1,7 +1,7 @@
 # From the repository's root: make wheels && docker build -f examples/shop/Dockerfile -t shop dist/wheels
 FROM python:3.13-slim
 COPY *.whl /wheels/
-RUN pip install --no-cache-dir "$(ls /wheels/fusee-*.whl)[server]" /wheels/fusee_example_shop-*.whl \
+RUN pip install --no-cache-dir "$(ls /wheels/fusee-*.whl)[server,web,backup]" /wheels/fusee_example_shop-*.whl \
     && useradd --uid 10001 --user-group fusee \
     && install --directory --owner fusee --group fusee /var/lib/fusee /etc/fusee/tls
 USER 10001:10001

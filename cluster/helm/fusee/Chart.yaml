@@ -1,0 +1,5 @@
+apiVersion: v2
+name: fusee
+description: Runs your application as a group of Fusee replicas, or as the workers of Fusee servers
+version: 0.5.0
+kubeVersion: ">=1.30.0-0" # For the preStop action `sleep`, which needs no shell in the image.

@@ -1,0 +1,1 @@
+../../../prometheus/fusee.rules.yml

@@ -1,0 +1,212 @@
+"""What Helm renders from the chart, and what it refuses. `.ci/helm` runs these tests."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from fusee import __version__
+
+ROOT = Path(__file__).parents[2]
+CHART = ROOT / "cluster/helm/fusee"
+EVERYTHING = {
+    "mode": "server",
+    "replicas": 5,
+    "workers": {"maxReplicas": 8},
+    "pools": {"gpu": {"modules": ["shop"], "maxReplicas": 4}, "Big_pdf": {"command": ["node"]}},
+    "backup": {"url": "/backup", "credentialsSecret": "store"},
+    "monitoring": {"serviceMonitor": True, "alerts": True, "dashboards": True},
+    "env": [{"name": "MINE", "value": "1"}],
+    "volumes": [{"name": "mine", "emptyDir": {}}],
+    "volumeMounts": [{"name": "mine", "mountPath": "/mine"}],
+    "imagePullSecrets": [{"name": "pull"}],
+}
+
+
+def helm(*arguments, **values):
+    return subprocess.run(
+        ["helm", *arguments, CHART, "--kube-version=1.34.0", "--values=-"],
+        input=json.dumps({"image": "example.com/team/shop:1"} | values),
+        env=os.environ | {"KUBECONFIG": os.devnull},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def render(**values):
+    done = helm("template", "shop", **values)
+    assert done.returncode == 0, done.stderr
+    found = filter(None, yaml.safe_load_all(done.stdout))
+    return {f"{one['kind']}/{one['metadata']['name']}": one for one in found}
+
+
+def pods(objects):
+    owners = {name: one for name, one in objects.items() if "template" in one.get("spec", {})}
+    return {name: one["spec"]["template"]["spec"] for name, one in owners.items()}
+
+
+def variables(pod):
+    return {one["name"]: one.get("value", "shop-2") for one in pod["containers"][0]["env"]}
+
+
+def check_config(objects, name, root):
+    """Run `fusee config check` with a pod's variables and Secrets, below `root`."""
+    pod = pods(objects)[name]
+    volumes = {one["name"]: one for one in pod["volumes"]}
+    for mount in pod["containers"][0]["volumeMounts"]:
+        folder = Path(f"{root}{mount['mountPath']}")
+        folder.mkdir(parents=True)
+        volume = volumes.get(mount["name"], {})
+        for source in volume.get("projected", {}).get("sources", [volume]):
+            if secret := source.get("secret"):
+                data = objects[f"Secret/{secret.get('name') or secret['secretName']}"]["data"]
+                for item in secret.get("items") or [{"key": key, "path": key} for key in data]:
+                    (folder / item["path"]).write_bytes(base64.b64decode(data[item["key"]]))
+                    (folder / item["path"]).chmod(0o440)
+    moved = {key: re.sub("^/", f"{root}/", value) for key, value in variables(pod).items()}
+    command = [sys.executable, "-m", "fusee.cli", "config", "check"]
+    done = subprocess.run(command, env=moved, cwd=ROOT, capture_output=True, text=True, check=False)
+    return done.returncode, done.stderr
+
+
+@pytest.fixture(scope="module")
+def everything():
+    return render(**EVERYTHING)
+
+
+@pytest.mark.parametrize("values", [{}, EVERYTHING])
+def test_the_chart_passes_lint(values):
+    done = helm("lint", "--strict", **values)
+
+    assert done.returncode == 0, done.stdout
+
+
+def test_the_chart_has_the_version_of_fusee():
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["version"] == __version__
+
+
+@pytest.mark.parametrize(
+    ("values", "text"),
+    [
+        ({"image": ""}, "--set image="),
+        ({"image": {"tag": "1"}}, "string"),
+        ({"replicas": 4}, "3, 5"),
+        ({"replicaCount": 3}, "replicaCount"),
+        ({"mode": "servers"}, "embedded"),
+        ({"port": 7001}, "another `port`"),
+        ({"storage": {"size": "20GB"}}, "size"),
+        ({"pools": {"gpu": {"slots": 2}}}, "modules"),
+        ({"workers": {"replicas": 4, "maxReplicas": 3}}, "set maxReplicas of the workers"),
+        ({"tls": {"issuerRef": {"kind": "Issuer"}}}, "name"),
+        ({"backup": {"url": "bucket/shop"}}, "url"),
+        ({"env": [{"name": "FUSEE_DIR", "value": "/tmp"}]}, "the chart sets FUSEE_DIR"),
+    ],
+)
+def test_a_bad_value_is_refused(values, text):
+    done = helm("template", "shop", **values)
+
+    assert done.returncode == 1
+    assert text in done.stderr.partition("Error")[2]
+
+
+@pytest.mark.parametrize("name", ["my.shop", "1shop", "s" * 36])
+def test_a_name_that_fits_no_service_or_certificate_is_refused(name):
+    assert "give the release a name" in helm("template", name).stderr
+
+
+@pytest.mark.parametrize(
+    ("values", "name"),
+    [
+        ({}, "StatefulSet/shop"),
+        (EVERYTHING, "StatefulSet/shop"),
+        (EVERYTHING, "Deployment/shop-workers"),
+    ],
+)
+def test_fusee_accepts_the_settings_and_certificates_of_a_pod(values, name, tmp_path):
+    assert check_config(render(**values), name, tmp_path) == (0, "")
+
+
+def test_the_certificate_of_the_workers_does_not_fit_a_replica(tmp_path):
+    objects = render()
+    objects["Secret/shop-replica-tls"] = objects["Secret/shop-worker-tls"]
+
+    assert "shop-2.shop.fusee.internal" in check_config(objects, "StatefulSet/shop", tmp_path)[1]
+
+
+def test_only_the_controller_restarts_or_removes_a_replica(everything):
+    spec = everything["StatefulSet/shop"]["spec"]
+
+    assert spec["updateStrategy"] == {"type": "OnDelete"}
+    assert "replicas" not in spec
+
+
+def test_a_new_image_is_a_new_build_and_restarts_no_server_that_has_its_own():
+    values = {"mode": "server", "server": {"image": "server:1"}}
+    old, new = (pods(render(image=f"example.com/shop:{tag}", **values)) for tag in "12")
+
+    assert variables(new["Deployment/shop-workers"])["FUSEE_BUILD"] == "shop:2"
+    assert old["StatefulSet/shop"] == new["StatefulSet/shop"]
+
+
+def test_the_extras_reach_every_pod_but_those_of_the_controller(everything):
+    for name, pod in pods(everything).items():
+        is_users = name not in ("Deployment/shop-controller", "Job/shop-rollout")
+        mounts = pod["containers"][0]["volumeMounts"]
+
+        assert pod["imagePullSecrets"] == EVERYTHING["imagePullSecrets"]
+        assert ("MINE" in variables(pod)) == is_users
+        assert (EVERYTHING["volumes"][0] in pod["volumes"]) == is_users
+        assert (EVERYTHING["volumeMounts"][0] in mounts) == is_users
+
+
+def test_cert_manager_gets_a_common_name_and_trust_comes_from_the_bundle():
+    objects = render(
+        mode="server", tls={"issuerRef": {"name": "v"}, "caBundle": {"configMap": "b"}}
+    )
+    bundle = {"configMap": {"name": "b", "items": [{"key": "ca.crt", "path": "ca.crt"}]}}
+
+    assert not [name for name in objects if name.startswith("Secret/")]
+    for role in ("replica", "worker"):
+        spec = objects[f"Certificate/shop-{role}"]["spec"]
+        assert spec["commonName"] in spec["dnsNames"]
+    for pod in pods(objects).values():
+        (sources,) = (one["projected"]["sources"] for one in pod["volumes"] if "projected" in one)
+        assert [one for one in sources if "ca.crt" in str(one)] == [bundle]
+
+
+def test_the_alerts_and_dashboards_are_those_of_the_repository(everything):
+    rules = yaml.safe_load((ROOT / "cluster/prometheus/fusee.rules.yml").read_text())
+    files = (ROOT / "cluster/grafana/dashboards").iterdir()
+    dashboards = everything["ConfigMap/shop-dashboards"]["data"]
+
+    assert everything["PrometheusRule/shop"]["spec"] == rules
+    assert {name: json.loads(text) for name, text in dashboards.items()} == {
+        file.name: json.loads(file.read_text()) for file in files
+    }
+
+
+@pytest.mark.parametrize("name", ["shop-workers", "shop-pool-gpu"])
+def test_an_autoscaler_owns_the_number_of_pods_and_reads_documented_metrics(everything, name):
+    metrics = everything[f"HorizontalPodAutoscaler/{name}"]["spec"]["metrics"]
+
+    assert "replicas" not in everything[f"Deployment/{name}"]["spec"]
+    for one in metrics:
+        assert one[one["type"].lower()]["metric"]["name"] in (ROOT / "docs/metrics.md").read_text()
+
+
+def test_the_values_in_the_manual_are_valid():
+    blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    examples = [yaml.safe_load(one) for one in blocks if not one.startswith("# prometheus-adapter")]
+
+    assert len(examples) > 5
+    for values in examples:
+        assert "StatefulSet/shop" in render(**values)
