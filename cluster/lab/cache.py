@@ -37,25 +37,37 @@ def dependencies_dir() -> Path:
     return DIRECTORY / f"wheels-{zlib.crc32(repr(_requirements()).encode()):08x}"
 
 
+def build_debian(target: Path, suite: str, variant: str, packages: str) -> None:
+    """Build a Debian system, unless it exists. An interrupted build leaves no `target`."""
+    if target.exists():
+        return
+    print(f"Building the Debian system {target.name}. This happens once.", flush=True)
+    partial = target.with_name("partial")
+    shutil.rmtree(partial, ignore_errors=True)
+    # In its own namespaces, an interrupted mmdebstrap leaves no mount behind.
+    isolated = ("unshare", "--pid", "--mount-proc", "--kill-child", "mmdebstrap")
+    run(*isolated, f"--variant={variant}", f"--include={packages}", suite, partial, timeout_s=3600)
+    partial.rename(target)
+
+
+def download_wheels(target: Path, python: str) -> None:
+    """Download the third-party wheels for a version of Python, unless `target` exists."""
+    if target.exists():
+        return
+    print("Downloading the wheels of the shop's dependencies.", flush=True)
+    partial = target.with_name("partial")
+    shutil.rmtree(partial, ignore_errors=True)
+    platforms = [f"manylinux{tag}_{platform.machine()}" for tag in ("2014", "_2_28", "_2_34")]
+    run(
+        *(sys.executable, "-m", "pip", "download", "--dest", partial, "--only-binary=:all:"),
+        f"--python-version={python}",
+        *(f"--platform={name}" for name in platforms),
+        *_requirements(),
+    )
+    partial.rename(target)
+
+
 def fill() -> None:
-    """Download what is missing. An interrupted download is never mistaken for a complete one."""
-    partial = DIRECTORY / "partial"
-    if not IMAGE.exists():
-        print("Building the Debian 12 base image. This happens once.", flush=True)
-        shutil.rmtree(partial, ignore_errors=True)
-        # In its own namespaces, an interrupted mmdebstrap leaves no mount behind.
-        isolated = ("unshare", "--pid", "--mount-proc", "--kill-child", "mmdebstrap")
-        options = ("--variant=apt", f"--include={IMAGE_PACKAGES}")
-        run(*isolated, *options, "bookworm", partial, timeout_s=3600)
-        partial.rename(IMAGE)
-    if not dependencies_dir().exists():
-        print("Downloading the wheels of the shop's dependencies.", flush=True)
-        shutil.rmtree(partial, ignore_errors=True)
-        platforms = [f"manylinux{tag}_{platform.machine()}" for tag in ("2014", "_2_28", "_2_34")]
-        run(
-            *(sys.executable, "-m", "pip", "download", "--dest", partial, "--only-binary=:all:"),
-            f"--python-version={IMAGE_PYTHON}",
-            *(f"--platform={name}" for name in platforms),
-            *_requirements(),
-        )
-        partial.rename(dependencies_dir())
+    """Download what is missing."""
+    build_debian(IMAGE, "bookworm", "apt", IMAGE_PACKAGES)
+    download_wheels(dependencies_dir(), IMAGE_PYTHON)

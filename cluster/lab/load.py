@@ -77,7 +77,8 @@ class Load:
         self._is_ready = dict.fromkeys(addresses, True)
         self._stop = threading.Event()
         self._threads = [threading.Thread(target=self._order)]
-        self._threads += [threading.Thread(target=self._probe, args=(one,)) for one in addresses]
+        probed = addresses if len(addresses) > 1 else ()  # One address leaves no choice.
+        self._threads += [threading.Thread(target=self._probe, args=(one,)) for one in probed]
 
     def __enter__(self) -> Self:
         for thread in self._threads:
