@@ -28,6 +28,7 @@ from fusee.embed.engine import Engine, backend_opener
 from fusee.host.attempts import Attempts
 from fusee.host.codecs import Codecs
 from fusee.host.diagnostics import begin_diagnostics
+from fusee.host.hang_cause import ProgramHangCause
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe, fault_in
@@ -197,6 +198,9 @@ class Session:
         self._runs, workflows = define(pipe, attempts, opening)
         self._clock = SkippingClock() if opening.skip_time else None
         self._progress = OpenProgress()
+        self._progress.hang_cause = ProgramHangCause(
+            os.getppid(), lambda: not opening.step_threads and attempts.running_count > 0
+        )
         self._engine = self._create_engine(opening, workflows)
         # The program has the key, so `web.decrypt` does not concern it.
         target = EngineTarget(self._runtime, self._progress, decrypts=True)

@@ -17,6 +17,9 @@ from fusee.base.logging import logger
 from fusee.base.replica_settings import lacks_listener
 from fusee.engine.key_agreement import GroupKeys
 from fusee.io.host.loop_probe import LoopProbe
+from fusee.node.hang_timer import HangTimer
+from fusee.vr import hangs
+from fusee.vr.messages import WORKERS_REACH
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,6 +52,9 @@ class EngineMonitor:
     def __init__(self, node: GroupNode, wake_engine: Wake, wake_node: Wake, clock: Clock) -> None:
         self.on_announced: Callable[[], None] | None = None
         """Called on the engine's thread after a peer has announced other settings than before."""
+        self.has_workers: Callable[[], bool] = bool
+        """Returns, on the node's thread, whether workers reach this server (PG-5)."""
+        self.hang_timer = HangTimer()
         self._node = node
         self._wake_engine = wake_engine
         self._wake_node = wake_node
@@ -165,7 +171,11 @@ class EngineMonitor:
         if now_ns >= self._due_ns:
             self._due_ns = now_ns + PROBE_EVERY_NS
             self._probe.poll()
-        node.tracker.is_blocked = self._probe.silent_ms > LOOP_SILENT_MS_MAX
+            self._measure_reach()
+        silent_ms = self._probe.silent_ms
+        node.tracker.is_blocked = silent_ms > LOOP_SILENT_MS_MAX
+        if silent_ms or self.hang_timer.hung_ns:
+            self._judge_hang(round(silent_ms * 1e6), now_ns)
         node.handover_policy.has_missed_election = (
             self._election_probe.silent_ms > LOOP_SILENT_MS_MAX
         )
@@ -179,6 +189,19 @@ class EngineMonitor:
         if self.on_announced is not None and state.announced != self._announced:
             self._announced = dict(state.announced)
             self._wake_engine(self.on_announced)
+
+    def _measure_reach(self) -> None:
+        state = self._node.replica.state
+        peers = self._node.tracker.connected.intersection(state.others)
+        state.reach = len(peers) + WORKERS_REACH * self.has_workers()
+
+    def _judge_hang(self, silent_ns: int, now_ns: int) -> None:
+        node, state, timer = self._node, self._node.replica.state, self.hang_timer
+        timer.tick(silent_ns, now_ns)
+        node.tracker.is_blocked |= timer.hung_ns >= hangs.base_limit_ns(state)
+        is_overdue = timer.hung_ns >= hangs.limit_ns(state, now_ns)
+        text = f"the application has hung for {timer.hung_ns / 1e9:.1f} s in {timer.cause}"
+        node.handover_policy.hang = text if is_overdue else ""
 
     def _judge_listener(self) -> None:
         if self._node.replica.state.settings is not None:

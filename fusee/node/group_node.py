@@ -32,6 +32,7 @@ from fusee.node.group_clock import record_wall_clock
 from fusee.node.handover_policy import HandoverPolicy
 from fusee.node.lag import LagMeter
 from fusee.node.log_maintenance import IdleSealer, LogScrubber
+from fusee.node.peer_reads import PeerReads
 from fusee.node.quiescence import Quiescence
 from fusee.node.status import StatusTracker
 from fusee.vr.deadlines import heartbeat_ns, next_tick_ns
@@ -98,6 +99,8 @@ class GroupNode:
         """The snapshot to publish once the current input is fully handled."""
         record_wall_clock(clock, state)
         self.replica = Replica(state)
+        on_read = partial(self._handle, Cause.OTHERS, self.replica.on_read)
+        self.peer_reads = PeerReads(storage, on_read, self.stop)
         self._storage = storage
         self._clock = clock
         self._publish = publish
@@ -312,7 +315,7 @@ class GroupNode:
         for slot, message in ready.messages:
             self._transport.send(slot, message)
         if not ready.is_routine:
-            self._carry_out_rest(ready, cause)
+            self._carry_out_rest(ready)
         elif ready.write is not None:
             self._submit(ready.write)
 
@@ -324,7 +327,7 @@ class GroupNode:
             self._set_alarm(now_ns + (FOLD_NS if self._next.leading is None else FLOW_NS))
             self._storage.submit(duty, partial(self._done, duty))
 
-    def _carry_out_rest(self, ready: Ready, cause: Cause) -> None:
+    def _carry_out_rest(self, ready: Ready) -> None:
         """Carry out a non-routine input's output other than messages, and plan the next tick."""
         for duty in ready.duties:
             self._submit(duty)
@@ -334,8 +337,7 @@ class GroupNode:
         if self.store is not None:
             self.store.carry_out(ready.store)
         for asked in ready.reads:
-            found = self._storage.read(asked)
-            self._carry_out(self.replica.on_read(asked, found, self._clock.monotonic_ns()), cause)
+            self.peer_reads.start(asked)
         if ready.confirmed:
             self._next = replace(self._next, confirmed=max(ready.confirmed))
         tick_ns = next_tick_ns(self.replica.state, self._clock.monotonic_ns())

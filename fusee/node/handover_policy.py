@@ -6,6 +6,8 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from fusee.base.deploy_verdict import DeployRank
+from fusee.vr import hangs
+from fusee.vr.messages import WORKERS_REACH
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
@@ -23,6 +25,8 @@ HAND_BACKS_MAX, HAND_BACKS_NS = 3, 60_000_000_000
 ends a cycle in which its successor never gets a quorum (DC-9)."""
 RANKS_NS = 200_000_000
 """How long such a replica waits after its election to learn whether a member has passed."""
+OUTREACHED_NS = 4_000_000_000
+"""How long a backup must be better connected than its primary. New connections take less (PG-5)."""
 
 
 class HandoverPolicy:
@@ -33,6 +37,10 @@ class HandoverPolicy:
         """The successor's slot, and until when this primary first waits for its commits."""
         self.has_missed_election = False
         """Whether the engine's loop has been blocked since before this replica was elected."""
+        self.hang = ""
+        """Describes the application's hang, once that has passed its limit (PG-6)."""
+        self._outreached: tuple[int, int] | None = None
+        """The view in which a backup is better connected than this primary, and since when."""
         self._was_elected_drained = False
         """False for a primary that is drained later, because the command moves that one."""
         self._state = state
@@ -122,6 +130,8 @@ class HandoverPolicy:
         if state.commit_op < state.head_op and self._clock.monotonic_ns() < until_ns:
             return None
         self.target = None
+        if self.hang and self._tracker.is_leading:
+            hangs.note_own(state, self._clock.monotonic_ns())
         return slot
 
     def hands_over_at_once(self) -> bool:
@@ -181,6 +191,8 @@ class HandoverPolicy:
         return "this replica is drained" if self._was_elected_drained else ""
 
     def _fault(self) -> str:
+        if self.hang:
+            return self.hang
         if self._state.is_full:
             return "the disk of this replica is nearly full"
         if self._state.checkpoints.fetch is not None:
@@ -210,6 +222,35 @@ class HandoverPolicy:
         if slot is None or not (self._fault() or self._is_better(slot)):
             return None
         return slot if self._may_hand_over() else None
+
+    def better_connected_successor(self) -> tuple[int, str] | None:
+        """Return a backup that has long been better connected than this primary, and how (PG-5).
+
+        The successor's reach is strictly greater, so these handovers form no cycle.
+        """
+        state, best, best_reach = self._state, None, self._state.reach
+        for slot, reach in state.reaches.items():
+            if reach > best_reach and self._is_as_able(slot):
+                best, best_reach = slot, reach
+        if best is None or not self._tracker.is_leading:
+            self._outreached = None
+            return None
+        now_ns = self._clock.monotonic_ns()
+        if self._outreached is None or self._outreached[0] != state.view:
+            self._outreached = state.view, now_ns
+        if now_ns < self._outreached[1] + OUTREACHED_NS or not self._may_hand_over():
+            return None
+        if state.reach < WORKERS_REACH <= best_reach:
+            return best, "no worker reaches this server"
+        return best, "this replica is connected to fewer members than another one"
+
+    def _is_as_able(self, slot: int) -> bool:
+        """Return whether a member could lead at once, and would hold no run that this one runs."""
+        state = self._state
+        is_willing = slot not in state.unfit and slot not in state.drained
+        has_code = state.missing_code_counts.get(slot, 0) <= state.missing_code_count
+        is_ready = self._answers(slot) and self._can_take_work(slot)
+        return is_willing and has_code and is_ready and not self._is_less_checked(slot)
 
     def _is_better(self, slot: int) -> bool:
         """Return whether a member should succeed a primary that could go on serving."""

@@ -176,6 +176,7 @@ class NodeThread:
         self._history_writer = SerialExecutor(
             environment.start_long_job, self._wake, "fusee-history"
         )
+        self._log_reader = SerialExecutor(environment.start_long_job, self._wake, "fusee-catch-up")
         self._leads = False
         self._measurements: Measurements | None = None
         self._opened: Future[int] = Future()
@@ -355,6 +356,7 @@ class NodeThread:
                 self._publish,
                 self._alarm.set,
             )
+            self.node.peer_reads.run_on(self._log_reader.add, self._wake)
             self._clocks = ClockSkewMonitor(opened.state)
             self._reporter = ChangeReporter(opened.state, self._me.own)
             self.engine_monitor = EngineMonitor(
@@ -390,6 +392,7 @@ class NodeThread:
                 await self._peers.close()
                 await self.handovers.close()
                 self._report_views()
+                self._log_reader.close()
                 self._history_writer.close()
                 self._save_history()
                 if self._checkpoints is not None:

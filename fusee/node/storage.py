@@ -52,8 +52,8 @@ class GroupStorage(Protocol):
         """
         ...
 
-    def read(self, asked: ReadLog) -> Sequence[Batch]:
-        """Return the readable batches among those that a peer requested."""
+    def plan_read(self, asked: ReadLog) -> Callable[[], Sequence[Batch]]:
+        """Return a function that any thread may call for the readable batches of a request."""
         ...
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> Sequence[Batch]:

@@ -47,6 +47,9 @@ class Cluster:
             processes pause, the group waits longer for the next few minutes, but no longer than
             this. The default is 60 s, or `silence_timeout` if that is longer. Equal values turn
             back-off off.
+        hang_timeout: How long the application may block the primary's event loop before the
+            primary hands over, from 150 ms to one hour. By default that is 10 s, and a step that
+            blocks the loop does not count. With this argument, it does.
         cert_file: This replica's certificate (PEM), instead of the one in `certificates`.
         key_file: The certificate's private key (PEM), instead of the one in `certificates`.
         ca_file: The cluster's certificate authority (PEM), instead of the one in `certificates`.
@@ -67,6 +70,7 @@ class Cluster:
         plain: bool = False,
         silence_timeout: str | timedelta | float = "1s",
         max_silence_timeout: str | timedelta | float | None = None,
+        hang_timeout: str | timedelta | float | None = None,
         cert_file: str | os.PathLike[str] | None = None,
         key_file: str | os.PathLike[str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
@@ -92,7 +96,7 @@ class Cluster:
         self.certificates = None if certificates is None else Path(certificates)
         files = tls_files_of(me, certificates, cert_file, key_file, ca_file)
         self.tls_files = None if files is None else TlsFiles(*files)
-        self.timing = _timing(silence_timeout, max_silence_timeout)
+        self.timing = _timing(silence_timeout, max_silence_timeout, hang_timeout)
         self._plain = plain
         self.check_secured(replicas)
 
@@ -133,7 +137,9 @@ def certificate_mismatch(cluster: Cluster, tls: Tls) -> str | None:
 
 
 def _timing(
-    silence: str | timedelta | float, limit: str | timedelta | float | None
+    silence: str | timedelta | float,
+    limit: str | timedelta | float | None,
+    hang: str | timedelta | float | None,
 ) -> ProtocolTiming:
     silence_ns = _timeout_ns("silence_timeout", silence)
     if limit is None:
@@ -146,7 +152,10 @@ def _timing(
             " equal to turn back-off off"
         )
     return ProtocolTiming(
-        silence_ns=silence_ns, quorum_ns=2 * silence_ns // 3, silence_max_ns=limit_ns
+        silence_ns=silence_ns,
+        quorum_ns=2 * silence_ns // 3,
+        silence_max_ns=limit_ns,
+        hang_ns=0 if hang is None else _timeout_ns("hang_timeout", hang),
     )
 
 

@@ -112,6 +112,11 @@ class ClusterConfig(_Table):
     max_silence_timeout: Duration | None = _setting(
         types.duration(), "The limit for back-off of silence_timeout; by default 60 s.", None
     )
+    hang_timeout: Duration | None = _setting(
+        types.duration(),
+        "A primary whose application hangs this long hands over; by default 10 s, except in steps.",
+        None,
+    )
 
     def tls_files(self) -> tuple[Path, Path, Path] | None:
         """Return the certificate, its key and the authority, or None without TLS."""
@@ -344,7 +349,8 @@ class EngineConfig(_Table):
     )
     step_processes: int | None = _setting(
         types.whole_number(1),
-        "How many step processes run steps with process=True; by default one for each CPU.",
+        "How many step processes run steps with process=True; by default one for each CPU, within"
+        " the container's CPU quota.",
         None,
     )
     memory_bytes: int = _setting(
@@ -362,6 +368,11 @@ class EngineConfig(_Table):
     )
     stream_bytes: int = _setting(
         types.size(1, STREAM_BYTES_MAX), "The most that the streams of one run hold.", STREAM_BYTES
+    )
+    application: str | None = _setting(
+        types.APPLICATION,
+        "The application's name. A server refuses workers and clients of another.",
+        None,
     )
     build: str | None = _setting(
         types.BUILD,

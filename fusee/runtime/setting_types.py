@@ -154,11 +154,11 @@ def _check_url(value: object) -> None:
     _require(bool(is_url), 'a URL without a query, such as "https://shop.example.com/fusee"')
 
 
-def _check_build(value: object) -> None:
+def _check_name(example: str, value: object) -> None:
     is_name = isinstance(value, str) and value.isprintable() and value == value.strip()
     _require(
         is_name and 0 < len(str(value).encode()) <= BUILD_BYTES_MAX,
-        f'a name in quotes, such as "1.4.2" or a commit, of at most {BUILD_BYTES_MAX} bytes',
+        f"a name in quotes, such as {example}, of at most {BUILD_BYTES_MAX} bytes",
     )
 
 
@@ -245,7 +245,10 @@ BOOLEAN = SettingType(
 TEXT = SettingType(
     "text", {"type": "string"}, lambda value: _require(isinstance(value, str), "text, in quotes")
 )
-BUILD = SettingType("text", {"type": "string"}, _check_build)
+BUILD = SettingType(
+    "text", {"type": "string"}, lambda value: _check_name('"1.4.2" or a commit', value)
+)
+APPLICATION = SettingType("text", {"type": "string"}, lambda value: _check_name('"shop"', value))
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
 STORE_URL = SettingType("URL or path", {"type": "string"}, _check_store_url, is_path=True)
 HTTP_URL = SettingType("URL", {"type": "string"}, _check_http_url)

@@ -27,6 +27,10 @@ def _plain(value: object) -> str:
     return NOT_SET if value is None else str(value).lower()
 
 
+def _name(value: str | None) -> str:
+    return NOT_SET if value is None else value
+
+
 def _duration(value: Any) -> str:
     return f"{seconds(value):.15g} s"
 
@@ -65,7 +69,7 @@ COMPARED: dict[str, Callable[[Any], str]] = {
 """The settings that must agree. Each function gives equal values the same text, without secrets."""
 _BACKUP_KEYS = [key for key in COMPARED if key.startswith(f"{BACKUP}.")]
 
-COMPARED_BY_SERVERS: dict[str, Callable[[Any], str]] = {LISTEN: _whether_set}
+COMPARED_BY_SERVERS: dict[str, Callable[[Any], str]] = {LISTEN: _whether_set, "application": _name}
 """The settings that must agree and that only a server reads."""
 
 COMPARED_BY_KEY_IDS = ("encryption_key_file", "defer_encryption")
@@ -77,7 +81,7 @@ NOT_COMPARED = {
         cluster.listen web.actions web.decrypt web.token_file web.cert_file web.key_file
         web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
         web.roles server.socket server.share_socket server.cert_file server.key_file
-        server.ca_file server.plain deploy_check deploy_check_timeout
+        server.ca_file server.plain deploy_check deploy_check_timeout cluster.hang_timeout
     """,
     "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
     "It names the code of a deploy, which the replicas get one at a time.": """

@@ -109,6 +109,7 @@ def send_ack(state: ReplicaState, ready: Ready) -> None:
         is_drained=state.is_drained,
         missing_code_count=state.missing_code_count,
         deploy_rank=state.deploy_rank,
+        reach=state.reach,
     )
     ready.messages.append((state.primary, message))
 

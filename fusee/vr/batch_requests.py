@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from fusee.vr.gaps import use_candidates
 from fusee.vr.messages import GetBatches, GetLog
-from fusee.vr.repair import batches_to_repair
+from fusee.vr.repair import batches_to_repair, is_missing
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
@@ -18,16 +18,15 @@ BATCHES_PER_MESSAGE_MAX = 32
 
 def may_ask(state: ReplicaState, now_ns: int) -> bool:
     """Return whether the retry interval has passed. If it has, start the next interval."""
-    if now_ns < state.may_ask_ns:
+    if not state.asking.take(now_ns, state.timing.retry_ns, state.timing.silence_ns):
         return False
-    state.may_ask_ns = now_ns + state.timing.retry_ns
     state.asked_count += 1
     return True
 
 
 def request_missing(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Request the batches after the head, and any damaged ones, at most once per retry interval."""
-    if not may_ask(state, now_ns):
+    if (state.is_primary and not is_missing(state)) or not may_ask(state, now_ns):
         return
     if not state.is_primary:
         request_log_after(state, state.tail.head, ready)

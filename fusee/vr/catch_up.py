@@ -116,11 +116,14 @@ def on_log_range(state: ReplicaState, message: LogRange, now_ns: int, ready: Rea
         return
     if state.is_primary:
         return
+    head_op = state.head_op
     for batch in decode_batches(state, message.batches):
         append_in_order(state, batch, ready)
     adopt_commit(state, message.commit)
+    if state.head_op == head_op:
+        return  # If a duplicate caused a request, each copy would live on until the log's end.
+    state.asking.restart()
     if state.early or message.commit.op > state.head_op:
-        state.may_ask_ns = 0
         request_missing(state, now_ns, ready)
 
 
@@ -156,11 +159,13 @@ def on_batches(state: ReplicaState, message: Batches, ready: Ready) -> bool:
         job = state.job
         if job is not None and identity in job.links and identity not in job.bodies:
             job.bodies[identity] = batch
-            state.may_ask_ns = 0  # After progress, send the next request without delay.
+            state.asking.restart()  # After progress, send the next request without delay.
             has_come = True
         before = state.tail.get(batch.op - 1)
         unnamed = before if before is not None and not before.hash else None
         log_write.repair(state, batch, ready)
+        if ready.rewrites:
+            state.asking.restart()
         if unnamed is not None and unnamed.hash:
             gaps.ask_for_next(state, unnamed.op, ready)
     return has_come

@@ -3,8 +3,8 @@
 The driver calls `on_tick` no later than `next_tick_ns`. It reads every ready socket first, so that
 a replica that woke late sees waiting messages before it suspects a peer. Extra ticks do no harm.
 
-An idle replica ticks at most once per heartbeat. While it waits for anything, it ticks and repeats
-its messages at the shortest interval, to keep failover and repair fast (N-17).
+An idle replica ticks at most once per heartbeat. While it waits for anything, it ticks at the
+shortest interval, to keep failover and repair fast (N-17). Unanswered requests back off (PG-2).
 """
 
 from __future__ import annotations
@@ -134,6 +134,8 @@ def _change(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         return
     if now_ns - state.view_since_ns > view_wait_ns(state) and ask_to_leave(state, now_ns, ready):
         enter(state, state.view + 1, now_ns, ready)
+        return
+    if not state.reporting.take(now_ns, state.timing.heartbeat_ns, state.timing.silence_ns):
         return
     gaps.ask_during_view_change(state, now_ns, ready)
     if state.job is not None:

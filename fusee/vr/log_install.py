@@ -63,7 +63,7 @@ def begin(
         rest = []
     head = rest[-1] if rest else base
     state.job = InstallJob(state.view, start or head, commit, base, rest, {})
-    state.may_ask_ns = now_ns
+    state.asking.restart()
     continue_install(state, now_ns, ready)
 
 
@@ -238,7 +238,7 @@ def on_start_view(
     has_gap = 0 < gaps.first_undecided_op(state) < ids[0].op
     if has_gap or (ids[0].op > state.commit_op and not state.tail.holds(ids[0])):
         undecided = [link for link in ids if link.op > message.commit.op]
-        log_stage.begin(state, undecided, message.commit, message.start, now_ns)
+        log_stage.begin(state, undecided, message.commit, message.start)
         return
     for link in ids:
         mine = state.tail.hash_at(link.op)

@@ -35,11 +35,7 @@ if TYPE_CHECKING:
 
 
 def begin(
-    state: ReplicaState,
-    links: Sequence[BatchId],
-    commit: BatchId,
-    start: BatchId | None,
-    now_ns: int,
+    state: ReplicaState, links: Sequence[BatchId], commit: BatchId, start: BatchId | None
 ) -> None:
     """Start installing a log of which only `commit` and the batches above it, `links`, are known.
 
@@ -47,7 +43,7 @@ def begin(
     """
     base, head = _intact_base(state), links[-1] if links else commit
     state.job = InstallJob(state.view, start or head, commit, base, [*links], {}, is_far=True)
-    state.may_ask_ns = now_ns
+    state.asking.restart()
 
 
 def _intact_base(state: ReplicaState) -> BatchId:
@@ -116,5 +112,5 @@ def on_staged(state: ReplicaState, stage: Stage, now_ns: int) -> None:
         state.checkpoints.fetch.tries = 0  # The log after the checkpoint is arriving, so keep it.
     if state.staged == StagedRange(stage.base, stage.after):
         state.staged = StagedRange(stage.base, stage.head)
-        state.may_ask_ns = 0  # Progress: ask again at once and restart the timeout (V-5).
+        state.asking.restart()  # Progress: ask again at once and restart the timeout (V-5).
         state.view_since_ns = now_ns

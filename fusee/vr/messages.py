@@ -19,6 +19,9 @@ from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.replica_settings import ReplicaSettings
 from fusee.log.superblock import BatchId, Checkpoint, Member, MemberWatermark
 
+WORKERS_REACH = 8
+"""More than any number of peers, because a server without workers can run nothing."""
+
 
 class BodyState(IntEnum):
     """The state of a batch's body on one replica (docs/internals/replication.md)."""
@@ -40,6 +43,15 @@ class BatchSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
     hash: bytes
     prev: bytes
     place: BodyState = BodyState.DURABLE
+
+
+class Hang(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The primary of `view` has handed over at `head_op`, because its application hung."""
+
+    view: int
+    head_op: int
+    count: int
+    """How many primaries in a row have done so, including that one."""
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, tag_field="type", gc=False):
@@ -83,6 +95,9 @@ class PrepareOk(Message, frozen=True, tag=2):
     """How many workflow versions the sender lacks that open runs or schedules need (GN-23)."""
     deploy_rank: int = 0
     """The sender's `DeployRank`: 0 unless its deploy check is under way or has failed (DC-8)."""
+    reach: int = 0
+    """How many members the sender is connected to, plus `WORKERS_REACH` if it is a server that
+    workers reach (PG-5)."""
 
 
 class Commit(Message, frozen=True, tag=3):
@@ -129,6 +144,8 @@ class DoViewChange(Message, frozen=True, tag=5):
     """What the sender knows about the other members' earlier starts, views and acks (RM-3)."""
     clock_us: int = 0
     """The sender's wall clock, or 0 if not reported."""
+    hang: Hang | None = None
+    """The last hang that the sender knows, while its back-off lasts (PG-7)."""
 
 
 class StartView(Message, frozen=True, tag=6):

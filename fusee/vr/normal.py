@@ -101,6 +101,7 @@ def on_prepare_ok(state: ReplicaState, slot: int, message: PrepareOk, now_ns: in
     (state.drained.add if message.is_drained else state.drained.discard)(slot)
     state.missing_code_counts[slot] = message.missing_code_count
     state.deploy_ranks[slot] = message.deploy_rank
+    state.reaches[slot] = message.reach
     # Record when the heartbeat was sent, not when the reply came: a late reply proves nothing new.
     state.heard_ns[slot] = max(message.echo_ns, state.heard_ns.get(slot, state.view_since_ns))
 

@@ -23,9 +23,10 @@ from fusee.vr.clocks import UNBOUNDED, TimeBounds
 from fusee.vr.local import LocalState
 from fusee.vr.local import ReplicaStatus as ReplicaStatus  # noqa: PLC0414
 from fusee.vr.log_selection import ReportedState, UndecidedBatch
-from fusee.vr.messages import NOTHING, DoViewChange
+from fusee.vr.messages import NOTHING, DoViewChange, Hang
 from fusee.vr.reconfig.learners import PendingTable
 from fusee.vr.reconfig.members import MemberTable
+from fusee.vr.repetition import Repetition
 from fusee.vr.tail import LogTail
 
 MS = 1_000_000
@@ -41,11 +42,13 @@ class ProtocolTiming(msgspec.Struct, frozen=True):
     quorum_ns: int = 2000 * MS // 3
     """A primary without a quorum for this long stops acting. Shorter than `silence_ns` (SD-1)."""
     retry_ns: int = 20 * MS
-    """After this long, an unanswered request is repeated to another member."""
+    """After this long, an unanswered request is first repeated, to another member (PG-2)."""
     silence_max_ns: int = 60_000 * MS
     """Back-off lengthens the silence timeout up to this (N-14)."""
     backoff_decay_ns: int = 300_000 * MS
     """The time constant of the back-off's decay: it halves in 3.5 minutes."""
+    hang_ns: int = 0
+    """The setting `hang_timeout`, or 0 if the user has not set it (PG-6)."""
 
 
 class Limits(msgspec.Struct, frozen=True):
@@ -227,11 +230,13 @@ class ReplicaState(LocalState, msgspec.Struct):
     """
     announced_op: int = -1
     """The commit position in this primary's last heartbeat; -1 if a member may have missed it."""
-    may_ask_ns: int = 0
-    """The earliest time of the next request to a peer."""
+    asking: Repetition = msgspec.field(default_factory=Repetition)
+    """The requests for batches."""
+    reporting: Repetition = msgspec.field(default_factory=Repetition)
+    """The messages that a view change repeats."""
     asked_count: int = 0
     answered: dict[int, dict[object, tuple[int, int]]] = {}
-    """Recent large replies to each peer: until when each may be in transit, and the factor by which
+    """Recent replies to each peer: until when each may be in transit, and the factor by which
     the link is assumed to be slower than 1 MB/s (H-6).
     """
     reads: list[Any] = []
@@ -277,6 +282,14 @@ class ReplicaState(LocalState, msgspec.Struct):
     """The local engine's `DeployRank`: 0 unless its deploy check is under way or has failed."""
     deploy_ranks: dict[int, int] = {}
     """The ranks in this view: on the primary those of the backups, on a backup the primary's."""
+    reach: int = 0
+    """See `PrepareOk.reach`."""
+    reaches: dict[int, int] = {}
+    """The value that each backup gave in its last reply to a heartbeat."""
+    hang: Hang | None = None
+    """The last hang that has made a primary hand over."""
+    hang_until_ns: int = 0
+    """When its back-off ends (PG-7)."""
 
     # Group time (TM-2). Each clock is stored as its value at time 0 of the local monotonic clock.
     clock_us: int | None = None

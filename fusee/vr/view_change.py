@@ -14,10 +14,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import View
-from fusee.vr import backoff, clocks, gaps, log_install, log_stage, rollback_detection
+from fusee.vr import backoff, clocks, gaps, hangs, log_install, log_stage, rollback_detection
 from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import SelectedLog, UndecidedBatch, choose, reported_state
-from fusee.vr.messages import NOTHING, DoViewChange
+from fusee.vr.messages import NOTHING, DoViewChange, Hang
 from fusee.vr.promises import is_log_view_saved, save
 from fusee.vr.state import ReplicaStatus
 
@@ -54,6 +54,8 @@ def enter(state: ReplicaState, view: int, now_ns: int, ready: Ready) -> None:
     state.drained.clear()
     state.missing_code_counts.clear()
     state.deploy_ranks.clear()
+    state.reaches.clear()
+    state.reporting.restart()
     state.early.clear()
     state.echo_ns = 0  # It was a time on the previous primary's clock.
     if state.wish is not None:
@@ -86,12 +88,12 @@ def report(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     start = state.table.start
     if start.op > state.commit_op and state.tail.holds(start):
         set_commit(state, start.op)
-    change = _make_report(state, clocks.wall_clock_us(state, now_ns))
+    change = _make_report(state, clocks.wall_clock_us(state, now_ns), hangs.recent(state, now_ns))
     ready.messages += [(slot, change) for slot in state.listeners]
     on_do_view_change(state, state.slot, change, now_ns, ready)
 
 
-def _make_report(state: ReplicaState, clock_us: int) -> DoViewChange:
+def _make_report(state: ReplicaState, clock_us: int, hang: Hang | None) -> DoViewChange:
     """Return this replica's DoViewChange, which describes its log above the commit position."""
     remembered = tuple(state.remembered.values())
     if state.log_view < state.table.view:
@@ -107,6 +109,7 @@ def _make_report(state: ReplicaState, clock_us: int) -> DoViewChange:
             suffix=(),
             remembered=remembered,
             clock_us=clock_us,
+            hang=hang,
         )
     unknown = state.unknown  # A replica abstains on its uncertain ops, but takes part (V-9).
     head_op: int = state.head_op
@@ -128,6 +131,7 @@ def _make_report(state: ReplicaState, clock_us: int) -> DoViewChange:
         suffix=tuple(entry.held() for entry in entries),
         remembered=remembered,
         clock_us=clock_us,
+        hang=hang,
     )
 
 
@@ -144,6 +148,7 @@ def on_do_view_change(
         # That view may have begun after the operator abandoned a batch, and may have a different
         # batch at the same op (V-14).
         state.newest_reported_log_view, state.given_up = message.log_view, None
+    hangs.adopt(state, message.hang, now_ns)
     if message.view > state.view:
         enter(state, message.view, now_ns, ready)
     if message.view != state.view or not state.is_primary:
@@ -177,7 +182,7 @@ def try_choose(state: ReplicaState, now_ns: int, ready: Ready) -> None:
         if view is not None:
             enter(state, view, now_ns, ready)
         else:
-            log_stage.begin(state, choice.links, choice.commit, None, now_ns)
+            log_stage.begin(state, choice.links, choice.commit, None)
     elif isinstance(choice, SelectedLog):
         log_install.begin(state, choice.links, choice.commit, None, now_ns, ready)
 

@@ -8,8 +8,9 @@ replica_log      the log of one replica
 store            a run store; store_files has it in real files
 protocol         a group of replicas; checkpoint, reconfig, repair, pause and upgrade extend it
 node             the same with the real node
-cluster          three complete replicas; unreadable_batch, epoch_change and stalls extend it
+cluster          three complete replicas; unreadable_batch, epoch_change, stalls and hangs extend it
 health           the same with differences of configuration, and a test of their status
+progress         a group, or servers with workers, under lasting faults and continuous calls
 streams          the workload of streams on one machine, or in a group
 server           a server, alone or as a group, with two workers and a client
 """

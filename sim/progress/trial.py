@@ -77,6 +77,7 @@ class ProgressTrial:
             machine.kept_batches = KEPT_BATCHES
         self.world = self.group.world
         self.traffic = Traffic(self.world, self.group.ledger.blame)
+        self.first_view = 0
         self.group.begin()
 
     async def play(self) -> None:
@@ -84,6 +85,7 @@ class ProgressTrial:
         plan, world = self._plan, self.world
         while (primary := self.group.primary) is None or not self.group.is_over():
             await world.sleep(0.1)
+        self.first_view = primary.node.status().view
         first = self._line.index(primary.world)
         line = self._line = [*self._line[first:], *self._line[:first]]
         if plan.backlog:

@@ -172,7 +172,7 @@ class LoggedDisk(MemberDisk):
 
     def read(self, asked: ReadLog) -> list[Batch]:
         """Let both answer the same."""
-        expected, found = super().read(asked), self._log.read(asked)
+        expected, found = super().read(asked), self._log.plan_read(asked)()
         if expected != found:
             raise Violation(
                 f"asked for {asked}, the log returns {[batch.op for batch in found]} and not"

@@ -91,10 +91,10 @@ class _ProcessIo:
         member.ends.append((duty, on_done))
         world.later(member.disk_ns(), member.finish, self._life, duty)
 
-    def read(self, asked: ReadLog) -> Sequence[Batch]:
-        """Return what a member asked for."""
+    def plan_read(self, asked: ReadLog) -> Callable[[], Sequence[Batch]]:
+        """Return the function that reads what a member asked for."""
         self._member.world.checkers.owed.add("ReadLog")
-        return self._member.disk.read(asked)
+        return lambda: self._member.disk.read(asked)
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> Sequence[Batch]:
         """Return what the engine asked for, up to a batch that cannot be read."""

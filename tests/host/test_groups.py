@@ -41,11 +41,11 @@ def open_group(tmp_path):
     """Return a function that starts three replicas, and returns them by their health address."""
     programs = {}
 
-    def start(workflows, silence, *init_options):
+    def start(workflows, silence, *init_options, **timeouts):
         addresses = [f"127.0.0.1:{port}" for port in free_ports(6)]
         replicas = dict(zip("abc", addresses[:3], strict=True))
         for me, health in zip(replicas, addresses[3:], strict=True):
-            cluster = {"me": me, "replicas": replicas, "silence_timeout": silence}
+            cluster = {"me": me, "replicas": replicas, "silence_timeout": silence, **timeouts}
             settings = {"cluster": cluster, "health": health}
             programs[health] = Replica(workflows, dir=str(tmp_path / me), settings=settings)
         seeds = "--seed=" + ",".join(replicas.values())
@@ -187,3 +187,27 @@ def test_with_an_older_server_the_shards_of_a_killed_host_wait_for_its_lease(ope
         finally:
             is_over.set()
             server.kill()
+
+
+def test_a_primary_whose_program_hangs_hands_over(open_group):
+    has_hung, may_go_on = threading.Event(), threading.Event()
+
+    def hang(program, message):
+        has_hung.set()
+        may_go_on.wait(HANG_S)
+
+    async def order(ctx, value):
+        return await ctx.step("charge", lambda value, attempt: value, value)
+
+    programs, _ = open_group([order], "4s", hang_timeout="1s")
+    old = primary_of(programs)
+    backup = next(one for one in programs.values() if one is not old)
+    old.delays = [hang]
+    try:
+        backup.start(order, "first", 1)
+        assert has_hung.wait(HANG_S)
+        backup.start(order, "second", 2)
+
+        assert [backup.result("first"), backup.result("second")] == [1, 2]
+    finally:
+        may_go_on.set()

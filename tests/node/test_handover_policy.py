@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.node.handover_policy import HANDOVER_INTERVAL_NS, HUNG_NS
+from fusee.node.handover_policy import HANDOVER_INTERVAL_NS, HUNG_NS, OUTREACHED_NS
 from tests.node.groups import MS, Desk, Group
 
 
@@ -154,3 +154,55 @@ def test_a_silent_member_is_no_successor_although_its_connection_is_open():
     group.times.run(1_500)
 
     assert primary.node.handover_policy.best() == second.slot
+
+
+@pytest.mark.parametrize(
+    ("ranks", "steps_ahead"),
+    [((0, 0), 1), ((2, 0), 2), ((2, 1), 2), ((2, 2), 1)],
+    ids=["both passed", "failed and passed", "failed and checking", "both failed"],
+)
+def test_a_hung_primary_hands_over_to_the_best_verdict_that_there_is(ranks, steps_ahead):
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    for step, rank in enumerate(ranks, start=1):
+        group.desks[(primary.slot + step) % 3].node.replica.state.deploy_rank = rank
+    group.times.run(1_000)
+
+    primary.node.handover_policy.hang = "the application hangs"
+
+    assert primary.node.handover_policy.healthier_successor() == (primary.slot + steps_ahead) % 3
+
+
+def test_a_hung_primary_stays_if_no_other_replica_responds():
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    for desk in group.desks:
+        desk.node.replica.state.is_unfit = True
+    group.times.run(1_000)
+
+    primary.node.handover_policy.hang = "the application hangs"
+
+    assert fitter_after(group, primary, HANDOVER_INTERVAL_NS) is None
+
+
+@pytest.mark.parametrize(
+    "handicap", ["is_drained", "is_unfit", "is_full", "deploy_rank", "missing_code_count"]
+)
+def test_a_better_connected_backup_takes_over_only_without_a_handicap(handicap):
+    group = Group()
+    group.connect()
+    primary = group.primary()
+    policy, backup = primary.node.handover_policy, group.desks[primary.slot - 1].node.replica.state
+    backup.reach, kind = 2, type(getattr(backup, handicap))
+    chosen = []
+
+    for value in (1, 0):
+        setattr(backup, handicap, kind(value))
+        group.times.run(300)
+        assert policy.better_connected_successor() is None
+        group.times.run(OUTREACHED_NS / MS)
+        chosen.append(policy.better_connected_successor())
+
+    assert [one and one[0] for one in chosen] == [None, backup.slot]

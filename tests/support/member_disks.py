@@ -56,8 +56,9 @@ class DiskStorage:
         else:
             self._later(end)
 
-    def read(self, asked: ReadLog) -> Sequence[Batch]:
-        return self.disk.read(asked)
+    def plan_read(self, asked: ReadLog) -> Callable[[], Sequence[Batch]]:
+        found = self.disk.read(asked)
+        return lambda: found
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> Sequence[Batch]:
         ops = range(from_op, until_op + 1)

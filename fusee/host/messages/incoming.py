@@ -50,6 +50,8 @@ class Open(Message, tag="open"):
     """If one of them is an error, the host refuses to open."""
     program: list[str] = []
     """The paths of the program's own code, whose digest is the default of the setting `build`."""
+    step_threads: bool = False
+    """No step runs on the thread that answers turns, so a silent program is not in a step."""
     skip_time: bool = False
     replay: str | None = None
     simulation: SimulationFields | None = None

@@ -131,6 +131,15 @@ class FileDevice:
         self._read_fds[file] = (self._open(file, os.O_RDONLY), False)
         return self.read(file, offset, size)
 
+    def read_aside(self, file: str, offset: int, size: int) -> bytes:
+        """Like `read`, on any thread. It shares no descriptor that another call could close."""
+        try:
+            return self._read_once(file, _O_DIRECT, offset, size)
+        except OSError as error:
+            if error.errno not in _REFUSALS:
+                raise
+        return self._read_once(file, 0, offset, size)
+
     def reopen(self, file: str) -> None:
         """Let later reads use the file that has this name now, which may have been replaced."""
         before = self._read_fds.get(file)
@@ -323,6 +332,15 @@ class FileDevice:
             with memoryview(region) as whole, whole[:size] as part:
                 self._put(fd, part, offset)
         finally:
+            self._staging.give_back(region)
+
+    def _read_once(self, file: str, direct_flag: int, offset: int, size: int) -> bytes:
+        region = self._staging.borrow(min(size, _READ_BYTES_MAX))
+        fd = self._open(file, os.O_RDONLY | direct_flag)
+        try:
+            return self._read_through(region, fd, bool(direct_flag), offset, size)
+        finally:
+            os.close(fd)
             self._staging.give_back(region)
 
     def _read_through(

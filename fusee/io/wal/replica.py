@@ -19,6 +19,7 @@ import msgspec
 from fusee.base.errors import StorageFull
 from fusee.io.wal.files import copy_writes, read_copies, superblock_writes
 from fusee.io.wal.log_base import WriteAheadLog
+from fusee.io.wal.planned_read import plan_read
 from fusee.log import superblock as sb
 from fusee.log.bracket import BracketNote, bracket_gen
 from fusee.log.content import Bracket
@@ -34,7 +35,6 @@ from fusee.log.replica_writer import (
 from fusee.log.retained_length import first_held, first_kept
 from fusee.log.start_points import enter_segment
 from fusee.log.superblock import BatchId, LogBase, Role
-from fusee.vr.catch_up import fit_in_message
 from fusee.vr.log_write import identity_of
 from fusee.vr.ready import Duty, Install, Keep, ReadLog, Rewrite, Save, Stage, Write
 
@@ -177,20 +177,9 @@ class ReplicaLog(QueuedLog):
         """Write a seal, which proves that all earlier frames were durable."""
         self._add(self._seal(), on_done)
 
-    def read(self, asked: ReadLog) -> list[Batch]:
-        """Return the readable batches among those that a peer requested (H-3)."""
-        lookup = self._lookup()
-        if asked.after is None:
-            found = ((wanted, lookup.batch_if_available(wanted.op)) for wanted in asked.wanted)
-            return fit_in_message(
-                batch for wanted, batch in found if batch and batch.hash == wanted.hash
-            )
-        after = asked.after
-        batches = fit_in_message(
-            lookup.batch_if_available(op) for op in range(after.op + 1, asked.until_op + 1)
-        )
-        # Check the first batch's `prev`, because the batch before it may be unreadable (H-5).
-        return batches if batches and batches[0].prev == after.hash else []
+    def plan_read(self, asked: ReadLog) -> Callable[[], list[Batch]]:
+        """See `GroupStorage.plan_read`."""
+        return plan_read(self._device, self._headers, self._content.log, asked)
 
     def batches(self, from_op: int, until_op: int, bytes_max: int) -> list[Batch]:
         """Return durable batches for the local engine, at least one if the first is readable.

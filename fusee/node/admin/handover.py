@@ -69,18 +69,22 @@ class HandoverBridge:
         return await asyncio.shield(task)
 
     def tick(self) -> None:
-        """Hand over if this primary is unhealthy and a backup is not (GN-10). Call each tick."""
+        """Hand over to a healthier or better connected backup (GN-10, PG-5). Call each tick."""
         if self._node.replica.state.view in self._in_progress:
             return
-        slot = self._node.handover_policy.healthier_successor()
-        if slot is not None:
-            LOGGER.diagnose(
-                "unhealthy-primary",
-                "%s; handing over to replica %s",
-                self._node.handover_policy.health_problem,
-                self._node.replica.state.table.members[slot].name,
-            )
+        policy = self._node.handover_policy
+        if (slot := policy.healthier_successor()) is not None:
+            self._give_way(slot, policy.health_problem)
+        elif (found := policy.better_connected_successor()) is not None:
+            self._give_way(*found)
+
+    def _give_way(self, slot: int, why: str) -> None:
+        name = self._node.replica.state.table.members[slot].name
+        if self._node.handover_policy.hang:
+            self._node.hand_over(slot)  # The engine could not answer.
+        else:
             self._start(slot, HANDOVER_GRACE_S)
+        LOGGER.diagnose("unhealthy-primary", "%s; handing over to replica %s", why, name)
 
     async def close(self) -> None:
         """Cancel the handovers in progress."""

@@ -49,10 +49,12 @@ from fusee.runtime.backends.standalone import (
 )
 from fusee.runtime.cluster import certificate_mismatch
 from fusee.runtime.deploy_check.replica import ReplicaCheckService
+from fusee.runtime.hang_cause import HangCause, PythonHangCause
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.runtime.takeover_check import TakeoverCheckService
 from fusee.store.stores import StoreFiles
+from fusee.vr import hangs
 from fusee.vr.reconfig.members import is_replaced
 from fusee.vr.state import ProtocolTiming
 from fusee.wire.hello import local_identity
@@ -154,6 +156,7 @@ async def open_replicated_backend(
             error.add_note(_NO_BACKUP)
         raise
     backend.directory, backend.device, backend.archive_hold = directory, device, hold
+    backend.hang_cause = opening.hang_cause
     return backend
 
 
@@ -202,6 +205,8 @@ class ReplicatedBackend:
     """The node's thread gets the GIL in time without help; see `fusee.io.host.gil`."""
     directory: Directory | None = None
     device: Device | None = None
+    hang_cause: HangCause | None = None
+    """Set if the application runs in another process."""
     _controller: RoleController
 
     def __init__(
@@ -248,7 +253,11 @@ class ReplicatedBackend:
             on_quiesce=self.thread.handovers.listen_for_quiescing,
             note_closing=self.thread.engine_monitor.note_closing,
             stalled_reign=lambda: self.thread.node.replica.state.backoff.paused_view,
+            follows_hang=partial(hangs.has_ended_last_reign, self.thread.node.replica.state),
         )
+        cause = self.hang_cause or PythonHangCause(parts.core.watch, parts.runner, parts.loop)
+        timer = self.thread.engine_monitor.hang_timer
+        timer.find_cause = partial(cause.find, counts_steps=bool(timing.hang_ns))
         self._controller = make(parts, membership)
         return self._controller
 

@@ -60,6 +60,8 @@ class Membership:
     """Returns the last reign that has ended because the node's thread stood still (CL-5)."""
     note_closing: Callable[[], None] = lambda: None
     """Tells the node that this replica is closing, and is therefore no successor (GN-20)."""
+    follows_hang: Callable[[], bool] = lambda: False
+    """Whether the previous primary has handed over because its application hung (PG-8)."""
 
 
 class RoleController:
@@ -78,6 +80,7 @@ class RoleController:
         self._check_usable = parts.check_usable
         self._stalled_reign = membership.stalled_reign
         self._note_closing = membership.note_closing
+        self._follows_hang = membership.follows_hang
         self._reign, self._led_us = 0, 0
         """The latest reign of this replica, and when its engine began to lead in it."""
         self._trials: dict[tuple[str, int], TrialStart] = {}
@@ -210,6 +213,9 @@ class RoleController:
         if self.roles.leads:
             self._led_us, guard = self._core.log.now_us(), self._core.crash_guard
             self._trials = guard.stall_trials if isinstance(guard, CrashLoopGuard) else {}
+            if isinstance(guard, CrashLoopGuard) and self._follows_hang():
+                for shard in range(self._core.table.shard_count):
+                    guard.note_hangs(shard, is_explained=True, hangs=())
             self._withhold_permits()
             self.forwarder.deliver()
             self.router.role_changed()

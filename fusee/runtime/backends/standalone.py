@@ -60,6 +60,7 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.interface import Controller, GetDeployFiles
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.hang_cause import HangCause
     from fusee.runtime.parts import EngineParts
     from fusee.store.location import DatabaseLocation
 
@@ -94,6 +95,8 @@ class OpenProgress(msgspec.Struct):
     """On a worker or client, returns why it has no session with its server, or ""."""
     settings: ReplicaSettings | None = None
     """What a replica announces about its configuration."""
+    hang_cause: HangCause | None = None
+    """Set by a host, whose application runs in another process."""
 
 
 class StandaloneBackend(msgspec.Struct):

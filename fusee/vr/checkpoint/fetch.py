@@ -22,6 +22,7 @@ from fusee.log.superblock import Checkpoint
 from fusee.vr.checkpoint.store_duties import Build, Collect, StageChunk
 from fusee.vr.messages import GetChunk, GetManifest
 from fusee.vr.promises import is_view_saved
+from fusee.vr.repetition import Repetition
 
 if TYPE_CHECKING:
     from fusee.vr.checkpoint.store_duties import Built, ChunkStaged, Collected
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     from fusee.vr.state import ReplicaState
 
 TRIES_MAX = 8
-"""After this many unanswered requests, the replica accepts the offer of a newer checkpoint."""
+"""After this many tries without a reply, the replica accepts the offer of a newer checkpoint."""
 TRIES_FOR_OLDER_MAX = 128
 """After this many, it also accepts an older one: the only replica with this one may be gone."""
 
@@ -44,9 +45,10 @@ class CheckpointFetch(msgspec.Struct):
     is_busy: bool = False
     """Whether the store is running a duty for this download."""
     is_built: bool = False
-    may_ask_ns: int = 0
+    next_try_ns: int = 0
     tries: int = 0
-    """The number of requests since the last reply."""
+    """The number of retry intervals since the last reply. Back-off skips the request of some."""
+    asking: Repetition = msgspec.field(default_factory=Repetition)
     asked_count: int = 0
 
 
@@ -108,11 +110,13 @@ def on_offer(state: ReplicaState, message: Offer) -> None:
 def request_next(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     """Request the manifest or the next missing chunk, if the retry interval has passed."""
     fetch = state.checkpoints.fetch
-    if fetch is None or fetch.is_busy or now_ns < fetch.may_ask_ns or not is_view_saved(state):
+    if fetch is None or fetch.is_busy or now_ns < fetch.next_try_ns or not is_view_saved(state):
         return
-    fetch.may_ask_ns = now_ns + state.timing.retry_ns
+    fetch.next_try_ns = now_ns + state.timing.retry_ns
     fetch.tries += 1
     if fetch.is_built:
+        return
+    if not fetch.asking.take(now_ns, state.timing.retry_ns, state.timing.silence_ns):
         return
     epoch, view, checkpoint = state.epoch, state.view, fetch.checkpoint
     question: GetManifest | GetChunk
@@ -174,7 +178,8 @@ def _resume_fetch(state: ReplicaState, checkpoint: Checkpoint) -> CheckpointFetc
     assert fetch is not None
     assert fetch.checkpoint == checkpoint, "the store's result is for another checkpoint"
     fetch.is_busy = False
-    fetch.may_ask_ns = fetch.tries = 0
+    fetch.next_try_ns = fetch.tries = 0
+    fetch.asking.restart()
     return fetch
 
 

@@ -1,6 +1,6 @@
 DESCRIPTION = "A primary whose disk is full rejects starts but stays primary (GN-10)."
 MODULE = "fusee.node.admin.handover"
-FRAGMENT = "        slot = self._node.handover_policy.healthier_successor()\n"
-INSTEAD = "        slot = None\n"
+FRAGMENT = "(slot := policy.healthier_successor())"
+INSTEAD = "(slot := None)"
 LEVEL = "cluster"
 SCENARIO = "a_full_primary_hands_over"

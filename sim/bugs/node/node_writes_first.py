@@ -4,13 +4,13 @@ FRAGMENT = """\
         for slot, message in ready.messages:
             self._transport.send(slot, message)
         if not ready.is_routine:
-            self._carry_out_rest(ready, cause)
+            self._carry_out_rest(ready)
         elif ready.write is not None:
             self._submit(ready.write)
 """
 INSTEAD = """\
         if not ready.is_routine:
-            self._carry_out_rest(ready, cause)
+            self._carry_out_rest(ready)
         elif ready.write is not None:
             self._submit(ready.write)
         for slot, message in ready.messages:

@@ -247,7 +247,7 @@ def test_a_damaged_batch_is_mended_behind_the_log_and_then_it_is_whole_for_good(
     assert found.held == [(b.op, b.hash, b.op != 3) for b in written]
     assert "damaged batches" in found.opened.reports[0]
     assert found.batches == written[:2]
-    assert found.log.read(ReadLog(0, None, wanted=(id_of(written[2]),))) == []
+    assert found.log.plan_read(ReadLog(0, None, wanted=(id_of(written[2]),)))() == []
     other = chain(id_of(written[1]), 1, mark=7)
     found.rewrite(other[0])
     assert found.batches == written[:2]
@@ -350,16 +350,16 @@ def test_what_others_ask_for_is_answered_from_the_disk_or_not_at_all():
     log = MemberLog(member_device())
     written = log.write(6)
     after, wrong = id_of(written[1]), id_of(chain(id_of(written[0]), 1, mark=3)[0])
-    assert log.log.read(ReadLog(0, after, until_op=5)) == written[2:5]
-    assert log.log.read(ReadLog(0, wrong, until_op=5)) == []
-    assert log.log.read(ReadLog(0, None, wanted=(id_of(written[4]), wrong))) == [written[4]]
-    assert log.log.read(ReadLog(0, log.log._content.log.base, until_op=2)) == written[:2]
+    assert log.log.plan_read(ReadLog(0, after, until_op=5))() == written[2:5]
+    assert log.log.plan_read(ReadLog(0, wrong, until_op=5))() == []
+    assert log.log.plan_read(ReadLog(0, None, wanted=(id_of(written[4]), wrong)))() == [written[4]]
+    assert log.log.plan_read(ReadLog(0, log.log._content.log.base, until_op=2))() == written[:2]
 
 
 def test_what_follows_a_damaged_batch_is_given_to_others():
     log = MemberLog(member_device())
     written = log.write(5)
-    assert damaged(log, 3).log.read(ReadLog(0, id_of(written[2]), until_op=5)) == written[3:]
+    assert damaged(log, 3).log.plan_read(ReadLog(0, id_of(written[2]), until_op=5))() == written[3:]
 
 
 def test_a_long_log_is_staged_without_passing_through_memory():

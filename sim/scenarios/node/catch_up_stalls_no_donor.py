@@ -1,0 +1,10 @@
+"""A replica serves a long backlog from a slow disk, and calls succeed in time (PG-1, PG-3)."""
+
+from __future__ import annotations
+
+from sim.harness.progress import ProgressHarness
+from sim.progress.trial import Fault
+
+
+def play(play: ProgressHarness) -> None:
+    play.survive(Fault("dead"), read_us=60_000, backlog=800, views_max=2)
