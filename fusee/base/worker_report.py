@@ -26,6 +26,8 @@ class WorkerInfo(msgspec.Struct, frozen=True):
     deploy_check: DeployVerdict | None = None
     build: str | None = None
     """The build of its application, or None if that is unknown."""
+    application: str = ""
+    """The name of its application, if it has one."""
 
 
 class OlderSession(msgspec.Struct, frozen=True):

@@ -157,6 +157,7 @@ class Engine(OpenableEngine):
         journal_operations: int | UnsetType = UNSET,
         journal_bytes: int | UnsetType = UNSET,
         stream_bytes: int | UnsetType = UNSET,
+        application: str | UnsetType | None = UNSET,
         build: str | UnsetType | None = UNSET,
         check_inputs: bool | UnsetType = UNSET,
         accept_inputs_for: Sequence[str] | UnsetType = UNSET,
@@ -213,6 +214,8 @@ class Engine(OpenableEngine):
             journal_operations: A run with more operations is held. The default is 100,000.
             journal_bytes: A run with a larger journal is held. The default is 256 MiB.
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
+            application: The name of the application. A server serves one application, and refuses
+                a worker or client with another name (docs/modes.md).
             build: The name of the deployed code, such as a commit. Each run records it, so that
                 Fusee can tell a deploy from nondeterminism (docs/builds.md). The default is
                 `FUSEE_BUILD`, and then a digest of the application's source.
@@ -290,6 +293,7 @@ class Engine(OpenableEngine):
             journal_operations=journal_operations,
             journal_bytes=journal_bytes,
             stream_bytes=stream_bytes,
+            application=application,
             build=build,
             check_inputs=check_inputs,
             accept_inputs_for=accept_inputs_for,

@@ -1081,6 +1081,8 @@ class LeasesChanged(Record, frozen=True, tag=44):
     last_number: int
     period_ms: int
     leases: tuple[LeaseRow, ...]
+    application: str = ""
+    """The name of the server's application (SV-24). It needs no level: older releases skip it."""
 
 
 Immediate = Drawn | Described

@@ -107,6 +107,7 @@ class ServerBackend:
         else:
             make = partial(GroupServerController, self.coordinator)
             controller = inner.create_controller(parts, make)
+            inner.thread.engine_monitor.has_workers = self.coordinator.has_workers
         self.coordinator.bind(controller.local)
         return controller
 
@@ -190,4 +191,5 @@ def _info_of(session: Session, now_ns: int) -> WorkerInfo:
         (now_ns - session.heard_ns) // 1_000_000,
         deploy_check=session.deploy_check,
         build=session.build,
+        application=session.application,
     )

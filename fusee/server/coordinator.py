@@ -25,7 +25,7 @@ from fusee.base.version import __version__
 from fusee.base.worker_report import OlderSession, session_obstacles
 from fusee.engine.encryption import HOST_HAS_NO_KEY, NO_KEY
 from fusee.io.net.refusal_counter import RefusalCounter
-from fusee.server.handshake import check_level
+from fusee.server.handshake import check_application, check_level
 from fusee.server.hangs import blockage_text
 from fusee.server.reign import Reign
 from fusee.server.session import Session, SessionError, printable
@@ -52,12 +52,15 @@ TICKS_PER_LEASE = 20
 TICK_S_MAX = 0.25
 HELLO_NS = 10_000_000_000
 """How long a connection may take to send its hello."""
+REACHED_NS = 6_000_000_000
+"""For how long the hello of a worker shows that workers reach this server (PG-5)."""
 _ROUTINE_REASONS = (EndReason.NOT_PRIMARY, EndReason.CLOSING, EndReason.REPLACED)
 """These are no failures of the worker, so they are neither logged nor counted."""
 _WAITS_FOR_LOG = (messages.Append, messages.Holds)
 _SCANS = (messages.ListActive, messages.ListDue)
 """Each of these reads all runs in memory, so it uses up a session's share of an iteration."""
 _NOT_PRIMARY = SessionEnd(EndReason.NOT_PRIMARY, "this server is not the primary of its group")
+_NO_QUORUM = SessionEnd(EndReason.NOT_PRIMARY, "this server has lost contact with its group")
 _NO_KEY = SessionEnd(EndReason.KEY_MISSING, NO_KEY)
 _HOST_HAS_NO_KEY = SessionEnd(EndReason.KEY_MISSING, HOST_HAS_NO_KEY)
 _CLOSING = SessionEnd(EndReason.CLOSING, "the server is closing")
@@ -93,6 +96,7 @@ class Coordinator:
         self._wake = parts.pump.wake
         self._is_closed = False
         self._has_admitted = False
+        self._reached_until_ns = 0
         self._unidentified: dict[Session, None] = {}
         self._unflushed: list[Session] = []
         self._unfinished: dict[Session, None] = {}
@@ -134,6 +138,21 @@ class Coordinator:
             self._end(session, _CLOSING)
         if self._timer is not None:
             self._timer.cancel()
+
+    def has_workers(self) -> bool:
+        """Any thread: return whether a worker has a session here, or has just asked for one."""
+        reign = self.reign
+        has_session = reign is not None and bool(reign.leases.workers)
+        return has_session or self._clock.monotonic_ns() < self._reached_until_ns
+
+    def _has_lost_quorum(self) -> bool:
+        """Return whether the workers must look for another primary (PG-4).
+
+        A primary that is cut off never learns of its successor, which reserves the shards for only
+        one lease period.
+        """
+        lost_ns = self._clock.monotonic_ns() - self._core.log.may_act_until_ns
+        return lost_ns > self.timing.lease_ns // 2
 
     # ------------------------------------------------------------ the format level
 
@@ -287,6 +306,8 @@ class Coordinator:
             return False
         if isinstance(hello, messages.WorkerHello):
             session.name = printable(hello.name) or session.name
+            if hello.takes_shards:
+                self._reached_until_ns = self._clock.monotonic_ns() + REACHED_NS
         refusal = hello if isinstance(hello, SessionEnd) else self._refusal_of(hello)
         if refusal is not None:
             self._end(session, refusal)
@@ -303,6 +324,9 @@ class Coordinator:
         session.takes_shards, session.has_key = hello.takes_shards, hello.has_key
         session.is_host, session.build = hello.is_host, hello.build
         session.readable_level, session.key_ids = hello.readable_level, hello.key_ids
+        session.application = hello.application
+        if hello.takes_shards and hello.application:
+            self.reign.leases.name_application(hello.application)
         has_key = hello.takes_shards and hello.has_key
         if has_key and hello.begins_encryption and not self.reign.is_encrypted:
             self._begin_encryption(self.reign, hello)
@@ -347,6 +371,10 @@ class Coordinator:
     def _refusal_of(self, hello: messages.WorkerHello) -> SessionEnd | None:
         if self.reign is None:
             return _NOT_PRIMARY
+        if self._has_lost_quorum():
+            return _NO_QUORUM
+        if (refusal := check_application(hello, self.reign.leases.application)) is not None:
+            return refusal
         if len(self.sessions) >= SESSIONS_MAX and hello.worker_id not in self.sessions:
             text = f"the server already has {SESSIONS_MAX:,} workers and clients"
             return SessionEnd(EndReason.TOO_MANY_CONNECTIONS, text)
@@ -462,6 +490,10 @@ class Coordinator:
             self._end(session, SessionEnd(EndReason.NO_HELLO, "the connection sent no hello"))
         if self.reign is None:
             return
+        if self._has_lost_quorum():
+            for session in list(self.sessions.values()):
+                self._end(session, _NO_QUORUM)
+            self.reign.leases.extend_reservations()
         for session in list(self.sessions.values()):
             session.check_backlog(now_ns)
             if self._waits_for_log(session) and not session.is_congested:

@@ -1,4 +1,4 @@
-"""Read the hello of a worker, and refuse a release that cannot work with this server."""
+"""Read the hello of a worker, and refuse one that cannot work with this server."""
 
 from __future__ import annotations
 
@@ -58,3 +58,16 @@ def check_level(hello: WorkerHello, format_level: int) -> SessionEnd | None:
             f" only level {hello.readable_level}: upgrade Fusee on the {who}",
         )
     return None
+
+
+def check_application(hello: WorkerHello, served: str) -> SessionEnd | None:
+    """Return a refusal if the hello names another application than the server's (SV-24)."""
+    if not served or hello.application in ("", served):
+        return None
+    who = "worker" if hello.takes_shards else "client"
+    return SessionEnd(
+        EndReason.OTHER_APPLICATION,
+        f"it serves the application {served!r}, and this {who} belongs to {hello.application!r}."
+        " Give each application its own server. To rename an application, restart its server with"
+        " the new name in the setting `application`",
+    )

@@ -105,6 +105,8 @@ class LeaseTable:
         self._is_recorded = True
         recorded = core.hidden.latest(LEASES_ID, LeasesChanged) or LeasesChanged(0, 0, 0, ())
         self._last_number = recorded.last_number
+        self.application = recorded.application
+        """The name of the application whose workers get leases, or "" if none is known (SV-24)."""
         self._inherited_ns = recorded.period_ms * 1_000_000
         """The previous primary's lease period, which may have been longer."""
         self.inherited_until_ns = 0
@@ -201,6 +203,19 @@ class LeaseTable:
             lease = self.shards[shard]
             if lease.release_by_ns:
                 lease.release_by_ns = max(lease.release_by_ns, until_ns)
+
+    def extend_reservations(self) -> None:
+        """Keep the reserved shards for another lease period, because no worker can return now."""
+        until_ns = self._clock.monotonic_ns() + self._timing.lapse_ns
+        for lease in self.shards:
+            if lease.holder and lease.session is None:
+                lease.reserved_until_ns = max(lease.reserved_until_ns, until_ns)
+
+    def name_application(self, name: str) -> None:
+        """Set the application's name. It is recorded no later than the next grant."""
+        if name != self.application:
+            self.application, self._is_recorded = name, False
+            self.request_plan()
 
     def moves_for(self, shard: int, code: Code) -> bool:
         """Return whether a start must wait, because its shard moves to a worker with its code."""
@@ -308,7 +323,9 @@ class LeaseTable:
             if lease.holder
         )
         now_us = self._core.log.now_us()
-        record = LeasesChanged(now_us, self._last_number, period_ns // 1_000_000, rows)
+        record = LeasesChanged(
+            now_us, self._last_number, period_ns // 1_000_000, rows, self.application
+        )
         ticket = self._core.hidden.replace(LEASES_ID, record)
         self._core.gate.when(ticket, self._send_grants, grants)
         self._is_recorded = True

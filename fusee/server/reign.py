@@ -115,6 +115,10 @@ class Reign:
         self.log = SharedLog(core, fold, self._census.note_start, parts.node.stop)
         core.replace_hidden(ServerHiddenRuns(core, self.log))
         self.leases = LeaseTable(core, self._census, clock, timing, self)
+        if parts.config.application and self.leases.application:
+            self.leases.name_application(parts.config.application)
+        # An empty log stays empty until a worker comes, which may need an older level (SV-16).
+        self.leases.application = parts.config.application or self.leases.application
         self.outages = Outages(self.leases, clock, timing)
         self.checks = ConnectionChecks(clock, count_servers)
         self.router = CallRouter(core.table, self.log, self.leases, clock)

@@ -124,7 +124,7 @@ class Session:
 
         self.worker_id = b""
         self.name = peer.address
-        self.version = ""
+        self.version = self.application = ""
         self.build: str | None = None
         self.readable_level = 0
         self.takes_shards = False

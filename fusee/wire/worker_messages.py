@@ -79,6 +79,8 @@ class EndReason(StrEnum):
     """The directory uses encryption, and the worker has no key. Trying again does not help."""
     WRONG_KEY = "wrong_key"
     """The worker lacks the key that the others encrypt with. Trying again does not help."""
+    OTHER_APPLICATION = "other_application"
+    """The server serves an application of another name. Trying again does not help."""
     UPGRADE_REQUIRED = "upgrade_required"
     """The group has not committed the format level of server mode."""
     NOT_PRIMARY = "not_primary"
@@ -107,6 +109,7 @@ FINAL_REASONS = frozenset(
         EndReason.OTHER_USER,
         EndReason.KEY_MISSING,
         EndReason.WRONG_KEY,
+        EndReason.OTHER_APPLICATION,
     }
 )
 """After any other reason, a worker connects again."""
@@ -144,6 +147,8 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     """It answers `CheckConnections` (SV-22)."""
     build: Text | None = None
     """The build of its application, or None if that is unknown."""
+    application: Text = ""
+    """The name of its application, if it has one (SV-24)."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):

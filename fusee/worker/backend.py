@@ -124,7 +124,9 @@ def _hello_of(registry: Registry, config: EngineConfig, environment: Environment
     hello = WorkerHello(
         WORKER_FORMAT, worker_id, name[:TEXT_MAX], __version__, NEWEST_LEVEL, bool(code), code
     )
-    hello = replace(hello, is_host=environment.is_host, build=config.build)
+    hello = replace(
+        hello, is_host=environment.is_host, build=config.build, application=config.application or ""
+    )
     retentions_s = {(one.name, one.version): one.retention_s for one in registry}
     return replace(hello, retentions_s=[retentions_s.get(one, RETENTION_S) for one in code])
 

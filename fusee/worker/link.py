@@ -334,7 +334,8 @@ class ServerLink:
         """Connect and exchange hellos. Raises `ConnectFailed`, or `EngineError` to give up."""
         stream = _Stream(address, self._loop)
         waited_s = self._loop.time() - self._lost_at_s
-        timeout_s = min(max(waited_s / 4, CONNECT_S_MIN), CONNECT_S_MAX)
+        dead_max = max(1, len(self._connector.addresses) // 2)  # They share the longest wait.
+        timeout_s = max(min(waited_s / 4, CONNECT_S_MAX / dead_max), CONNECT_S_MIN)
         try:
             async with asyncio.timeout(timeout_s):
                 stream.connection = await self._connector.connect(address, stream)

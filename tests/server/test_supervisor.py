@@ -138,7 +138,7 @@ def test_workers_are_shown_and_restarted_and_finish_their_steps_at_a_stop(tmp_pa
         log = data.with_suffix(".log")
         wait_until(lambda: "code 2; it restarts in 0.2 s" in log.read_text())
         assert [one["code"] for one in status(data)["reasons"]] == ["no_workers"]
-        assert fusee("cluster", "status", "--dir", data).exit_code == 3
+        assert fusee("cluster", "status", "--dir", data).exit_code == 4
         broken.unlink()
         restarted = balanced(data, 2)
         assert list(restarted) == ["w/1", "w/2"]

@@ -73,9 +73,13 @@ class Deployment:
         self._directory = directory
         self._pipes = {}
 
-    async def start_server(self, name="data"):
+    async def start_server(self, name="data", **options):
         server = Server.open(
-            self._directory / name, environment=self.environment, lease=self._lease_s, grace=GRACE_S
+            self._directory / name,
+            environment=self.environment,
+            lease=self._lease_s,
+            grace=GRACE_S,
+            **options,
         )
         self.server = await server.__aenter__()
 
