@@ -397,6 +397,20 @@ def _refusal(faults: list[SuperblockFault], blocks: Sequence[bytes | None]) -> S
     )
 
 
+def damaged_copies(blocks: Sequence[bytes | None], chosen: SuperblockVersion) -> list[int]:
+    """Return the copies that point to a fault of the disk.
+
+    A valid copy that is one update off does not. The copies are written in turn, and an engine may
+    crash, close or be inspected between two of them.
+    """
+    found = {index: decode_copy(blocks[index], index) for index in repair_order(blocks, chosen)}
+    return [
+        index
+        for index, copy in found.items()
+        if not (isinstance(copy, SuperblockVersion) and abs(copy.sequence - chosen.sequence) == 1)
+    ]
+
+
 def repair_order(blocks: Sequence[bytes | None], chosen: SuperblockVersion) -> list[int]:
     """Return the copies to rewrite with `chosen`: unreadable ones first, good ones never."""
     bad: list[int] = []

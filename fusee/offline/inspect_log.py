@@ -84,7 +84,7 @@ def inspect_log(path: Path) -> LogFacts:
 def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> LogFacts:
     stored = sb.choose(copies)
     superblock = stored.superblock
-    bad = sb.repair_order(copies, stored)
+    bad = sb.damaged_copies(copies, stored)
     reports = [f"superblock: copies {bad} are bad; the next open rewrites them"] if bad else []
     if not superblock.boot_count and device.size(segment_name(superblock.base.segment)) < 0:
         return _facts(superblock, None, [], [], reports)  # Formatted, never used.

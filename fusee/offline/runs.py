@@ -105,7 +105,7 @@ def _read(
 ) -> OfflineRuns:
     stored = sb.choose(copies)
     superblock = stored.superblock
-    bad = sb.repair_order(copies, stored)
+    bad = sb.damaged_copies(copies, stored)
     reports = [f"superblock: copies {bad} are bad; the next open rewrites them"] if bad else []
     if superblock.is_of_group:
         store = open_copy(path, superblock, superblock.base.op)

@@ -192,6 +192,21 @@ def test_one_bad_copy_of_the_superblock_is_reported_and_read_past(fusee, shop_di
     assert "order-1" in result.stdout
 
 
+@pytest.mark.parametrize("command", [("runs", "list", "--dir"), ("log", "inspect")], ids=" ".join)
+@pytest.mark.parametrize("written", [1, 2, 3])
+def test_an_interrupted_update_of_the_superblock_is_no_damage(fusee, shop_dir, command, written):
+    with (shop_dir / sb.FILE).open("r+b") as file:
+        before = sb.decode_copy(file.read(4096), 0)
+        for copy in range(written):
+            file.seek(sb.copy_offset(copy))
+            file.write(sb.encode_copy(sb.store(before.superblock, before), copy))
+
+    result = fusee(*command, shop_dir)
+
+    assert result.exit_code == 0
+    assert "are bad" not in result.stderr + result.stdout
+
+
 def test_5_is_lost_data_with_its_positions(fusee, shop_dir):
     segment = shop_dir / "segment-000000000001"
     with segment.open("r+b") as file:

@@ -124,13 +124,7 @@ def load_superblock(device: Device) -> tuple[SuperblockVersion, list[int]] | Non
     repaired = sb.repair_order(copies, stored)
     if repaired:
         _write_here(device, copy_writes(device, stored, repaired))
-    return stored, [copy for copy in repaired if not _left_behind(copies[copy], copy, stored)]
-
-
-def _left_behind(block: bytes | None, copy: int, stored: SuperblockVersion) -> bool:
-    """Return whether a copy is one update off, as a crash during an update leaves it."""
-    found = sb.decode_copy(block, copy)
-    return isinstance(found, SuperblockVersion) and abs(found.sequence - stored.sequence) == 1
+    return stored, sb.damaged_copies(copies, stored)
 
 
 def copy_writes(device: Device, stored: SuperblockVersion, copies: Iterable[int]) -> Saving[int]:
