@@ -206,11 +206,15 @@ async def test_a_wait_and_a_handler_give_the_same_warnings_about_signals(flow, i
     assert wrong_type.endswith(waits)
 
 
+async def ends_at_once() -> None:
+    pass
+
+
 @workflow
 async def outlives_its_timer(ctx: Context) -> None:
-    wait = asyncio.ensure_future(ctx.sleep(0.001))
-    await ctx.condition(wait.done, timeout="1d")
-    await ctx.wait(incident.paid)
+    step = asyncio.ensure_future(ctx.step(ends_at_once))
+    await ctx.condition(step.done, timeout="1d")
+    await ctx.wait_for(incident.paid)
 
 
 @pytest.mark.parametrize("leaves_by", ["parking", "pause", "restart"])
