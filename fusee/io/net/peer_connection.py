@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
     from fusee.wire.session import ReceivedMessage, Session, SessionEnd
 
-HELLO_S = 2.0
-"""How long the peer may take to identify itself."""
+HELLO_S = 5.0
+"""How long a caller may take to identify itself. It may be a command on a busy machine."""
 SILENT_S = 2
 """The kernel closes a connection on which nothing was acknowledged for this long."""
 

@@ -62,7 +62,7 @@ REMOVED_RECONNECT_S = 5.0
 AWAIT_INCOMING_S = 0.5
 """How long to wait for a member with a lower slot to connect, before connecting to it."""
 CONNECT_S = 2.0
-"""The timeout for opening a connection."""
+"""The timeout for opening a connection, and then for the answer to its hello."""
 ADMIN_CLOSE_S = 0.5
 """How long `close` waits for answers to reach operators."""
 
@@ -398,7 +398,8 @@ class Peers:
             self._all[connection] = None
             return Session(self.me, names, wants=wants, purpose=purpose)
 
-        connection = PeerConnection(self, make_session, hello_s=self._hello_s)
+        hello_s = self._hello_s if wants is None else min(self._hello_s, CONNECT_S)
+        connection = PeerConnection(self, make_session, hello_s=hello_s)
         return connection
 
     # ------------------------------------------------------------ ConnectionOwner
