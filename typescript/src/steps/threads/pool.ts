@@ -1,6 +1,5 @@
 /** The worker threads of an engine or a step worker. Each runs one attempt at a time. */
 
-import { availableParallelism } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
@@ -14,6 +13,7 @@ import { clearTimeout, setTimeout } from "../../timers.js";
 import { decode, encode } from "../../values.js";
 import { Attempt, Expired, type Item, type StepContext } from "../attempt.js";
 import { errorOfVerdict, refusalOf, verdictOf } from "../verdict.js";
+import { usableCpus } from "./cpus.js";
 import {
   CLOSING,
   type Ending,
@@ -64,7 +64,7 @@ export class ThreadPool {
   readonly #waiting = new Set<Task>();
   #isClosed = false;
 
-  constructor(size: number = availableParallelism(), failureBytes?: number) {
+  constructor(size: number = usableCpus(), failureBytes?: number) {
     if (!Number.isInteger(size) || size < 0 || size > THREADS_MAX) {
       throw new ConfigError(`threads must be a whole number from 0 to ${THREADS_MAX}, not ${size}`);
     }
