@@ -11,7 +11,7 @@ The `where` argument names the value in errors, for example "result of step 'fet
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -313,6 +313,8 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
 
     read = check_and_lift if is_hooked and decoder is not None else native
 
+    lax_decoder = cache(lambda: schema.decoder_of(annotation, plan, is_strict=False))
+
     def read_tagged(view: bytes | memoryview) -> Any:
         data = bytes(view)
         if not is_open and _is_untyped_object(data) and writes_exactly():
@@ -323,7 +325,7 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
         if may_have_non_finite(data) and MARK not in (plain := plain_payload(data)):
             # Only a lax decoder reads those texts. It checks constraints, and `lift` the types.
             is_checked = is_constrained or EXACT_MARK not in data
-            if is_checked and (lax := schema.decoder_of(annotation, plan, is_strict=False)):
+            if is_checked and (lax := lax_decoder()):
                 lax.decode(plain)
             return lift(data)
         if EXACT_MARK not in data:
