@@ -115,6 +115,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 			" use FUSEE_DIR instead of Dir, or put encryption_key_file into Settings")
 	}
 	open.Features = []string{"batches", "busy_poll", "loaded_max", "plain_values", "read", "run_calls"}
+	open.StepThreads = true
 	s, err := openSession(ctx, config, open, nil)
 	if err != nil {
 		return nil, err

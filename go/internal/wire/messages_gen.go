@@ -83,6 +83,7 @@ type OpenMessage struct {
 	Work        *WorkFields                `json:"work,omitzero"`
 	Diagnostics []DefinitionDiagnostic     `json:"diagnostics,omitzero"`
 	Program     []string                   `json:"program,omitzero"`
+	StepThreads bool                       `json:"step_threads,omitzero"`
 	SkipTime    bool                       `json:"skip_time,omitzero"`
 	Replay      string                     `json:"replay,omitzero"`
 	Simulation  *SimulationFields          `json:"simulation,omitzero"`

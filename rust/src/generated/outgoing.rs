@@ -305,6 +305,7 @@ impl Fields {
     pub fn site(self, value: impl Into<Field>) -> Self { self.with("site", value) }
     pub fn skip_time(self, value: impl Into<Field>) -> Self { self.with("skip_time", value) }
     pub fn slow(self, value: impl Into<Field>) -> Self { self.with("slow", value) }
+    pub fn step_threads(self, value: impl Into<Field>) -> Self { self.with("step_threads", value) }
     pub fn stopped(self, value: impl Into<Field>) -> Self { self.with("stopped", value) }
     pub fn subject(self, value: impl Into<Field>) -> Self { self.with("subject", value) }
     pub fn timeout(self, value: impl Into<Field>) -> Self { self.with("timeout", value) }

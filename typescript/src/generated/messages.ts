@@ -226,6 +226,8 @@ export interface OpenMessage {
   diagnostics?: DefinitionDiagnostic[];
   /** The paths of the program's own code, whose digest is the default of the setting `build`. */
   program?: string[];
+  /** No step runs on the thread that answers turns, so a silent program is not in a step. */
+  step_threads?: boolean;
   skip_time?: boolean;
   replay?: string;
   /** Runs the engine on a simulated machine. */

@@ -150,6 +150,7 @@ final class Wire {
         OpenMessage work(Object value) { put("work", value); return this; }
         OpenMessage diagnostics(List<DefinitionDiagnostic> value) { put("diagnostics", value); return this; }
         OpenMessage program(List<String> value) { put("program", value); return this; }
+        OpenMessage stepThreads(boolean value) { put("step_threads", value); return this; }
         OpenMessage skipTime(boolean value) { put("skip_time", value); return this; }
         OpenMessage replay(String value) { put("replay", value); return this; }
         OpenMessage simulation(Object value) { put("simulation", value); return this; }

@@ -286,6 +286,7 @@ public final class Engine extends Client implements AutoCloseable {
             open.features(features).config(configFile).settings(settings).loadedMax(loadedMax);
             open.workflows(fields.isEmpty() ? null : fields)
                     .program(ProgramFiles.of(workflows))
+                    .stepThreads(true)
                     .checked(checked)
                     .queues(queues)
                     .limits(limits);
