@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go demo-java demo-rust demo-languages soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible test-typescript test-typescript-frameworks test-go \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible demo-kubernetes test-helm test-typescript test-typescript-frameworks test-go \
 	test-rust test-rust-slow rust-lint rust-conformance rust-tests rust-feature-tests rust-modes rust-checks \
 	test-go-slow go-vet go-lint go-race go-checks \
 	test-sdk-examples test-sdk-demos java-examples rust-examples java-example-checks rust-example-checks \
@@ -117,6 +117,12 @@ soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level of
 
 demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-away systemd hosts; needs root
 	@.venv-ansible/bin/python -m cluster.lab $(ARGS)
+
+demo-kubernetes: $(PROJECT) ## install, upgrade and repair a group with the Helm chart under load, in a throw-away Kubernetes; needs root, or ARGS="--context C --registry R"
+	@$(BIN)/python -m cluster.kubernetes_lab.demo $(ARGS)
+
+test-helm: $(DEV) ## lint and render the Helm chart, without a cluster
+	@.ci/helm
 
 test: lint ## run lint, type checks, and the quick tests
 	@$(MAKE) --no-print-directory -j 2 types unit-pure
@@ -324,6 +330,7 @@ sim-fixed-features: $(DEV)
 	@$(SWARM) --level streams_cluster --seeds 0:3
 	@$(SWARM) --level streams_server --seeds 0:4
 	@$(SWARM) --level deploys --seeds 4:12
+	@$(SWARM) --level progress --seeds 2:20
 
 MINUTES ?= 60
 sim-all: $(DEV) ## simulate every level with new seeds, for MINUTES=60 in all

@@ -133,6 +133,7 @@ nav:
       - docs/clocks.md
       - docs/cluster.md
       - docs/deployment.md
+      - docs/kubernetes.md
       - docs/containers.md
       - docs/encryption.md
       - docs/web-ui.md
@@ -198,6 +199,7 @@ nav:
       - docs/internals/archive.md
       - docs/internals/operators.md
       - docs/internals/deploy-check.md
+      - docs/internals/progress.md
       - docs/internals/simulator.md
       - docs/internals/model.md
       - docs/internals/scenarios.md

@@ -114,6 +114,12 @@ ROTATING = (
     Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
     Stage("python-3.13", 4.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
     Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
+    Stage(
+        "helm",
+        1.0,
+        "make test-helm",
+        "cluster/helm cluster/prometheus cluster/grafana tests/helm docs/kubernetes.md .ci/helm",
+    ),
     Stage("ansible", 3.7, "make test-ansible", "ansible"),
     Stage(
         "bundle",
@@ -140,7 +146,9 @@ ROTATING = (
 
 ON_REQUEST = (
     Stage("release", 10.0, "make release"),
+    Stage("kubernetes", 20.0, "make demo-kubernetes"),
+    Stage("linearizable", 6.0, "make test-linearizable"),
     Stage("newest-agents", 1.5, "make test-newest-agents"),
 )
-"""Only `all` or their names run these. The first takes too long to rotate, and a new release of
-another project can fail the second."""
+"""Only `all` or their names run these. They take too long to rotate or need root, and a new
+release of another project can fail the last."""
