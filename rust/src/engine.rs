@@ -96,7 +96,7 @@ impl<S> Config<S> {
         let program = std::env::current_exe().ok().and_then(|path| Some(vec![path.to_str()?.to_owned()]));
         Self { setup: Setup::new(Arc::new(state), features), state: PhantomData }
             .loaded_max(1000)
-            .step_threads(true)
+            .option("step_threads", true)
             .option("program", program)
     }
 
