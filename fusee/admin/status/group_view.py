@@ -121,6 +121,8 @@ class ReasonCode(StrEnum):
     """A worker has stopped answering, and has neither returned nor been replaced."""
     SERVERS_UNREACHED = "servers_unreached"
     """A connected worker or client cannot reach every server, so a failover may cut it off."""
+    APPLICATIONS_MIXED = "applications_mixed"
+    """Workers of one server have neither a workflow nor the name of an application in common."""
     STORED_CALLS_STUCK = "stored_calls_stuck"
     """Acknowledged starts or signals keep failing, although workers are connected."""
     ENGINE_BLOCKED = "engine_blocked"

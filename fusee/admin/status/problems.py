@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.admin.status.applications import application_problems
 from fusee.admin.status.certificates import (
     certificate_problems,
     session_certificate_problems,
@@ -60,6 +61,7 @@ ENGINE_CODES = (
     ReasonCode.SHARDS_RESERVED,
     ReasonCode.SHARDS_UNOWNED,
     ReasonCode.SERVERS_UNREACHED,
+    ReasonCode.APPLICATIONS_MIXED,
     ReasonCode.STORED_CALLS_STUCK,
     ReasonCode.BACKUP_FAILING,
     ReasonCode.BACKUP_HISTORY_LOST,
@@ -180,6 +182,10 @@ _REMEDIES = {
     ReasonCode.SERVERS_UNREACHED: "A failover or a drain of the primary may cut them off. List"
     " every server in their URL and restart them, or repair the network path to each server.listen."
     " To see the URL on their host: fusee config show",
+    ReasonCode.APPLICATIONS_MIXED: "One server serves one application, and runs are held in the"
+    " shards of the other's workers. Give each application its own server. If these workers are one"
+    " application, give them the same name in the setting `application`. To see it on their hosts:"
+    " fusee config show",
     ReasonCode.STORED_CALLS_STUCK: "These calls were acknowledged, and the later calls of their IDs"
     " wait for them. Remove the cause, usually by giving the workers the missing workflow, queue or"
     " key. The server tries again at least once a minute, and fusee calls discard gives a call up."
@@ -304,6 +310,7 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
         yield from _unchecked_workers(facts.workers.workers)
+        yield from application_problems(facts.workers.workers)
         yield from session_certificate_problems(facts.workers.certificates)
         if facts.workers.stranded:
             yield _stranded_problem(facts.workers.stranded)

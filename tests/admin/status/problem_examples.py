@@ -56,8 +56,9 @@ def as_backup(found):
     return node(primary=found.status.peers[0].slot)(found)
 
 
-def server(*, is_leaving=None, reserved=0, free=0, **more):
+def server(*, is_leaving=None, reserved=0, free=0, workflows=(), **more):
     workers = [] if is_leaving is None else [WorkerInfo("w", "", "", [], {}, is_leaving, 0)]
+    workers += [WorkerInfo(name, "", "", [(name, "1")], {}, False, 0) for name in workflows]
     shards = {"held": 0, "moving": 0, "reserved": reserved, "free": free}
     return measured(workers=WorkerReport(workers, 0, shards, 5_000, {}, **more))
 
@@ -123,6 +124,7 @@ EXAMPLES = {
     ReasonCode.SERVERS_UNREACHED: server(
         is_leaving=False, stranded=[StrandedSession("w", True, 1)]
     ),
+    ReasonCode.APPLICATIONS_MIXED: server(workflows=("order", "invoice")),
     ReasonCode.STORED_CALLS_STUCK: server(is_leaving=False, stuck_calls=StuckCalls(1, "a", "")),
     ReasonCode.BACKUP_FAILING: engine(archive=ArchiveMeasurements(failing_s=99.0)),
     ReasonCode.BACKUP_HISTORY_LOST: engine(archive=ArchiveMeasurements(loss_age_s=1.0)),
