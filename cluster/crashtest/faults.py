@@ -11,11 +11,10 @@ import signal
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
 
-from cluster.crashtest.logs import places_of_batches
+from cluster.crashtest.logs import flip_bit
 from cluster.crashtest.replace import replace
 from cluster.local import disks
 from cluster.local.group import LOOK_S
-from fusee.log.segment import segment_name
 
 if TYPE_CHECKING:
     from random import Random
@@ -208,15 +207,7 @@ async def flip_a_bit(trouble: FaultInjector) -> str:
     """Kill a replica and flip one bit in its log. Its peers still have the intact batch."""
     replica = await trouble.anybody()
     await replica.process.kill()
-    place = trouble.random.choice(places_of_batches(replica.directory))
-    offset = place.offset + trouble.random.randrange(place.size_bytes)
-    name = segment_name(place.segment)
-    with (replica.directory / name).open("r+b") as file:
-        file.seek(offset)
-        byte = file.read(1)[0] ^ 1 << trouble.random.randrange(8)
-        file.seek(offset)
-        file.write(bytes([byte]))
-    return f"{replica.place.name}, {name}, byte {offset}"
+    return f"{replica.place.name}, {flip_bit(replica.directory, trouble.random)}"
 
 
 Fault = Callable[[FaultInjector], Awaitable[str]]

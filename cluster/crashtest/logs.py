@@ -17,11 +17,13 @@ from fusee.log import superblock as sb
 from fusee.log.batch import DATA
 from fusee.log.lookup import BatchReader
 from fusee.log.recovery.replica_scan import ReplicaScan
+from fusee.log.segment import segment_name
 from sim.checkers.facts import Facts
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
     from pathlib import Path
+    from random import Random
 
     from cluster.local.load import Ledger
     from examples.checkout.proofs import Call
@@ -46,6 +48,19 @@ def places_of_batches(directory: Path) -> list[FramePosition]:
         log = scan.content.log
         places = [log.place_of(op) for op in range(1, log.head.op + 1)]
         return [place for place in places if place is not None]
+
+
+def flip_bit(directory: Path, random: Random) -> str:
+    """Flip one bit of a batch in a stopped replica's log, and say where."""
+    place = random.choice(places_of_batches(directory))
+    offset = place.offset + random.randrange(place.size_bytes)
+    name = segment_name(place.segment)
+    with (directory / name).open("r+b") as file:
+        file.seek(offset)
+        byte = file.read(1)[0] ^ 1 << random.randrange(8)
+        file.seek(offset)
+        file.write(bytes([byte]))
+    return f"{name}, byte {offset}"
 
 
 @contextmanager

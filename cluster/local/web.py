@@ -17,7 +17,13 @@ class Unreachable(Exception):
 
 
 async def ask(
-    address: Address, method: str, path: str, body: object = None, *, timeout_s: float = 5.0
+    address: Address,
+    method: str,
+    path: str,
+    body: object = None,
+    *,
+    timeout_s: float = 5.0,
+    headers: dict[str, str] | None = None,
 ) -> tuple[int, Any]:
     """Send a request, and return the response's status and JSON body. Raises `Unreachable`."""
     content = b"" if body is None else json.dumps(body).encode()
@@ -26,6 +32,7 @@ async def ask(
         "Content-Type": "application/json",
         "Content-Length": str(len(content)),
         "Connection": "close",
+        **(headers or {}),
     }
     http = h11.Connection(h11.CLIENT)
     head = http.send(h11.Request(method=method, target=path, headers=list(headers.items())))
