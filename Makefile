@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go demo-java demo-rust demo-languages soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
 	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible demo-kubernetes test-helm test-typescript test-typescript-frameworks test-go \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible demo-kubernetes test-helm test-linearizable test-typescript test-typescript-frameworks test-go \
 	test-rust test-rust-slow rust-lint rust-conformance rust-tests rust-feature-tests rust-modes rust-checks \
 	test-go-slow go-vet go-lint go-race go-checks \
 	test-sdk-examples test-sdk-demos java-examples rust-examples java-example-checks rust-example-checks \
@@ -120,6 +120,11 @@ demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-aw
 
 demo-kubernetes: $(PROJECT) ## install, upgrade and repair a group with the Helm chart under load, in a throw-away Kubernetes; needs root, or ARGS="--context C --registry R"
 	@$(BIN)/python -m cluster.kubernetes_lab.demo $(ARGS)
+
+test-linearizable: $(DEV) $(STATICCHECK) ## run real groups and servers through faults, and check their history with Porcupine; needs root and Go
+	@! gofmt -l cluster/linearizable/checker | sed 's/$$/ needs gofmt/' | grep .
+	@cd cluster/linearizable/checker && go vet . && "$(CURDIR)/$(STATICCHECK)" . && go test .
+	@$(BIN)/python -m cluster.linearizable $(ARGS)
 
 test-helm: $(DEV) ## lint and render the Helm chart, without a cluster
 	@.ci/helm

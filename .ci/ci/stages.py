@@ -147,7 +147,7 @@ ROTATING = (
 ON_REQUEST = (
     Stage("release", 10.0, "make release"),
     Stage("kubernetes", 20.0, "make demo-kubernetes"),
-    Stage("linearizable", 6.0, "make test-linearizable"),
+    Stage("linearizable", 6.0, ".ci/linearizable"),
     Stage("newest-agents", 1.5, "make test-newest-agents"),
 )
 """Only `all` or their names run these. They take too long to rotate or need root, and a new
