@@ -14,10 +14,11 @@ from msgspec.structs import replace
 from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.logging import logger
-from fusee.base.replica_settings import lacks_listener
+from fusee.base.replica_settings import is_of_server, lacks_listener
 from fusee.engine.key_agreement import GroupKeys
 from fusee.io.host.loop_probe import LoopProbe
 from fusee.node.hang_timer import HangTimer
+from fusee.node.starvation_timer import StarvationTimer
 from fusee.vr import hangs
 from fusee.vr.messages import WORKERS_REACH
 
@@ -66,9 +67,15 @@ class EngineMonitor:
         self._election_probe = LoopProbe(wake_engine, clock)
         self._due_ns = 0
         self._is_closing = False
+        self._slowness = ""
+        """Set while this server is too slow to lead (PG-9)."""
         self._key_problem = ""
         """The last that the engine has reported."""
         settings = node.replica.state.settings
+        self._starvation: StarvationTimer | None = None
+        """Only a server has one: an application's steps would starve the next primary too."""
+        if settings is not None and is_of_server(settings):
+            self._starvation = StarvationTimer(wake_engine, wake_node, clock)
         if settings is not None and settings.checks_deploy:  # The node votes before it can begin.
             self._take_verdict(DeployVerdict(DeployState.CHECKING))
 
@@ -172,9 +179,10 @@ class EngineMonitor:
             self._due_ns = now_ns + PROBE_EVERY_NS
             self._probe.poll()
             self._measure_reach()
+            self._judge_starvation(now_ns)
         silent_ms = self._probe.silent_ms
         node.tracker.is_blocked = silent_ms > LOOP_SILENT_MS_MAX
-        if silent_ms or self.hang_timer.hung_ns:
+        if silent_ms or self.hang_timer.hung_ns or self._slowness or node.handover_policy.hang:
             self._judge_hang(round(silent_ms * 1e6), now_ns)
         node.handover_policy.has_missed_election = (
             self._election_probe.silent_ms > LOOP_SILENT_MS_MAX
@@ -185,6 +193,7 @@ class EngineMonitor:
             self._judge_listener()
         is_misconfigured = bool(tracker.key_problem) or tracker.lacks_listener
         state.is_unfit = tracker.is_blocked or is_misconfigured or self._is_closing
+        state.is_unfit |= bool(self._slowness)
         self._count_missing_code()
         if self.on_announced is not None and state.announced != self._announced:
             self._announced = dict(state.announced)
@@ -195,13 +204,19 @@ class EngineMonitor:
         peers = self._node.tracker.connected.intersection(state.others)
         state.reach = len(peers) + WORKERS_REACH * self.has_workers()
 
+    def _judge_starvation(self, now_ns: int) -> None:
+        if (timer := self._starvation) is not None:
+            timer.poll()
+            is_overdue = 2 * timer.starved_ns > hangs.limit_ns(self._node.replica.state, now_ns)
+            self._slowness = "this server gets too little CPU time" if is_overdue else ""
+
     def _judge_hang(self, silent_ns: int, now_ns: int) -> None:
         node, state, timer = self._node, self._node.replica.state, self.hang_timer
         timer.tick(silent_ns, now_ns)
         node.tracker.is_blocked |= timer.hung_ns >= hangs.base_limit_ns(state)
         is_overdue = timer.hung_ns >= hangs.limit_ns(state, now_ns)
         text = f"the application has hung for {timer.hung_ns / 1e9:.1f} s in {timer.cause}"
-        node.handover_policy.hang = text if is_overdue else ""
+        node.handover_policy.hang = text if is_overdue else self._slowness
 
     def _judge_listener(self) -> None:
         if self._node.replica.state.settings is not None:

@@ -38,7 +38,7 @@ class HandoverPolicy:
         self.has_missed_election = False
         """Whether the engine's loop has been blocked since before this replica was elected."""
         self.hang = ""
-        """Describes the application's hang, once that has passed its limit (PG-6)."""
+        """Describes a hang or a server's starvation that has passed its limit (PG-6, PG-9)."""
         self._outreached: tuple[int, int] | None = None
         """The view in which a backup is better connected than this primary, and since when."""
         self._was_elected_drained = False

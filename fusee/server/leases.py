@@ -97,6 +97,8 @@ class LeaseTable:
         self._listener = listener
         self.workers: dict[bytes, Session] = {}
         """The sessions that take shards, by worker ID, oldest first."""
+        self.resting: dict[Session, int] = {}
+        """The slow workers, and until when they get shards only if no other can (PG-10)."""
         self.shards = [ShardLease() for _ in range(core.table.shard_count)]
         self.stragglers = StragglerTable(self._holder_of, timing.lapse_ns)
         self._borrowers: dict[tuple[int, Session], None] = {}
@@ -160,6 +162,14 @@ class LeaseTable:
                 self._free(lease)
         self.on_workers_changed()
 
+    def rest(self, session: Session, until_ns: int) -> None:
+        """Move all shards of a slow worker at once, and give it more time than usual for that."""
+        self.resting[session] = until_ns
+        for shard in [one for one in session.leases if self.owner_of(one) is session]:
+            self._revoke(shard)
+            self.shards[shard].release_by_ns += self._timing.lapse_ns
+        self.on_workers_changed()
+
     def borrow(self, session: Session, shard: int) -> None:
         """Grant a free shard to a closing worker if no other worker takes it (SV-21)."""
         if not (session.has_joined and session.is_leaving):
@@ -180,6 +190,7 @@ class LeaseTable:
     def drop(self, session: Session, *, has_stopped: bool) -> None:
         """End the leases of a session. Unless its worker `has_stopped`, they must lapse first."""
         del self.workers[session.worker_id]
+        self.resting.pop(session, None)
         self._borrowers = {key: None for key in self._borrowers if key[1] is not session}
         self.stragglers.on_ended(session, has_stopped=has_stopped)
         until_ns = 0 if has_stopped else session.heartbeat_ns + self._timing.lapse_ns
@@ -295,7 +306,8 @@ class LeaseTable:
         return grants
 
     def _takers(self) -> list[Session]:
-        return [worker for worker in self.eligible() if not worker.is_leaving]
+        takers = [worker for worker in self.eligible() if not worker.is_leaving]
+        return [worker for worker in takers if worker not in self.resting] or takers
 
     def _placement(self) -> Placement[Session]:
         counts = Counter(lease.session for lease in self.shards)

@@ -42,6 +42,7 @@ from fusee.server.remote_code import announce_code
 from fusee.server.routing import CallRouter
 from fusee.server.session import SessionError
 from fusee.server.shared_log import SharedLog
+from fusee.server.slow_workers import SlowWorkers
 from fusee.server.stored_calls import StoredCalls
 from fusee.wire import worker_messages as messages
 from fusee.wire.body import body_decoder
@@ -120,6 +121,7 @@ class Reign:
         # An empty log stays empty until a worker comes, which may need an older level (SV-16).
         self.leases.application = parts.config.application or self.leases.application
         self.outages = Outages(self.leases, clock, timing)
+        self._slow_workers = SlowWorkers(self.leases, timing.lease_ns)
         self.checks = ConnectionChecks(clock, count_servers)
         self.router = CallRouter(core.table, self.log, self.leases, clock)
         self.permits = PermitService(
@@ -257,6 +259,7 @@ class Reign:
             self._census.note_wanted(shard, code)
         self.permits.tick()
         self.queues.tick()
+        self._slow_workers.tick(self._clock.monotonic_ns())
         self.outages.tick()
         self.checks.tick()
         self._deploys.tick()
@@ -315,6 +318,7 @@ class Reign:
         session.heartbeat_ns, session.blockage = self._clock.monotonic_ns(), None
         self._core.diagnostics.add_of_worker(heartbeat.diagnostics)
         if session.unread is not None and heartbeat.stamp >= session.unread[0]:
+            self._slow_workers.on_echo(session, session.unread[0])
             session.unread = None
         if session.takes_shards and not session.has_joined:
             # Not at the hello, which may arrive late from a connection that the worker has given

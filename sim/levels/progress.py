@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 NAME: Final = "progress"
 FAMILIES: Final = tuple(dict.fromkeys((*SERVER_FAULTS, *WORKER_FAULTS, "backlog")))
 MARKS: Final = tuple(f"lasting:{family}" for family in FAMILIES)
-DEGREES: Final = (15, 50, 201, 500, 1_003, 2_000, 5_001, 30_000)
+DEGREES: Final = (15, 50, 201, 500, 1_003, 2_000, 3_000, 5_001, 10_000, 30_000)
 
 
 @dataclass(frozen=True, slots=True)

@@ -86,6 +86,7 @@ class LeaseChecker:
         self._mark = mark
         self._trace = trace
         self._last_number = 0
+        self._overlap = ""
         self._streams: dict[StreamSocket, _Stream] = {}
         self._authors: dict[GroupKey, set[Lease]] = {}
         """The leases under which each group was sent. Two owners may send the same bytes."""
@@ -150,6 +151,9 @@ class LeaseChecker:
         while stream.has_hello and (packet := stream.decoder.take()) is not None:
             for message in packet:
                 self._on_message(stream.connection, message)
+        if self._overlap:
+            self._blame(self._overlap)
+            self._overlap = ""
 
     def _open(self, worker_end: StreamSocket, end: StreamSocket) -> _Stream:
         connection, to_server = Connection(worker_end.slot), server_decoder(decode_hello)
@@ -219,8 +223,10 @@ class LeaseChecker:
     def _on_revoke(self, connection: Connection, shard: int) -> None:
         self._mark("lease:revoked")
         if connection.revoked:
-            self._blame(f"shard {shard} is revoked while {min(connection.revoked)} moves (SV-6)")
+            self._overlap = f"shard {shard} is revoked while {min(connection.revoked)} moves (SV-6)"
         connection.revoked.add(shard)
+        if connection.revoked >= connection.leases.keys():
+            self._overlap = ""  # One packet may take all the shards of a slow worker (PG-10).
 
     def _on_end(self, connection: Connection, end: messages.SessionEnd) -> None:
         self._trace("session-end", connection.slot, end.reason)

@@ -177,6 +177,11 @@ ENTRIES = (
         "Find out from its log why it ended or fell silent.",
     ),
     Diagnostic(
+        "slow-worker",
+        "A worker's event loop keeps running seconds late, so other workers take its shards.",
+        "Give it more CPU time, or move blocking calls off its event loop.",
+    ),
+    Diagnostic(
         "worker-restarted",
         "A worker process of `fusee run` has ended, or had to be killed.",
         "Find out from its log why.",

@@ -8,3 +8,4 @@ from sim.progress.trial import Fault
 
 def play(play: ProgressHarness) -> None:
     play.survive(Fault("dead"), read_us=60_000, backlog=800, views_max=2)
+    play.survive(Fault("slow-cpu", 2, 200), read_us=60_000, backlog=500, limit_s=2.0, views_max=0)
