@@ -6,17 +6,20 @@ fast enough for a search, and an index would double the bytes that each run adds
 
 from __future__ import annotations
 
+from collections import defaultdict
+from itertools import chain
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import astuple
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.projection.fold import paced
-from fusee.record.group import decode_records, join_journal, split_journal
+from fusee.engine.projection.fold import no_pause, paced
+from fusee.record.group import join_journal, split_journal
 from fusee.record.kinds import BuildChanged
 from fusee.store.compression import level_of
-from fusee.store.row_packer import RowPacker, Value
 from fusee.store.rows import decoded, journals_of
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
@@ -24,19 +27,28 @@ from fusee.store.sqlite_version import STRICT
 
 if TYPE_CHECKING:
     import sqlite3
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from fusee.engine.projection.fold import Change, RunRow
 
 NAMES = ("run_builds",)
 SCHEMA = (f"CREATE TABLE run_builds (number INTEGER PRIMARY KEY, build TEXT NOT NULL) {STRICT}",)
 
+
+class _RecordStart(msgspec.Struct, array_like=True, gc=False):
+    """Any record, as far as its first field. The decoder skips the others by their lengths."""
+
+    tag: int
+    first: msgspec.Raw = msgspec.Raw()
+
+
+_TAG = BuildChanged.__struct_config__.tag
 _HEAD = msgspec.msgpack.encode(BuildChanged(""))[:-1]
 """The first bytes of the record. They may also occur inside another one."""
-_SHORT_ARRAYS, _SHORT_TEXTS = range(0x91, 0xA0), range(0xA0, 0xC0)
-"""In msgpack, these first bytes include the length."""
+_SEARCHED_BYTES_PER_TURN = 300
+"""Larger turns take longer to search for those bytes than to decode."""
 _NUMBERS = "(SELECT value FROM json_each(?))"
-_INSERT = RowPacker("INSERT OR REPLACE INTO run_builds {rows}", 2, (8, 250))
+_INSERT = "INSERT OR REPLACE INTO run_builds SELECT value, ? FROM json_each(?)"
 _DELETE = f"DELETE FROM run_builds WHERE number IN {_NUMBERS}"
 _READ = (
     f"SELECT json_group_array(json_array(number, build)) FROM run_builds WHERE number IN {_NUMBERS}"
@@ -52,6 +64,10 @@ SELECT json_group_array(number) FROM (
 )"""
 _ONE_RUN = "SELECT * FROM runs WHERE number = ?"
 
+_records_of = attrgetter("records")
+_decode_starts = msgspec.msgpack.Decoder(list[_RecordStart]).decode
+_decode_text = msgspec.msgpack.Decoder(str).decode
+_encode = msgspec.msgpack.Encoder().encode
 _encode_json = msgspec.json.Encoder().encode
 _decode_numbers = msgspec.json.Decoder(list[int]).decode
 _decode_rows = msgspec.json.Decoder(list[tuple[int, str]]).decode
@@ -61,38 +77,46 @@ def write(
     connection: sqlite3.Connection, changes: Sequence[Change], pause: Callable[[], None]
 ) -> None:
     """Follow the `BuildChanged` records in some changes."""
-    values: list[Value] = []
-    unknown: list[int] = []
+    by_build: defaultdict[str, list[int]] = defaultdict(list)
+    usual, usual_runs = b"", list[int]()
     for change in paced(changes, pause):
         journal, groups = change.journal, change.groups
-        if (at := journal.rfind(_HEAD)) < 1:
-            continue
-        # Nearly every run has the record at the start of its second turn, and needs no decoding.
-        begins_turn = at == 1 or at - 1 == len(groups[0].records)
-        if begins_turn and journal[at - 1] in _SHORT_ARRAYS and journal[at + 2] in _SHORT_TEXTS:
-            size = journal[at + 2] - _SHORT_TEXTS.start
-            build: str | None = journal[at + 3 : at + 3 + size].decode(errors="replace")
-        else:
-            build = _last_build([group.records for group in groups])
-        if build:
-            values += change.row.number, build
-        elif build is not None:
-            unknown.append(change.row.number)
-    _delete(connection, unknown)
-    _INSERT.execute(connection, values, pause)
+        if len(journal) <= _SEARCHED_BYTES_PER_TURN * len(groups):
+            if (at := journal.rfind(_HEAD)) < 0:
+                continue
+            # Nearly every run begins its second turn with the same record, and needs no decoding.
+            if usual and at - 1 == len(groups[0].records) and journal.startswith(usual, at):
+                usual_runs.append(change.row.number)
+                continue
+        if (build := _last_build(list(map(_records_of, groups)))) is not None:
+            usual, usual_runs = _encode(BuildChanged(build)), by_build[build]
+            usual_runs.append(change.row.number)
+    _store(connection, by_build, pause)
 
 
 def _last_build(turns: Sequence[bytes | msgspec.Raw]) -> str | None:
     """Return the build in the last record of some turns, or None if they have no such record."""
-    for turn in reversed(turns):
-        try:
-            records = decode_records(turn) if _HEAD in bytes(turn) else []
-        except (msgspec.MsgspecError, UnicodeDecodeError):
-            continue  # A damaged journal holds its run, and must not stop the store.
-        for record in reversed(records):
-            if type(record) is BuildChanged:
-                return record.build
-    return None
+    try:
+        last_by_tag = dict(map(astuple, chain.from_iterable(map(_decode_starts, turns))))
+        return _decode_text(last_by_tag[_TAG]) if _TAG in last_by_tag else None
+    except (msgspec.MsgspecError, UnicodeDecodeError):
+        if len(turns) == 1:
+            return None  # A damaged journal holds its run, and must not stop the store.
+    builds = (_last_build([turn]) for turn in reversed(turns))
+    return next((build for build in builds if build is not None), None)
+
+
+def _store(
+    connection: sqlite3.Connection,
+    by_build: Mapping[str, list[int]],
+    pause: Callable[[], None] = no_pause,
+) -> None:
+    for build, numbers in by_build.items():
+        pause()
+        if build:
+            connection.execute(_INSERT, (build, _encode_json(numbers).decode()))
+        else:
+            _delete(connection, numbers)
 
 
 def delete(connection: sqlite3.Connection, rows: Sequence[RunRow]) -> None:
@@ -112,7 +136,7 @@ def fill(connection: sqlite3.Connection, on_damage: Callable[[], object]) -> Non
         _decode_numbers,
         connection.execute(_CANDIDATES, (after, since_us, ROWS_AT_ONCE_MAX)).fetchone(),
     ):
-        values: list[Value] = []
+        by_build: defaultdict[str, list[int]] = defaultdict(list)
         for after in numbers:
             try:
                 ((row, turns),) = journals_of(connection, _ONE_RUN, (after,))
@@ -121,8 +145,8 @@ def fill(connection: sqlite3.Connection, on_damage: Callable[[], object]) -> Non
                 on_damage()
                 continue
             if build := _last_build(journal):
-                values += after, build
-        _INSERT.execute(connection, values)
+                by_build[build].append(after)
+        _store(connection, by_build)
 
 
 def _too_early_us(connection: sqlite3.Connection) -> int:
