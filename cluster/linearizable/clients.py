@@ -48,6 +48,8 @@ class Clients:
         """`apis` returns the hosts that take calls at present."""
         self.history: list[Operation] = []
         self.ledger = Ledger()
+        self.only_reads = False
+        """Whether the clients begin no change by themselves."""
         self._apis, self._token, self._random = apis, token, random
         self._numbers, self._claims = count(1), count()
         self._values: dict[str, int] = {}
@@ -104,6 +106,8 @@ class Clients:
             await asyncio.sleep(self._random.uniform(0, PAUSE_S_MAX))
 
     async def _change_any(self, host: str, timeout_s: float) -> None:
+        if self.only_reads:
+            return
         kind = self._random.choice((*_KINDS, *_KINDS, None))
         if kind is None:
             await self._place_order()

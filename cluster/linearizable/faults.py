@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from cluster.crashtest.logs import flip_bit
 from cluster.linearizable import network
+from cluster.linearizable.clients import PATIENT_S, REGISTERS
 from cluster.local import disks
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from cluster.local.group import Replica
 
 FLAPS = 4
+IDLE_S = 2.0
 LOSS_PERCENT = 10
 NO_QUORUM_S = 30.0
 """After this time, a call that has found no primary is refused."""
@@ -54,6 +56,21 @@ async def pause_minority(scene: Scene) -> None:
 async def isolate_minority(scene: Scene) -> None:
     """Cut the same replicas off from the others. Workers still reach every server."""
     network.separate(scene.minority, scene.majority)
+
+
+async def isolate_idle(scene: Scene) -> None:
+    """Isolate a primary that gets only reads, and write on the other side.
+
+    A read waits for the changes before it. A busy primary that is cut off therefore answers no
+    read, even if it fails to confirm its role.
+    """
+    clients, other = scene.clients, scene.majority[0].place.name
+    clients.only_reads = True
+    await asyncio.sleep(IDLE_S)
+    await isolate_minority(scene)
+    await asyncio.gather(*(clients.change(key, "write", other, PATIENT_S) for key in REGISTERS))
+    await asyncio.sleep(IDLE_S)
+    clients.only_reads = False
 
 
 async def bridge(scene: Scene) -> None:

@@ -19,7 +19,7 @@ class Scenario(NamedTuple):
 SCENARIOS = {
     "group": Scenario(
         (
-            *(faults.kill_minority, faults.pause_minority, faults.isolate_minority, faults.bridge),
+            *(faults.kill_minority, faults.pause_minority, faults.isolate_idle, faults.bridge),
             *(faults.deafen_primary, faults.flap, faults.lose_packets, faults.isolate_all),
             *(faults.fill_disk, faults.damage_log, faults.lose_disk, faults.kill_all),
             *(faults.resize, faults.star, faults.isolate_minority, faults.resize),
