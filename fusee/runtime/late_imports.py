@@ -62,7 +62,7 @@ METRICS_MODULES = _modules("""
     admin.metrics.archive admin.metrics.exposition admin.metrics.problems admin.metrics.replica
     admin.metrics.work admin.metrics.workers admin.plans.init admin.status.group_view
     admin.status.members admin.status.problems admin.status.replies base.replica_settings
-    admin.status.certificates
+    admin.status.certificates admin.status.peer_reports admin.status.applications
     vr.clocks vr.messages
     vr.reconfig.members wire.admin_messages wire.hello wire.member_table
 """)

@@ -37,8 +37,6 @@ class Traffic:
 
     def __init__(self, world: World, blame: Callable[[str], None]) -> None:
         self.callers: Sequence[Any] = ()
-        self.longest_s = 0.0
-        """The longest time that a call has taken."""
         self._world = world
         self._blame = blame
         self._numbers = count()
@@ -66,5 +64,4 @@ class Traffic:
             await machine.call(lambda engine: engine.options(request_id=name).run(parcel, name, 1))
         except FuseeError as error:
             self._blame(f"{name} fails with {error!r} (PG-1)")
-        since_us, _ = self._open.pop(name)
-        self.longest_s = max(self.longest_s, (self._world.now_us - since_us) / 1e6)
+        del self._open[name]
