@@ -107,9 +107,12 @@ def _staying(state: State, *, is_current: bool) -> list[Pod]:
 
 def _restart_failed(state: State) -> Step | None:
     """Restart an outdated pod that does not work, without waiting for the health of the others."""
-    # An old pod that is down for a moment must not get a release that has run nowhere.
+    # An old pod that is down for a moment must not get a release that works nowhere.
+    # No pod is ready without a primary, so then it is enough that one answers.
+    has_primary = state.view is not None and state.view.primary is not None
+    working = {pod.name for pod in state.pods if pod.is_ready} if has_primary else state.answering
     tried = [pod for pod in _staying(state, is_current=True) if pod.is_scheduled]
-    if tried and not any(pod.name in state.answering for pod in tried):
+    if tried and not any(pod.name in working for pod in tried):
         return None
     if any(_rank(state, pod) is DeployRank.FAILED for pod in tried):
         return None
@@ -121,13 +124,11 @@ def _restart_failed(state: State) -> Step | None:
     if any(pod.is_stopping and pod.name in state.answering for pod in state.pods):
         return None
     for pod in unready:
-        if state.view is None or state.view.primary is None:
-            # Nothing commits, and this release may be the remedy.
-            is_spare = all(one.name in state.answering and not one.is_ready for one in state.pods)
-            is_spare &= len(state.pods) == state.scale
-        else:
+        if state.view and has_primary:
             loss = loss_of(state.view, pod.name)
             is_spare = loss is None or loss.keeps_quorum
+        else:  # Nothing commits although all replicas run, so this release may be the remedy.
+            is_spare = len(working) == state.scale and not any(one.is_ready for one in state.pods)
         if is_spare:
             return _restart(pod)
     return None

@@ -97,6 +97,7 @@ def test_a_lost_volume_is_replaced_only_by_a_quorum(pods, expected):
         ("old, gone, old", "wait"),
         ("old, new fresh, old", "wait"),
         ("old, new checking, old", "wait"),
+        ("old, new unready, old unready", "wait"),
         ("old, new, old", "restart 2"),
         ("old, new accepted, old", "restart 2"),
         ("old, new, new", "restart 0"),
