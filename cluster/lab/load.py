@@ -9,6 +9,7 @@ import secrets
 import threading
 from collections import Counter
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Self
@@ -20,6 +21,7 @@ APP_PORT, HEALTH_PORT, PAYMENTS_PORT = 8000, 7003, 9000
 ORDER = {"product": "tea", "quantity": 2}
 _ORDER_EVERY_S = 0.1
 _PROBE_EVERY_S = 0.25
+_READERS = 8
 _ERRORS = (OSError, http.client.HTTPException)
 
 
@@ -94,7 +96,8 @@ class Load:
         """Check that every order completed with one payment. Returns the orders by version."""
         require(self.accepted, "no order was accepted")
         require(self._retries or not self.failures, f"requests failed: {self.failures[:5]}")
-        versions = Counter(self._version_when_paid(order) for order in self.accepted)
+        with ThreadPoolExecutor(_READERS) as readers:
+            versions = Counter(readers.map(self._version_when_paid, self.accepted))
         payments.require_one_each(self.accepted)
         return versions
 
