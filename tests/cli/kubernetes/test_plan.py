@@ -44,6 +44,8 @@ def step(pods, *, members=3, size=3, level=NEWEST_LEVEL, **changes):
             verdict = DeployVerdict(next((one for one in DeployState if one in words), "passed"))
             said = standing(row.slot, size=members, view=15, members=ROWS[:members])
             said = replace(said, deploy_check=verdict, format_level=level)
+            is_leading = said.is_leading and "deposed" not in words
+            said = replace(said, is_leading=is_leading, is_repairing="repairing" in words)
         asked.append(heard(replace(said, name=row.name)))
     state = State(
         name="shop",
@@ -81,6 +83,7 @@ def test_the_first_install_creates_the_group_even_after_a_false_start(pods, expe
         ("new, new, new empty", "reconcile 012"),
         ("old, old, new empty", "reconcile 012"),
         ("new, new down, new empty", "wait"),
+        ("new deposed, new, new empty", "wait"),
         ("new, new empty, new empty", "stop"),
         ("new empty, new empty, new empty", "stop"),
     ],
@@ -158,6 +161,7 @@ def test_a_group_grows_with_a_release_that_works_and_can_turn_back(pods, size, e
     [
         ("old, old, old, old, old", {}, "scale 0123"),
         ("old, old, old, old, old", {"level": 5}, "wait"),
+        ("old, old, old repairing, old, old", {}, "wait"),
         ("old, old, old unreachable, old, old", {}, "wait"),
         ("old, old, old, old, old stopping", {"scale": 4}, "wait"),
         ("old, old, old, old, gone", {"scale": 4}, "scale 012"),
