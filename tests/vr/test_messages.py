@@ -112,7 +112,8 @@ def test_what_a_later_release_adds_to_a_message_is_skipped(message):
 
 def test_what_an_earlier_release_did_not_say_has_its_default():
     said = PrepareOk(epoch=1, view=2, durable=BATCH, head_op=9, checkpoint=CHECKPOINT)
-    *earlier, _checkpoint, _unfit, _drained, _code, _rank = msgspec.msgpack.decode(encode(said))
+    fields = msgspec.msgpack.decode(encode(said))
+    *earlier, _checkpoint, _unfit, _drained, _code, _rank, _reach = fields
 
     assert decode(msgspec.msgpack.encode(earlier)) == replace(said, checkpoint=Checkpoint())
 

@@ -8,4 +8,11 @@ from sim.progress.trial import Fault
 
 def play(play: ProgressHarness) -> None:
     play.survive(Fault("dead"), read_us=60_000, backlog=800, views_max=2)
-    play.survive(Fault("slow-cpu", 2, 200), read_us=60_000, backlog=500, limit_s=2.0, views_max=0)
+    play.survive(
+        Fault("slow-cpu", 2, 200),
+        read_us=60_000,
+        backlog=800,
+        traffic_s=6.0,
+        limit_s=2.0,
+        views_max=0,
+    )

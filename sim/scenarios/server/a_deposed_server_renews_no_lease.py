@@ -14,7 +14,12 @@ def play(play: ServerGroupHarness) -> None:
         slot = old.world.slot
         others = {(first.slot, other) for other in range(3) if other != slot}
         play.group.worker_network.change({(second.slot, slot), *others})
-        await play.sleep(1.45)
+        await play.sleep(0.02)
+        log = first.process.backend.node
+        until_ns = log.may_act_until_ns
+        await play.sleep(0.2)  # Later, the server ends the session anyway (PG-4).
+        play.expect(log.may_act_until_ns <= until_ns, "a lease is renewed without a quorum")
+        await play.sleep(1.23)
         play.expect(len(second.shards) == 64, "the next primary has not moved the shards")
         await play.sleep(0.1)
         play.mend()
