@@ -180,6 +180,9 @@ def _shrink(state: State, view: GroupView) -> Step | None:
     if stopping := sorted(state.answering.difference(state.names(state.scale))):
         return Step("wait", f"{stopping[0]} is stopping")
     if state.scale > state.size:
+        for one in view.replicas:
+            if one.name in names and not one.counts_after_loss:
+                return Step("wait", f"the group cannot shrink until {one.name} has the whole log")
         return _wait_for(state, names) or _scale(state, state.scale - 1)
     return Step("reconcile", f"removing {' and '.join(leaving)}", names)
 

@@ -43,7 +43,9 @@ def step(pods, *, members=3, size=3, level=NEWEST_LEVEL, **changes):
         else:
             verdict = DeployVerdict(next((one for one in DeployState if one in words), "passed"))
             said = standing(row.slot, size=members, view=15, members=ROWS[:members])
-            said = replace(said, deploy_check=verdict, format_level=level)
+            said = replace(
+                said, deploy_check=verdict, format_level=level, is_drained="drained" in words
+            )
             is_leading = said.is_leading and "deposed" not in words
             said = replace(said, is_leading=is_leading, is_repairing="repairing" in words)
         asked.append(heard(replace(said, name=row.name)))
@@ -162,6 +164,7 @@ def test_a_group_grows_with_a_release_that_works_and_can_turn_back(pods, size, e
         ("old, old, old, old, old", {}, "scale 0123"),
         ("old, old, old, old, old", {"level": 5}, "wait"),
         ("old, old, old repairing, old, old", {}, "wait"),
+        ("old, old, old drained, old, old", {}, "wait"),
         ("old, old, old unreachable, old, old", {}, "wait"),
         ("old, old, old, old, old stopping", {"scale": 4}, "wait"),
         ("old, old, old, old, gone", {"scale": 4}, "scale 012"),
