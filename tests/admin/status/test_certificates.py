@@ -30,7 +30,7 @@ from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
 from fusee.runtime.config import EngineConfig
 from fusee.wire.admin_messages import PeerReport
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.problems import Surfaces
 from tests.support.replica_statuses import NOW_US, heard, standing, table
 
@@ -126,7 +126,10 @@ def test_the_certificate_that_a_server_shows_its_workers_is_reported(tmp_path):
 
 @pytest.mark.parametrize(("age_days", "said"), [(0, ""), (360, "expires"), (370, "expired")])
 @in_loop
-async def test_the_certificate_of_the_web_port_is_reported(tmp_path, age_days, said):
+async def test_the_certificate_of_the_web_port_is_reported_until_its_renewal(
+    tmp_path, monkeypatch, age_days, said
+):
+    monkeypatch.setattr("fusee.web.tls.CHECK_S", 0.02)
     authority = Authority.at(tmp_path, "orders", days=365)
     authority._now = datetime.now(UTC) - timedelta(days=age_days)
     files = authority.issue(tmp_path, "web")
@@ -139,6 +142,11 @@ async def test_the_certificate_of_the_web_port_is_reported(tmp_path, age_days, s
         engine.frontend._policies.clear()
         surfaces = Surfaces(engine, health, "--dir", tmp_path / "data")
         text = await surfaces.agree_on(*(["web_certificate_expiring"] if said else []))
+
+        renewed = Authority.at(tmp_path, "orders", days=365).issue(tmp_path, "renewed")
+        renewed.certificate.replace(files.certificate)
+        renewed.key.replace(files.key)
+        await until(lambda: not engine.runtime.port_certificates().web.is_due, every_s=0.01)
 
     assert (f"certificate of the web port {said}" in text) == bool(said)
 
