@@ -28,7 +28,7 @@ _OF_THE_PROCESS = (kinds.Parked, kinds.Resumed, kinds.StepWriter, kinds.BuildCha
 _OF_THE_LANGUAGE = (kinds.ErrorSeen, kinds.MapLimited)
 _LEFT_OUT = {
     *("at_us", "first_started_us", "started_us", "order"),
-    *("python", "fusee", "format_level", "by"),
+    *("python", "fusee", "format_level", "by", "pending"),
     *("request_id", "signal_id", "known", "entries"),
     *("cut", "source_records", "groups"),
     *("entries_before", "streams"),
