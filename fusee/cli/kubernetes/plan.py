@@ -28,10 +28,10 @@ if TYPE_CHECKING:
 class Step(msgspec.Struct, frozen=True):
     """What the controller does next. After "stop", it goes on only when a person has acted."""
 
-    action: Literal["wait", "stop", "scale", "init", "record", "reconcile", "restart"]
+    action: Literal["wait", "stop", "scale", "init", "record", "reconcile", "restart", "delete"]
     text: str
     replicas: tuple[str, ...] = ()
-    """The one to restart, or all that the group or the StatefulSet will have."""
+    """Those to restart or to delete the claims of, or else all that there will be."""
 
 
 def next_step(state: State) -> Step | None:
@@ -50,6 +50,7 @@ def next_step(state: State) -> Step | None:
         return _scale(state, most)
     return (
         _restart_failed(state)
+        or _delete_removed(state, view)
         or _replace_lost(state, members)
         or _stop_bad_release(state)
         or _shrink(state, view)
@@ -149,6 +150,15 @@ def _without_primary(state: State) -> Step:
         return Step("init", "creating the group", names)
     why = state.view.reasons[0].text if state.view else "no replica answers the controller"
     return _stop_bad_release(state) or _wait_for(state, silent) or Step("wait", why)
+
+
+def _delete_removed(state: State, view: GroupView) -> Step | None:
+    """Delete the claims of removed replicas, whose directories can never join again."""
+    if not state.leaving or any(one.name in state.leaving for one in view.replicas):
+        return None
+    if state.scale > len(view.replicas):  # A rollback has started their pods again.
+        return _scale(state, len(view.replicas))
+    return Step("delete", f"deleting the claims of {' and '.join(state.leaving)}", state.leaving)
 
 
 def _replace_lost(state: State, members: int) -> Step | None:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.messages import AskInfo, OwnerInfo
 from fusee.admin.status.engine_status import ask_primary
-from fusee.admin.status.poll import poll_group
 from fusee.admin.status.replies import Reply
 from fusee.cli.kubernetes.api import Api
 from fusee.cli.kubernetes.plan import Step, workers_step
@@ -67,12 +66,12 @@ class Release:
         if annotations["fusee/digest"] != self._digest:
             return None
         self._build = annotations["fusee/build"]
-        has_had_group = self._api.call("GET", f"configmaps/{self._record}") is not None
+        record = self._api.call("GET", f"configmaps/{self._record}")
         listed = self._api.call("GET", f"pods?{self._selector},app.kubernetes.io/component=replica")
         revision = found["status"]["updateRevision"]
         pods = tuple(pod_of(one, revision, time.time()) for one in listed["items"])
         target = GroupTarget(tuple(_address(pod.name) for pod in pods), _tls())
-        asked = asyncio.run(poll_group(target.seeds, target.tls))
+        asked = asyncio.run(target.ask_all())
         reports = [one.report for one in asked if isinstance(one, Reply)]
         return State(
             name=self._name,
@@ -82,7 +81,8 @@ class Release:
             view=target.evaluate(asked),
             answering=frozenset(one.name for one in reports),
             empty=frozenset(one.name for one in reports if one.status in _EMPTY),
-            has_had_group=has_had_group,
+            has_had_group=record is not None,
+            leaving=tuple(record.get("data", {}).get("leaving", "").split()) if record else (),
         )
 
     def workers_step(self, state: State) -> Step | None:
@@ -104,10 +104,11 @@ class Release:
             case "init":
                 _run_cluster_command("init", "--seed", ",".join(map(_address, step.replicas)))
             case "record":
-                record = {"apiVersion": "v1", "kind": "ConfigMap"}
-                data = {"purpose": "While this object exists, the chart creates no new group."}
-                content = {"metadata": {"name": self._record}, "data": data}
-                self._api.call("PATCH", f"configmaps/{self._record}", record | content)
+                self._write_record()
+            case "delete":
+                for name in step.replicas:
+                    self._api.call("DELETE", f"persistentvolumeclaims/data-{name}")
+                self._write_record()
             case "reconcile":
                 self._reconcile(step.replicas, state)
             case "restart":
@@ -117,11 +118,16 @@ class Release:
 
     def _reconcile(self, wanted: tuple[str, ...], state: State) -> None:
         assert state.view is not None
+        if leaving := [one.name for one in state.view.replicas if one.name not in wanted]:
+            self._write_record(*leaving)  # Another controller may have to delete their claims.
         members = (f"{name}={_address(name)}" for name in wanted)
-        if _run_cluster_command("reconcile", "--timeout=10m", *members):
-            # The directory of a removed replica can never join again.
-            for removed in {one.name for one in state.view.replicas}.difference(wanted):
-                self._api.call("DELETE", f"persistentvolumeclaims/data-{removed}")
+        _run_cluster_command("reconcile", "--timeout=10m", *members)
+
+    def _write_record(self, *leaving: str) -> None:
+        record = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": self._record}}
+        purpose = "While this object exists, the chart creates no new group."
+        data = {"purpose": purpose, "leaving": " ".join(leaving)}
+        self._api.call("PATCH", f"configmaps/{self._record}", record | {"data": data})
 
     def _restart(self, name: str, state: State) -> None:
         (pod,) = (one for one in state.pods if one.name == name)

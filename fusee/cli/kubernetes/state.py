@@ -47,6 +47,8 @@ class State(msgspec.Struct, frozen=True, kw_only=True):
     empty: frozenset[str] = frozenset()
     """The replicas that have started on an empty volume, and have not joined yet."""
     has_had_group: bool = True
+    leaving: tuple[str, ...] = ()
+    """The replicas that a controller has begun to remove, and whose claims it has not deleted."""
 
     def names(self, count: int) -> tuple[str, ...]:
         """Return the names of the first replicas."""

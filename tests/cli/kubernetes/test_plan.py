@@ -176,6 +176,23 @@ def test_a_group_shrinks_only_while_the_three_that_stay_work(pods, changes, expe
     assert step(pods, members=5, **changes) == expected
 
 
+@pytest.mark.parametrize(
+    ("pods", "members", "size", "expected"),
+    [
+        ("old, old, old", 3, 3, "delete 34"),
+        ("new, new, new", 3, 5, "delete 34"),
+        ("new, new, new, new crashing, new crashing", 3, 5, "scale 012"),
+        ("old, old, old", 5, 3, "reconcile 012"),
+        ("new, new, new, new, new", 5, 5, None),
+        ("new deposed, new down, new down", 3, 3, "wait"),
+    ],
+)
+def test_any_controller_deletes_claims_once_their_replicas_are_removed(
+    pods, members, size, expected
+):
+    assert step(pods, members=members, size=size, leaving=("shop-3", "shop-4")) == expected
+
+
 def test_a_failed_worker_stops_its_own_release_but_not_the_rollback():
     failed = WorkerInfo("w", "", "", [], {}, False, 0, DeployVerdict(DeployState.FAILED, "shop:2"))
 
