@@ -51,6 +51,15 @@ def test_each_route_needs_its_role_and_no_other(api):
             assert api.send(route.method, path, **bearer(name)).status == 400, route
 
 
+def test_a_caller_that_may_not_read_starts_no_run_whose_result_it_asks_for(api):
+    start = {"id": "unread", "workflow": "cart", "input": {"first": TEA}}
+
+    refused = api.post("/runs?wait_for_result=true", start, **bearer("call"))
+
+    assert refused.error == (403, "AccessDenied")
+    assert api.get("/runs/unread", **bearer("read")).status == 404
+
+
 def test_only_reading_routes_have_the_role_read():
     changing = {route.handler.__name__ for route in ROUTES if route.method != "GET"}
     readable = {route.handler.__name__ for route in ROUTES if route.role is Role.READ}

@@ -30,7 +30,7 @@ B = TypeVar("B")
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 RUN = "/runs/{id}"
-_WAIT_S_MIN = 0.01
+WAIT_S_MIN = 0.01
 
 GENERATED_KEY_PREFIX = "generated-"
 """Begins an idempotency key that the server or an SDK has made, and not the caller (DB-25)."""
@@ -119,4 +119,4 @@ def wait_s_of(text: str) -> float:
     wait_s = seconds(float(text) if text.replace(".", "", 1).isdecimal() else text)
     if wait_s > WEB_WAIT_S_MAX:
         raise ValueError(f"wait={text} is over {WEB_WAIT_S_MAX:g} s; ask again when a wait ends")
-    return max(wait_s, _WAIT_S_MIN)
+    return max(wait_s, WAIT_S_MIN)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -129,11 +129,22 @@ async def get_result(call: ApiCall[WaitParameters, None]) -> ResultResponse:
     If the run is still open when the wait ends, its status is `running`; ask again. The result of a
     run that has continued as new is that of the last run of its chain.
     """
-    workflow_id, ordinal = call.workflow_id, call.parameters.run
     wait_s = wait_s_of(call.parameters.wait)
+    return await wait_for_result(
+        call, requests.ResultRequest(call.workflow_id, call.parameters.run, wait_s)
+    )
+
+
+async def wait_for_result(
+    call: ApiCall[Any, Any], request: requests.ResultRequest
+) -> ResultResponse:
+    """Return the end of a run, or the status `running` if the request's time passes first."""
+    workflow_id, ordinal = request.workflow_id, request.ordinal
     try:
-        _, closed = await call.target.call(requests.ResultRequest(workflow_id, ordinal, wait_s))
+        _, closed = await call.target.call(request)
     except TimeoutError:
+        if request.is_next:  # The awaited run may not exist yet.
+            return ResultResponse(RunStatus.RUNNING, None, None)
         # A short wait can end before the primary has answered, so ask what the status is.
         info, _ = await call.target.call(requests.ShowRequest(workflow_id, ordinal))
         if info.status in (RunStatus.RUNNING, RunStatus.CONTINUED):

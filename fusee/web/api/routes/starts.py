@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from time import monotonic
 from typing import Annotated, Any
 
 import msgspec
@@ -21,9 +22,9 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
 from fusee.sdk.queues import with_queue
 from fusee.telemetry.incoming import continuing_trace, trace_context_of
-from fusee.web.api.route import GENERATED_KEY_PREFIX, RUN, ApiCall, ApiRoute, wait_s_of
+from fusee.web.api.route import GENERATED_KEY_PREFIX, RUN, WAIT_S_MIN, ApiCall, ApiRoute, wait_s_of
 from fusee.web.api.routes.messages import WaitForWorker, wait_for_update
-from fusee.web.api.routes.runs import get_result
+from fusee.web.api.routes.runs import get_result, wait_for_result
 from fusee.web.api.schemas import (
     Duration,
     Input,
@@ -76,10 +77,11 @@ class StartBody(RunBody, frozen=True, kw_only=True):
 
 
 class StartParameters(Input, frozen=True):
-    """How long the server waits for the update of a start, and whether it waits for a worker."""
+    """What the server waits for before it answers a start, and for how long."""
 
     wait: Wait = "30s"
     wait_for_worker: WaitForWorker = True
+    wait_for_result: Annotated[bool, Meta(description="Also wait for the run's end.")] = False
 
 
 class StartResponse(msgspec.Struct, frozen=True):
@@ -94,6 +96,7 @@ class StartResponse(msgspec.Struct, frozen=True):
         Annotated[bool, Meta(description="A debounced start's run follows this one.")] | UnsetType
     ) = UNSET
     update_differs: UpdateDiffers | UnsetType = UNSET
+    outcome: ResultResponse | UnsetType = UNSET
 
 
 async def start_run(call: ApiCall[StartParameters, StartBody]) -> StartResponse:
@@ -102,6 +105,9 @@ async def start_run(call: ApiCall[StartParameters, StartBody]) -> StartResponse:
     The input is checked against the workflow's types. The answer comes once the start is durable,
     and its update has ended. If the update fails or is rejected, the run still exists. The policy
     `terminate_existing` also needs the role `operate`.
+
+    With `wait_for_result`, which also needs the role `read`, `outcome` is the answer of
+    `GET /runs/{id}/result`. If its status is `running`, ask that route.
     """
     return await _start(call, call.body.workflow, call.body)
 
@@ -118,6 +124,10 @@ async def _start(
         call.identity.require(Role.OPERATE)
     if body.signal and body.update:
         raise ValueError("a start takes a signal or an update, not both")
+    if call.parameters.wait_for_result:
+        call.identity.require(Role.READ)
+        if not call.parameters.wait_for_worker:
+            raise ValueError("a result needs a worker; leave out wait_for_worker=false")
     wait_s = wait_s_of(call.parameters.wait)
     options = RunOptions().updated(body.delay, body.timeout, body.timeout_grace, body.memo)
     options = with_queue(options, body.queue, body.priority, body.queue_timeout, body.queue_key)
@@ -148,8 +158,14 @@ async def _start(
     update_differs = False
     if (sent := request.message) is not None and sent.is_update:
         update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
+        deadline_s = monotonic() + wait_s
         answer = await wait_for_update(call, update, wait_s)
+        wait_s = max(WAIT_S_MIN, deadline_s - monotonic())
         result, update_differs = answer.result, answer.input_differs
+    outcome: ResultResponse | UnsetType = UNSET
+    if call.parameters.wait_for_result:
+        wanted = requests.ResultRequest(body.id, began.ordinal, wait_s, is_next=began.is_next)
+        outcome = await wait_for_result(call, wanted)
     return StartResponse(
         body.id,
         began.ordinal,
@@ -158,6 +174,7 @@ async def _start(
         result,
         began.is_next or UNSET,
         update_differs or UNSET,
+        outcome,
     )
 
 
