@@ -120,7 +120,7 @@ class JournalWaits:
             self._loop.call_soon(_drop_unused_decoder, run)  # After the handlers have begun.
             return False
 
-        core.background.add(job)
+        core.background.add(job, is_awaited=lambda: True)
 
     def _resume(self, workflow_id: str) -> None:
         for _, resume in self._waiting.pop(workflow_id):

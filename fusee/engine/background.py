@@ -40,7 +40,8 @@ class BackgroundJobs:
     __slots__ = ("jobs", "prefetcher", "short_bytes_max", "short_turns_max", "wake")
 
     def __init__(self) -> None:
-        self.jobs: deque[Job] = deque()
+        self.jobs: deque[tuple[Job, Callable[[], bool]]] = deque()
+        """Each job, and a function that says whether a caller waits for it now (BG-8)."""
         self.wake: Callable[[], None] | None = None
         """Asks for a time slice. It is None without a runtime, and no job may be added then."""
         self.short_turns_max = TURNS_PER_ITERATION_MAX
@@ -63,8 +64,8 @@ class BackgroundJobs:
         self.wake, self.short_turns_max = wake, short_turns_max
         self.short_bytes_max = SHORT_TURN_BYTES * short_turns_max
 
-    def add(self, job: Job) -> None:
+    def add(self, job: Job, is_awaited: Callable[[], bool] = lambda: False) -> None:
         """Have a job called until it returns False. The first call comes in a later callback."""
         assert self.wake is not None, "something runs the jobs"
-        self.jobs.append(job)
+        self.jobs.append((job, is_awaited))
         self.wake()

@@ -9,6 +9,7 @@ ends by putting its run back into the ready queue, where the scheduler handles w
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -72,7 +73,15 @@ def _begin(core: Core, run: RunState, job: Callable[[], bool]) -> None:
     run.queued = True
     core.replaying[run] = job
     # A job that made this check itself would be a reference cycle, and keep the decoded journal.
-    core.background.add(lambda: core.replaying.get(run) is job and job())
+    core.background.add(
+        lambda: core.replaying.get(run) is job and job(), partial(_is_awaited, core, run)
+    )
+
+
+def _is_awaited(core: Core, run: RunState) -> bool:
+    """Return whether a query, an update or a wait for the result depends on a run's replay."""
+    has_update = run.updates is not None and run.updates.is_busy
+    return has_update or bool(run.queries) or (run.workflow_id, run.ordinal) in core.table.awaited
 
 
 def _give_back(core: Core, run: RunState) -> bool:

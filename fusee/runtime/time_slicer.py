@@ -2,7 +2,8 @@
 
     no run has had a turn for a second    long slices, one after the other
     in a gap between other runs           short slices, one after the other
-    while other runs are at work          pauses, each followed by a slice of an eighth of its time
+    while other runs are at work          pauses, each followed by a slice of an eighth of its time,
+                                          or of five eighths if a caller waits for the job
 
 A run of three steps needs about ten passes of the loop, so even a short slice in each pass would
 double its latency. A pause also leaves the GIL to the threads that write and replicate the log.
@@ -30,6 +31,10 @@ PAUSE_S = 0.001
 """The shortest time for which an event loop can sleep."""
 SHARES = 8
 """Each job gets 1/SHARES of the time that other work takes, and all together at most as much."""
+AWAITED_SHARES = 5
+"""The shares while a caller waits. Other runs then take less than twice their usual time."""
+AWAITED_IN_A_ROW_MAX = 3
+"""After so many slices for awaited jobs, the job that is next in line gets one."""
 BACKLOG_JOBS = 4
 """This many jobs never pause. They are then the engine's main work, as after a failover."""
 SLICES_IN_A_ROW_MAX = 24
@@ -64,7 +69,7 @@ class TimeSlicer:
         self._ended_ns = 0
         self._idle_from_ns = clock.monotonic_ns()
         self._credit_ns = 0
-        self._in_a_row = 0
+        self._in_a_row = self._awaited_in_a_row = 0
         core.background.attach(self._wake, turns_max)
 
     def close(self) -> None:
@@ -94,7 +99,8 @@ class TimeSlicer:
         if has_turns:
             self._idle_from_ns = now_ns + IDLE_NS
         gives_way = (has_turns or self._is_writing()) and len(jobs) < BACKLOG_JOBS
-        share_ns = min((now_ns - self._ended_ns) * min(len(jobs), SHARES) // SHARES, SLICE_NS_MAX)
+        shares = max(len(jobs), AWAITED_SHARES) if self._prefer_awaited() else len(jobs)
+        share_ns = min((now_ns - self._ended_ns) * min(shares, SHARES) // SHARES, SLICE_NS_MAX)
         if now_ns >= self._idle_from_ns or len(jobs) >= BACKLOG_JOBS:
             self._credit_ns = max(share_ns, TIME_SLICE_NS)
         elif gives_way:
@@ -110,13 +116,25 @@ class TimeSlicer:
             is_pause_due = self._in_a_row >= SLICES_IN_A_ROW_MAX and len(jobs) < BACKLOG_JOBS
             self._schedule(pauses=gives_way or is_pause_due)
 
+    def _prefer_awaited(self) -> bool:
+        """Move the first job that a caller waits for to the front; return whether there is one."""
+        jobs = self._jobs
+        awaited = next((entry for entry in jobs if entry[1]()), None)
+        if awaited is not None and self._awaited_in_a_row < AWAITED_IN_A_ROW_MAX:
+            self._awaited_in_a_row += 1
+            jobs.remove(awaited)
+            jobs.appendleft(awaited)
+        else:
+            self._awaited_in_a_row = 0
+        return awaited is not None
+
     def _spend_credit(self, now_ns: int) -> None:
         jobs, credit_ns, monotonic_ns = self._jobs, self._credit_ns, self._monotonic_ns
         if credit_ns <= 0:
             return
         self._core.log.now_us()  # All pieces of a slice share one time.
         while jobs and credit_ns > 0:
-            if not jobs[0]():
+            if not jobs[0][0]():
                 jobs.popleft()
                 _set_running_loop(self._loop)  # A turn leaves its run's loop current.
             began_ns, now_ns = now_ns, monotonic_ns()

@@ -18,11 +18,11 @@ MS = 1_000_000
 class Work:
     """A job whose pieces take virtual time."""
 
-    def __init__(self, engine, piece_ns, pieces):
+    def __init__(self, engine, piece_ns, pieces, *, is_awaited=False):
         self.clock, self.core = engine.runtime.environment.clock, engine.runtime.core
         self.piece_ns, self.left, self.done = piece_ns, pieces, asyncio.Event()
         self.passes, self.by_pass_ns = 0, Counter()
-        self.core.background.add(self.piece)
+        self.core.background.add(self.piece, lambda: is_awaited)
 
     def piece(self):
         if self.passes not in self.by_pass_ns:
@@ -79,6 +79,24 @@ def test_a_job_gets_a_ninth_of_a_busy_engine_whatever_its_pieces_cost(tmp_path, 
         return await Work(engine, piece_ns, 60 * MS // piece_ns).share_beside_turns(pass_ns)
 
     assert run_in_virtual_time(share, tmp_path) == pytest.approx(1 / 9, rel=0.1)
+
+
+@pytest.mark.parametrize("pass_ns", [200_000, 10 * MS])
+def test_an_awaited_job_gets_a_third_of_a_busy_engine_but_less_than_half(tmp_path, pass_ns):
+    async def share(engine):
+        return await Work(engine, 50_000, 4_000, is_awaited=True).share_beside_turns(pass_ns)
+
+    assert 1 / 3 < run_in_virtual_time(share, tmp_path) < 1 / 2
+
+
+def test_an_awaited_job_overtakes_a_backlog_which_still_advances(tmp_path):
+    async def check(engine):
+        others = [Work(engine, 50_000, 6_000) for _ in range(20)]
+        await Work(engine, 50_000, 6_000, is_awaited=True).done.wait()
+
+        assert all(5_800 < other.left < 6_000 for other in others)
+
+    run_in_virtual_time(check, tmp_path)
 
 
 def test_many_jobs_take_turns_without_a_pause(tmp_path):
