@@ -197,6 +197,8 @@ class FormatLevel(IntEnum):
     """Payloads may have naive datetimes, NaN, infinities, and keys without annotation."""
     PENDING_POSITIONS = 7
     """A run that is parked or paused records which of its operations are still pending."""
+    RESULT_DELTAS = 7
+    """A step's input may be stored as a delta from a result, and a delta may have a CRC."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

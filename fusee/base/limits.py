@@ -161,6 +161,8 @@ ITEM_BYTES_MAX = 1 * MIB
 STEP_INPUT_BYTES_WARN = PAYLOAD_BYTES_MAX // 2
 DELTA_INPUT_BYTES_MIN = 2 * KIB
 """A smaller input of a step is always stored whole."""
+DELTA_RESULT_BYTES_MIN = KIB
+"""A smaller result is never the base of a delta. This is a part of the stored format."""
 DELTA_BASES_MAX = 32
 DELTA_BASE_BYTES_MAX = 2 * PAYLOAD_BYTES_MAX
 """How many recent inputs a run keeps in memory as bases for deltas, and their total size."""

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import DELTA_RESULT_BYTES_MIN
 from fusee.journal.control import ControlRecord, ControlState
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -119,6 +120,8 @@ class History(msgspec.Struct):
 
     started: Started
     scheduled: dict[int, Scheduled | Immediate] = {}
+    results: dict[int, Completed] = {}
+    """The outcomes that are large enough to be the base of a delta."""
     deliveries: deque[Completed] = msgspec.field(default_factory=deque[Completed])
     immediate: dict[int, Completed] = {}
     """The outcomes that the code's own turns produced: those of messages and of updates."""
@@ -452,6 +455,8 @@ def _add_completed(history: History, record: Completed) -> None:
     scheduled = history.scheduled.get(record.position)
     if scheduled is None:
         raise DamagedJournal(f"{record!r} completes what was never scheduled")
+    if len(record.payload) >= DELTA_RESULT_BYTES_MIN:
+        history.results[record.position] = record
     if scheduled.op == _WAIT:
         history.wait_ends[record.position] = record
     if record.outcome == _SIGNAL:

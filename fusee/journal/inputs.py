@@ -9,27 +9,39 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.base.limits import DELTA_BASE_BYTES_MAX, DELTA_BASES_MAX, DELTA_INPUT_BYTES_MIN, KIB, MIB
+from fusee.base.checksum import hash128
+from fusee.base.limits import (
+    DELTA_BASE_BYTES_MAX,
+    DELTA_BASES_MAX,
+    DELTA_INPUT_BYTES_MIN,
+    DELTA_RESULT_BYTES_MIN,
+    KIB,
+    MIB,
+)
 from fusee.journal.history import DamagedJournal
 from fusee.record.delta import (
     BadDelta,
+    Checksum,
     Delta,
     apply_delta,
     common_prefix,
     decode_delta,
     encode_delta,
     make_delta,
+    make_result_delta,
 )
 from fusee.record.kinds import SCHEDULED_INPUT_DELTA, OpKind, Scheduled
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from fusee.record.kinds import Immediate
+    from fusee.record.kinds import Completed, Immediate
 
 _SAMPLES: Final = 4
 _SAMPLE_BYTES: Final = 64
 _SHIFT_BYTES_MIN: Final = 16 * KIB
+_BESIDE_RESULT_BYTES_MAX: Final = 64
+"""If an input adds no more than this to a result, no other base could make its delta smaller."""
 _MISSES_MAX: Final = 4
 _UNSEARCHED_BYTES_MAX: Final = MIB
 """A step whose last inputs resembled nothing is searched again only after it has stored as much as
@@ -39,43 +51,77 @@ the cache holds, or this much. Workflows that pass unrelated documents then pay 
 class InputCache:
     """Whole inputs by position, oldest first, within `DELTA_BASES_MAX` and its byte limit."""
 
-    __slots__ = ("_inputs", "_misses", "size_bytes")
+    __slots__ = ("_inputs", "_misses", "_of_result", "_used_result", "size_bytes")
 
     def __init__(self) -> None:
         self._inputs: dict[int, bytes] = {}
         self._misses: dict[str, tuple[int, int]] = {}
         """By step name: searches in a row that failed, and the bytes stored since the last one."""
+        self._of_result = 0
+        """The position of the last input whose base is a result."""
+        self._used_result = 0
+        """Its base. A result is a base only once, because listings show such inputs whole."""
         self.size_bytes = 0
 
-    def compress(self, position: int, name: str, data: bytes) -> bytes | None:
-        """Remember a step's input. Return its encoded delta, or None if that would save little."""
+    def compress(
+        self,
+        position: int,
+        name: str,
+        data: bytes,
+        checksum: Checksum = hash128,
+        result: Completed | None = None,
+    ) -> bytes | None:
+        """Remember a step's input. Return its encoded delta, or None if that would save little.
+
+        `result` is the value that this turn has delivered, if the format allows it as a base.
+        """
+        delta = None
+        size_min = max(DELTA_RESULT_BYTES_MIN, len(data) // 2)
+        if (
+            result is not None
+            and result.position != self._used_result
+            and size_min <= len(result.payload) <= len(data)
+        ):
+            delta = make_result_delta(result.position, result.payload, data, checksum)
+        if delta is None or len(data) - delta.copied_bytes > _BESIDE_RESULT_BYTES_MAX:
+            stored_bytes_max = len(data) - delta.copied_bytes if delta else len(data) * 3 // 4
+            if stored := self._search(position, name, data, checksum, stored_bytes_max):
+                return stored
+        self._add(position, data, delta)
+        return None if delta is None else encode_delta(delta)
+
+    def _search(
+        self, position: int, name: str, data: bytes, checksum: Checksum, stored_bytes_max: int
+    ) -> bytes | None:
+        """Return a small enough delta from an earlier input, and then remember the new input."""
         misses, unsearched = self._misses.pop(name, (0, 0))
         unsearched += len(data)
         if misses < _MISSES_MAX or unsearched >= min(self.size_bytes, _UNSEARCHED_BYTES_MAX):
             base = self._best_base(data)
             if base is not None:
-                delta = make_delta(base, self._inputs[base], data)
+                delta = make_delta(base, self._inputs[base], data, checksum)
                 stored = encode_delta(delta)
-                if len(stored) <= len(data) * 3 // 4:
+                if len(stored) <= stored_bytes_max:
                     self._add(position, data, delta)
                     return stored
             misses, unsearched = misses + 1, 0
         self._misses[name] = misses, unsearched
         if len(self._misses) > DELTA_BASES_MAX:
             del self._misses[next(iter(self._misses))]
-        self._add(position, data, None)
         return None
 
     def read(
         self,
         record: Scheduled,
         records: Mapping[int, Scheduled | Immediate],
+        results: Mapping[int, Completed],
         *,
         verifies: bool = True,
     ) -> bytes:
         """Return the whole input of a record, and remember it. Raises `DamagedJournal`.
 
-        `records` has the run's earlier operations by position. Reading them in order is fastest.
+        `records` and `results` have the run's calls and outcomes by position. Reading the calls in
+        order is fastest.
         """
         chain: list[tuple[int, Delta]] = []
         while (data := self._inputs.get(record.position)) is None:
@@ -85,6 +131,13 @@ class InputCache:
                     self._add(record.position, data, None)
                 break
             delta = delta_of(record)
+            chain.append((record.position, delta))
+            if delta.of_result:
+                if delta.base not in results or delta.base >= record.position:
+                    why = f"the journal has no earlier result at its base, position {delta.base}"
+                    raise _damaged(record.position, why)
+                data = results[delta.base].payload
+                break
             base = records.get(delta.base)
             if not isinstance(base, Scheduled) or delta.base >= record.position:
                 raise _damaged(
@@ -92,7 +145,6 @@ class InputCache:
                     f"it is stored as a change to the input at position {delta.base}, but the"
                     " journal has no earlier step there",
                 )
-            chain.append((record.position, delta))
             record = base
         for position, delta in reversed(chain):
             try:
@@ -104,7 +156,11 @@ class InputCache:
 
     def _add(self, position: int, data: bytes, delta: Delta | None) -> None:
         inputs = self._inputs
-        if delta is not None and delta.copied_bytes >= len(inputs.get(delta.base, b"")) * 7 // 8:
+        if delta is not None and delta.of_result:
+            # A chain of steps passes each result on once, and would fill the cache with them.
+            self.size_bytes -= len(inputs.pop(self._of_result, b""))
+            self._of_result, self._used_result = position, delta.base
+        elif delta is not None and delta.copied_bytes >= len(inputs.get(delta.base, b"")) * 7 // 8:
             # The new input has nearly all of its base, so it serves in its place.
             self.size_bytes -= len(inputs.pop(delta.base, b""))
         inputs[position] = data
@@ -117,6 +173,11 @@ class InputCache:
 
         It is not always the newest one: a run may hold several conversations at once.
         """
+        if self._inputs:
+            position, base = next(reversed(self._inputs.items()))
+            view, rest = memoryview(data), _SAMPLE_BYTES
+            if base.startswith(view[:-rest]) or base.endswith(view[rest:]):
+                return position  # Only a small argument differs.
         offsets = [len(data) * (2 * n + 1) // (2 * _SAMPLES) for n in range(_SAMPLES)]
         # Content that has moved further than this makes up a good part of the input, so storing
         # the input whole costs only a constant factor.

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 import msgspec
 
+from fusee.base.checksum import hash128
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import DEFAULT_POLICY, DiagnosticHold
 from fusee.base.durations import LATEST_US
@@ -44,13 +45,16 @@ from fusee.journal.texts import (
     moved_input,
 )
 from fusee.journal.time_reads import TimeReads
+from fusee.record.delta import crc
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
+    SCHEDULED_READ_ONLY,
     SCHEDULED_SKIPPABLE,
     AnyRecord,
     Completed,
     Immediate,
     OpKind,
+    Outcome,
     Scheduled,
 )
 
@@ -213,7 +217,7 @@ class Machine:
             if len(data) >= DELTA_INPUT_BYTES_MIN and op == _STEP:
                 if self.skipped is not None and self._needs_full_replay(name, data):
                     return None
-                delta = self._compress(position, name, data)
+                delta = self._compress(position, name, data, flags)
                 if delta is not None:
                     data, flags = delta, flags | SCHEDULED_INPUT_DELTA
                     if position != self.refused_at and self.facts.format_level >= _SKIPPED_INPUTS:
@@ -278,7 +282,7 @@ class Machine:
             self.mismatch = moved_input(self.facts, move, self.locate(), is_new=True)
         return move is not None
 
-    def _compress(self, position: int, name: str, data: bytes) -> bytes | None:
+    def _compress(self, position: int, name: str, data: bytes, flags: int) -> bytes | None:
         """Return the delta to store for a large input of a step, None to store the input."""
         if len(data) >= STEP_INPUT_BYTES_WARN and not self._has_large_input:
             self._has_large_input = True
@@ -292,7 +296,14 @@ class Machine:
             return None
         if self.inputs is None:
             self.inputs = InputCache()
-        return self.inputs.compress(position, name, data)
+        if self.facts.format_level < FormatLevel.RESULT_DELTAS:
+            return self.inputs.compress(position, name, data)
+        # A read-only step may run although its call never commits. The next primary then compares
+        # the stored inputs before it takes the outcome, so they need a hash that cannot collide.
+        checksum = hash128 if flags & SCHEDULED_READ_ONLY else crc
+        first = self.out[0] if self.out else None
+        result = first if type(first) is Completed and first.outcome == Outcome.VALUE else None
+        return self.inputs.compress(position, name, data, checksum, result)
 
     def skipped_input(self, name: str) -> bytes | None:
         """Return the recorded input of the next step, if the replay skips its large arguments."""
@@ -312,7 +323,9 @@ class Machine:
                 self.inputs = InputCache()
             verifies = self.skipped is None or recorded.position not in self.skipped.records
             try:
-                data = self.inputs.read(recorded, self.history.scheduled, verifies=verifies)
+                data = self.inputs.read(
+                    recorded, self.history.scheduled, self.history.results, verifies=verifies
+                )
             except DamagedJournal as error:
                 self.mismatch = error.with_traceback(None)
                 return None
@@ -415,7 +428,7 @@ class Machine:
             return None
         if self.inputs is None:
             return recorded.input
-        return self.inputs.read(recorded, history.scheduled)
+        return self.inputs.read(recorded, history.scheduled, history.results)
 
     def recorded_immediate(self, position: int) -> Completed | None:
         """Return the outcome recorded in the turn of the call itself, None when there is none."""

@@ -13,6 +13,7 @@ from fusee.base.checksum import hash128
 from fusee.base.limits import KIB
 from fusee.journal.history import DamagedJournal
 from fusee.journal.inputs import delta_of
+from fusee.record.delta import crc
 from fusee.record.kinds import SCHEDULED_INPUT_DELTA, SCHEDULED_SKIPPABLE, Scheduled
 
 if TYPE_CHECKING:
@@ -42,9 +43,9 @@ class SkippedInputs:
         self._digests.setdefault((record.name, size_bytes), set()).add(digest)
 
     def has(self, name: str, data: bytes) -> bool:
-        """Return whether this is a skipped input of the step."""
+        """Return whether this has the checksum of a skipped input of the step."""
         digests = self._digests.get((name, len(data)))
-        return digests is not None and hash128(data) in digests
+        return digests is not None and (crc(data) in digests or hash128(data) in digests)
 
 
 def choose_skipped(history: History) -> SkippedInputs | None:
@@ -61,6 +62,9 @@ def choose_skipped(history: History) -> SkippedInputs | None:
             base = history.scheduled[delta.base]
         except (DamagedJournal, KeyError):
             return None  # The replay reports the damage at its position.
+        if delta.of_result:  # It begins a chain, as a whole input does.
+            first_bytes[position] = whole_bytes[position] = delta.size_bytes
+            continue
         bases.add(delta.base)
         first = first_bytes[position] = first_bytes.get(delta.base, base.size_bytes)
         whole_bytes[position] = delta.size_bytes

@@ -1,6 +1,6 @@
-"""A step's input, stored as a difference from an earlier input of the same run (J-11).
+"""A step's input, stored as a difference from an earlier input or result of its run (J-11).
 
-    delta = msgpack [position of the base, size of the input, hash128 of the input, pieces]
+    delta = msgpack [position of the base, size of the input, its checksum, pieces, of_result]
     piece = bytes to insert | [offset, length] to copy from the base
 
 The format works on bytes and knows nothing of JSON, so it serves lists, strings and models alike.
@@ -9,15 +9,20 @@ Only `Delta` and `apply_delta` are part of the stored format. `diff` may change 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Annotated, Final
+from zlib import crc32
 
 import msgspec
+from msgspec.structs import astuple
 
 from fusee.base.checksum import hash128
 
 Count = Annotated[int, msgspec.Meta(ge=0)]
 Piece = bytes | tuple[Count, Count]
+Checksum = Callable[[bytes], bytes]
 
+_CRC_BYTES: Final = 4
 _ANCHOR_BYTES: Final = 32
 """The length of the samples of an input that `diff` looks for in the base."""
 _COPY_BYTES_MIN: Final = 64
@@ -34,12 +39,15 @@ class BadDelta(ValueError):
 
 
 class Delta(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How to rebuild an input from the input at position `base`."""
+    """How to rebuild an input from the input or the result at position `base`."""
 
     base: int
     size_bytes: Count
     checksum: bytes
+    """The `hash128` of the input, or from format level 7 on perhaps its `crc`."""
     pieces: list[Piece]
+    of_result: bool = False
+    """From format level 7 on."""
 
     @property
     def inserted(self) -> list[bytes]:
@@ -60,14 +68,32 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Delta).decode
 
 
-def make_delta(base_position: int, base: bytes, data: bytes) -> Delta:
+def crc(data: bytes) -> bytes:
+    """Return a checksum that finds a wrong base in a fraction of the time of `hash128`."""
+    return crc32(data).to_bytes(_CRC_BYTES)
+
+
+def make_delta(base_position: int, base: bytes, data: bytes, checksum: Checksum = hash128) -> Delta:
     """Return the delta that rebuilds `data` from `base`."""
-    return Delta(base_position, len(data), hash128(data), diff(base, data))
+    return Delta(base_position, len(data), checksum(data), diff(base, data))
+
+
+def make_result_delta(
+    position: int, result: bytes, data: bytes, checksum: Checksum
+) -> Delta | None:
+    """Return the delta that rebuilds `data` from a result, None unless it contains all of that."""
+    size = len(result)
+    at = data.find(result[:_COPY_BYTES_MIN], 0, len(data) - size + _COPY_BYTES_MIN)
+    if at < 0 or not data.startswith(result, at):
+        return None
+    pieces: list[Piece] = [data[:at], (0, size), data[at + size :]]
+    return Delta(position, len(data), checksum(data), pieces, of_result=True)
 
 
 def encode_delta(delta: Delta) -> bytes:
     """Return a delta as a `Scheduled` record stores it."""
-    return _encode(delta)
+    # Earlier releases wrote four fields.
+    return _encode(delta if delta.of_result else astuple(delta)[:-1])
 
 
 def decode_delta(stored: bytes) -> Delta:
@@ -90,9 +116,11 @@ def apply_delta(delta: Delta, base: bytes, *, verifies: bool = True) -> bytes:
     ]
     if sum(map(len, parts)) == delta.size_bytes:
         data = b"".join(parts)
-        if not verifies or hash128(data) == delta.checksum:
+        checksum = crc if len(delta.checksum) == _CRC_BYTES else hash128
+        if not verifies or checksum(data) == delta.checksum:
             return data
-    raise BadDelta(f"it does not fit its base, the input at position {delta.base}")
+    kind = "result" if delta.of_result else "input"
+    raise BadDelta(f"it does not fit its base, the {kind} at position {delta.base}")
 
 
 def diff(base: bytes, data: bytes) -> list[Piece]:
@@ -139,6 +167,8 @@ def common_prefix(base: bytes, base_start: int, data: bytes, start: int, limit: 
     """Return how many bytes are equal from the two offsets on, at most `limit`."""
     view = memoryview(data)
     count, step = 0, _COPY_BYTES_MIN
+    if limit > step and base.startswith(view[start : start + limit - step], base_start):
+        count = limit - step  # Often only the last argument differs.
     while step := min(step, limit - count):
         if base.startswith(view[start + count : start + count + step], base_start + count):
             count += step
@@ -153,6 +183,8 @@ def _common_suffix(base: bytes, base_end: int, data: bytes, end: int, limit: int
     """Return how many bytes are equal just before the two offsets, at most `limit`."""
     view = memoryview(data)
     count, step = 0, _COPY_BYTES_MIN
+    if limit > step and base.endswith(view[end - limit + step : end], 0, base_end):
+        count = limit - step
     while step := min(step, limit - count):
         if base.endswith(view[end - count - step : end - count], 0, base_end - count):
             count += step

@@ -96,6 +96,7 @@ class Facts:
         self.input_deltas = 0
         self._stored: dict[str, dict[int, Scheduled]] = defaultdict(dict)
         self._inputs: dict[str, InputCache] = defaultdict(InputCache)
+        self._results: dict[str, dict[int, Completed]] = defaultdict(dict)
         self.completed: dict[str, Completed] = {}
         self.attempts_failed: dict[str, int] = {}
         self.signals: dict[tuple[str, str], bytes] = {}
@@ -210,6 +211,7 @@ class Facts:
                 self._once(self.scheduled, f"{run}/{record.position}", self._whole(run, record))
             case Completed():
                 self._once(self.completed, f"{run}/{record.position}", record)
+                self._results[run][record.position] = record
                 self.values[run].append(record.payload)
                 if record.outcome == Outcome.SIGNAL:
                     self._reads(run, record.number)
@@ -264,13 +266,13 @@ class Facts:
         return isinstance(record, LinkRecord)
 
     def _whole(self, run: str, record: Scheduled) -> Scheduled:
-        """Return a record with its whole input. A delta must fit an earlier input (J-11)."""
+        """Return a record with its whole input. A delta must fit its base (J-11)."""
         self._stored[run][record.position] = record
         if not record.flags & SCHEDULED_INPUT_DELTA:
             return record
         self.input_deltas += 1
         try:
-            data = self._inputs[run].read(record, self._stored[run])
+            data = self._inputs[run].read(record, self._stored[run], self._results[run])
         except DamagedJournal as error:
             self.contradictions.append(f"{run}: {error}")
             data = b""

@@ -103,8 +103,12 @@ class Till:
         async def chat(digest: str, history: list[str]) -> str:
             return call(digest=digest, history=history)
 
+        async def rewrite(digest: str, history: list[str]) -> list[str]:
+            reply = call(digest=digest, history=history)
+            return [shake_128(f"{reply}/{text}".encode()).hexdigest(150) for text in history]
+
         self.alarm = service.alarm
-        self.chat = chat
+        self.chat, self.rewrite = chat, rewrite
         self.number = number
         self.effect, self.sync, self.read = effect, sync, read
         self.retry, self.fails, self.late, self.slow = retry, fails, late, slow
@@ -169,11 +173,13 @@ class Interpreter:
         self.mix(repr(await self._ctx.step(self._till.number, self.digest)))
 
     async def do_chat(self, turns: int, change: str) -> None:
-        """Pass a history to each step, as an agent does: it grows, slides, or is edited (J-11)."""
+        """Pass a history to each step, as an agent does: it grows, slides, or changes (J-11)."""
         history = self._history
         for _ in range(turns):
             while len(history) < CHAT_MESSAGES_MIN:
                 history.append(self._message(len(history)))
+            if change == "rewrite":
+                history[:] = await self._ctx.step(self._till.rewrite, self.digest, history)
             await self._step(self._till.chat, history)
             history.append(self._message(len(history)))
             if change == "slide":

@@ -141,7 +141,11 @@ class ProgramGenerator:
             case "tell":
                 return [name, random.choice(self._ids), random.choice(SIGNALS)]
             case "chat":
-                return [name, random.randint(2, 3), random.choice(["grow", "slide", "edit"])]
+                return [
+                    name,
+                    random.randint(2, 3),
+                    random.choice(["grow", "slide", "edit", "rewrite"]),
+                ]
             case "label":
                 return [name, random.randint(0, 3)]
             case _:

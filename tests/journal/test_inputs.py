@@ -117,7 +117,7 @@ def test_a_reader_without_the_base_in_memory_rebuilds_it_from_the_records():
     inputs = conversation(SHAPES["edited"])
     records = {one.position: one for one in recorded(inputs).out}
 
-    assert InputCache().read(records[TURNS], records) == inputs[-1]
+    assert InputCache().read(records[TURNS], records, {}) == inputs[-1]
 
 
 @pytest.mark.parametrize(("count", "size_bytes"), [(100, 3 * KIB), (6, 3 * MIB)])

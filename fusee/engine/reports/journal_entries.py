@@ -4,6 +4,7 @@ from collections.abc import Generator, Iterator, Sequence
 from itertools import chain
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
@@ -106,6 +107,10 @@ def _fill_entries(
             case _:
                 if isinstance(record, Scheduled | Immediate):
                     operations[record.position] = record
+    for call in list(operations.values()):
+        if type(call) is Scheduled and (base := result_base_of(call)):
+            operations[call.position] = _with_whole_input(call, completed.get(base))
+            yield True
     delta_texts = yield from _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
     for operation in operations.values():
         entries.append(_entry(operation, completed, delivered, errors, signals, delta_texts))
@@ -134,6 +139,22 @@ def _insert_cancellation(entries: list[JournalEntry], records: list[AnyRecord]) 
             entries.insert(next(later, len(entries)), entry)
 
 
+def result_base_of(call: Scheduled) -> int:
+    """Return the position of the result that a call's input is stored as a delta from, or 0."""
+    if not call.flags & SCHEDULED_INPUT_DELTA or type(call.input) is Unreadable:
+        return 0
+    delta = delta_of(call)
+    return delta.base if delta.of_result else 0
+
+
+def _with_whole_input(call: Scheduled, result: Completed | None) -> Scheduled:
+    if result is not None and type(result.payload) is Unreadable:
+        data: bytes = result.payload
+    else:
+        data = InputCache().read(call, {}, {result.position: result} if result else {})
+    return replace(call, input=data, flags=call.flags & ~SCHEDULED_INPUT_DELTA)
+
+
 def _delta_texts(
     operations: dict[int, Scheduled | Immediate], rebuilt_bytes_max: int
 ) -> Generator[bool, None, dict[int, tuple[str, int | None]]]:
@@ -158,7 +179,7 @@ def _delta_texts(
             yield True
     inputs = InputCache()
     for record in reversed(to_rebuild):
-        texts[record.position] = text_of(inputs.read(record, operations)), None
+        texts[record.position] = text_of(inputs.read(record, operations, {})), None
         yield True
     return texts
 

@@ -32,7 +32,7 @@ from fusee.engine.reports.describe import (
     signalled_by,
     text_of,
 )
-from fusee.engine.reports.journal_entries import entries_of
+from fusee.engine.reports.journal_entries import entries_of, result_base_of
 from fusee.engine.reports.link_info import ChildInfo, children_in
 from fusee.engine.reports.page_types import JournalPage, PageOperation
 from fusee.engine.reports.real_times import in_real_time
@@ -278,6 +278,7 @@ class JournalIndex:
                 self._size_bytes += len(done.payload)
             self._forget(done.position)
         history.deliveries.clear()
+        history.results.clear()
         history.immediate.clear()
         history.patches.clear()
         history.values.clear()
@@ -388,6 +389,14 @@ class JournalIndex:
             or (isinstance(record, (*_OF_OPERATION, ChildStarted)) and record.position in wanted)
         ]
 
+    def _earlier_results(self, records: list[AnyRecord], positions: range) -> list[Completed]:
+        """Return the results from earlier pages that the inputs of these records refer to."""
+        bases = {result_base_of(one) for one in records if type(one) is Scheduled}
+        numbers = {self._ended_in[base - 1] for base in bases if 0 < base < positions.start}
+        turns = self._decode([self.turns[number] for number in numbers])
+        outcomes = (one for turn in turns for one in turn if type(one) is Completed)
+        return [one for one in outcomes if one.position in bases]
+
     def _operations(self, positions: range, chars_max: int, focus: int) -> list[PageOperation]:
         records = self._records(positions)
         failures: dict[int, list[AttemptFailed]] = {}
@@ -404,7 +413,7 @@ class JournalIndex:
         }
         ordinals = {one.position: one.ordinal for one in records if isinstance(one, ChildStarted)}
         operations: list[PageOperation] = []
-        for entry in entries_of(records):
+        for entry in entries_of([*self._earlier_results(records, positions), *records]):
             position, outcome = entry.position, entry.outcome
             # The newest failures get the room.
             reader = FailureReader(PAGE_CHARS_MAX if position == focus else chars_max)

@@ -1,0 +1,6 @@
+DESCRIPTION = "An input refers to the result of the previous position, whichever one it contains."
+MODULE = "fusee.journal.inputs"
+FRAGMENT = "make_result_delta(result.position, "
+INSTEAD = "make_result_delta(position - 1, "
+LEVEL = "full"
+SCENARIO = "an_input_is_rebuilt_from_a_result"
