@@ -38,6 +38,7 @@ Result = TypeVar("Result")
 
 _DECLARATION = "__fusee_step__"
 _BOUND_SIGNATURE = "__fusee_bound_signature__"
+_PLACEHOLDER: object = getattr(functools, "Placeholder", object())  # From Python 3.14 on.
 SPEC = "__fusee_spec__"
 TRANSACTIONAL = "__fusee_transactional__"
 """This attribute is True on the function of a transactional step; see `fusee.integrations`."""
@@ -443,6 +444,8 @@ def _is_plain_object(fn: Any) -> bool:
 def _signature_of(fn: Callable[..., Any]) -> CallSignature:
     """Return a step's signature. Bound methods and callable objects share that of their class."""
     function: Any = None
+    if type(fn) is functools.partial and _is_plain_partial(fn):
+        return _partial_signature(fn.func, len(fn.args))
     if isinstance(fn, MethodType):
         function = fn.__func__
     elif _is_plain_object(fn) and not hasattr(fn, "__signature__"):
@@ -454,6 +457,23 @@ def _signature_of(fn: Callable[..., Any]) -> CallSignature:
     cached: tuple[object, CallSignature] | None = getattr(function, _BOUND_SIGNATURE, None)
     if cached is None or cached[0] != key:
         cached = (key, step_signature(fn))
+        setattr(function, _BOUND_SIGNATURE, cached)
+    return cached[1]
+
+
+def _is_plain_partial(fn: functools.partial[Any]) -> bool:
+    """Return whether the signature of a partial depends only on the number of its arguments."""
+    if fn.keywords or vars(fn) or type(fn.func) is not FunctionType:
+        return False
+    return not hasattr(fn.func, "__wrapped__") and all(one is not _PLACEHOLDER for one in fn.args)
+
+
+def _partial_signature(function: Callable[..., Any], count: int) -> CallSignature:
+    """Return the signature that such partials share. It keeps none of their arguments alive."""
+    key = (function, name_of(function), count)
+    cached: tuple[object, CallSignature] | None = getattr(function, _BOUND_SIGNATURE, None)
+    if cached is None or cached[0] != key:
+        cached = (key, step_signature(functools.partial(function, *[None] * count)))
         setattr(function, _BOUND_SIGNATURE, cached)
     return cached[1]
 
