@@ -93,7 +93,8 @@ async def signal_some(engine: Engine, ids: list[str]) -> None:
 def impatient(directory: Path, workflows: list[Workflow[Any, Any]]) -> Engine:
     """Return an engine whose runs leave memory as soon as they wait, and not after seconds."""
     assemble = functools.partial(open_directory_backend, directory)
-    return Engine(assemble, Registry(workflows), environment=Environment(park_after_s=SCAN_PAUSE_S))
+    environment = Environment(park_after_s=SCAN_PAUSE_S, caches_code=True)
+    return Engine(assemble, Registry(workflows), environment=environment)
 
 
 async def start_until(engine: Engine, first: int, last: int) -> None:

@@ -320,7 +320,8 @@ class Engine(OpenableEngine):
         )
         registry = Registry(() if workflows is UNSET else workflows, limits, queues, interceptors)
         settings = with_default_build(settings, lambda: source_build(one.fn for one in registry))
-        environment, opening = Environment(), OpenProgress()
+        environment = Environment(caches_code=os.fspath(settings.dir) != MEMORY)
+        opening = OpenProgress()
         cipher = resolve_cipher(key, settings)
         if is_server_url(settings):
             # Imported here because the other modes need none of it.

@@ -47,7 +47,7 @@ class LoadedLimit:
         idle = [
             one for one in runs if one.run_state.program is one and can_park(one.run_state, now_us)
         ]
-        idle.sort(key=lambda one: one.machine.now_us)
+        idle.sort(key=lambda one: (not one.run_state.is_parked, one.machine.now_us))
         for activation in idle[: len(self._loaded) - self._runs_max + self._runs_max // _SPARE]:
             runtime.scheduler.parking.park(activation.run_state)
         self.check(_AGAIN_S)

@@ -218,7 +218,8 @@ class Session:
         config, cluster = resolve_config(_config_of(opening), None)
         registry = registry_of(opening, workflows)
         config = with_default_build(config, partial(_default_build, opening))
-        environment, cipher = Environment(is_host=True), resolve_cipher(None, config)
+        environment = Environment(caches_code=os.fspath(config.dir) != MEMORY, is_host=True)
+        cipher = resolve_cipher(None, config)
         if self._clock is not None:
             if os.fspath(config.dir) != MEMORY:
                 raise ConfigError(f"only an engine in {MEMORY!r} can skip time")

@@ -159,4 +159,5 @@ def _settings(
         park_after_s=random.choice([5.0, 0.3, 0.002]),
         memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
         builds=BUILDS,
+        caches_code=random.random() < 0.5,
     )

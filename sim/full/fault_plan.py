@@ -85,6 +85,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> EngineFaults:
             memory_bytes=random.choice([MEMORY_BYTES, 20_000]),
             drift_ppm=draw_drift_ppm(random) * family("clock"),
             builds=BUILDS,
+            caches_code=random.random() < 0.5,
         ),
         random.choice([0.005, 0.1]) if family("stall") else 0.0,
         random.choice([1, 2]) if family("store") else 0,

@@ -84,6 +84,7 @@ class EngineHarness(WorldWatcher):
         is_slow: bool = False,
         sizes: SegmentSizes = SMALL,
         park_after_s: float = 5.0,
+        caches_code: bool = False,
         memory_bytes: int = MEMORY_BYTES,
         keys: tuple[bytes, ...] = (),
     ) -> None:
@@ -95,6 +96,7 @@ class EngineHarness(WorldWatcher):
             flush_ns=_SLOW_NS if is_slow else _FAST_NS,
             restart_us_max=1_000_000,
             park_after_s=park_after_s,
+            caches_code=caches_code,
             memory_bytes=memory_bytes,
             keys=keys,
         )

@@ -157,6 +157,8 @@ def dev(
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
+        # Every parked run is replayed when it wakes, so that nondeterminism shows early.
+        engine.runtime.scheduler.parking.cached_bytes_max = 0
         ui, api = _serve_web(engine, *addresses)
         await _wait_for_replay(engine.runtime, asked)
         _print_banner(_startup_banner(engine.runtime, directory, workflows, ui, api), output)

@@ -12,24 +12,15 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from typing import TYPE_CHECKING
 
+from fusee.base.durations import LATEST_US
 from fusee.engine.residency.park import can_park
+from fusee.engine.residency.weight import COPIES, WAITING_BYTES, weight_of
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.residency.park import RunParker
     from fusee.engine.run_state import RunState
 
-RUN_BYTES = 3_000
-TURN_BYTES = 50
-"""The memory of a run, and of each of its turns, apart from the journal's bytes."""
-CODE_BYTES = 4_500
-OPERATION_BYTES = 1_500
-"""The memory of a run's code, and of each pending operation.
-`tests/embed/lifecycle/test_memory_budget.py` compares these estimates with measurements.
-"""
-COPIES = 2
-"""How often journal data is in memory: also as inputs, signals and values that the code keeps."""
-WAITING_BYTES = RUN_BYTES + CODE_BYTES + OPERATION_BYTES
 STAY_US = 1_000_000
 """A run that had a turn this recently is never parked for the budget."""
 SPARE = 8
@@ -145,16 +136,6 @@ class MemoryBudget:
         self._weigh_at += max(room, self._bytes_max // SPARE)
 
 
-def weight_of(run: RunState) -> int:
-    """Estimate the memory of a run, including its code, which an active run soon loads again."""
-    groups, program = run.groups, run.program
-    operations = 1 if program is None else len(program.pending)
-    journal_bytes = COPIES * sum(map(len, groups)) + TURN_BYTES * len(groups)
-    if program is not None and program.machine.inputs is not None:
-        journal_bytes += program.machine.inputs.size_bytes
-    return RUN_BYTES + CODE_BYTES + OPERATION_BYTES * operations + journal_bytes
-
-
 def _may_leave(run: RunState, now_us: int) -> bool:
     program = run.program
     return (
@@ -170,4 +151,6 @@ def _waits_since_us(run: RunState) -> int:
     """
     program = run.program
     assert program is not None, "its code is in memory"
+    if run.is_parked:  # Cached code leaves before any other (PK-11).
+        return program.machine.now_us - LATEST_US
     return program.machine.now_us - 2 * run.parked_for_us

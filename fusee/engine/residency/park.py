@@ -4,7 +4,8 @@
        ^                                                                    │
        └────────── a signal, a query, or its first timer is due ────────────┘
 
-Parking is recorded (RS-8), so a later process does not replay the run before it has to.
+Parking is recorded (RS-8), so a later process does not replay the run before it has to. While
+there is room, a parked run with a long journal keeps its code, and wakes without a replay (PK-11).
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.engine.lifecycle import hold_woken, is_loading, pending_positions, unload
 from fusee.engine.ops import HANDLERS
 from fusee.engine.outbox.awaited import awaited_when_parked
+from fusee.engine.residency.weight import weight_of
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
@@ -38,6 +40,8 @@ REST_US_PER_TURN = 50_000
 """The extra idle time before parking, for each turn above `SHORT_TURNS_MAX`. It is about 4,000
 times the cost of replaying that turn (PK-9).
 """
+CACHED_RUNS_MAX = 1_000
+"""Bounds the memory of cached code that `weight_of` cannot see, such as a thread for each run."""
 _NOT_COMMITTED = 1 << 62
 
 
@@ -46,6 +50,8 @@ class RunParker:
 
     __slots__ = (
         "_armed",
+        "_cached",
+        "_cached_bytes",
         "_core",
         "_leaving",
         "_left",
@@ -54,6 +60,7 @@ class RunParker:
         "_prefetch_key",
         "_read_to",
         "_reading",
+        "cached_bytes_max",
         "due",
         "wants_pass",
         "window_runs_max",
@@ -79,6 +86,10 @@ class RunParker:
         """The due runs that are being replayed, in the same order."""
         self._reading: set[TimerKey] = set()
         """The due runs whose long journals a thread is reading."""
+        self._cached: dict[RunState, int] = {}
+        """The weights of the parked runs that have kept their code, oldest first."""
+        self._cached_bytes = 0
+        self.cached_bytes_max = 0
         self.wants_pass = False
         """Whether another scan may find work even if nothing else happens."""
 
@@ -100,6 +111,8 @@ class RunParker:
         self._leaving.clear()
         self._loading.clear()
         self._reading.clear()
+        self._cached.clear()
+        self._cached_bytes = 0
         self._core.timers.clear()
 
     def mark_due(self, key: TimerKey) -> None:
@@ -208,6 +221,8 @@ class RunParker:
         timers.add(self._prefetch_key)
 
     def _arm(self, run: RunState) -> None:
+        if run.program is not None:
+            return  # Its code has timers of its own.
         due_us = run.parked().due_us
         if due_us:
             self._core.arm_timer(run, PARKED_POSITION, due_us)
@@ -219,6 +234,8 @@ class RunParker:
     def begin_pass(self) -> None:
         """Begin a scan of all runs in memory, unless one is in progress."""
         if not self._left:
+            for run in [run for run in self._cached if run.program is None or not run.is_parked]:
+                self._uncache(run)
             self._left.extend(self._core.table.open_runs())
             self.wants_pass = False
 
@@ -230,6 +247,8 @@ class RunParker:
             if run.program is None:
                 self.park_if_suspended(run)
                 self.release(run)
+            elif run in self._cached and run.is_parked:
+                pass
             elif run.turns_at_last_scan != len(run.groups):
                 run.turns_at_last_scan = len(
                     run.groups
@@ -244,8 +263,30 @@ class RunParker:
                 if rest_us > 0 and now_us < run.program.machine.now_us + rest_us:
                     self.wants_pass = True
                 else:
-                    self.park(run)
+                    self._park_idle(run, now_us)
         return bool(self._left)
+
+    def _park_idle(self, run: RunState, now_us: int) -> None:
+        """Park a run, and cache its code if that fits and a replay would take noticeable time."""
+        background, weight = self._core.background, weight_of(run)
+        is_quick = (
+            len(run.groups) <= background.short_turns_max // 4
+            and weight <= background.short_bytes_max // 2
+        )
+        self.park(run, keeps_code=not is_quick and weight <= self.cached_bytes_max)
+        if run.program is None:
+            return
+        self._cached[run] = weight
+        self._cached_bytes += weight
+        while self._cached_bytes > self.cached_bytes_max or len(self._cached) > CACHED_RUNS_MAX:
+            oldest = next(iter(self._cached))
+            self._uncache(oldest)
+            if oldest.program is not None and oldest.is_parked and can_park(oldest, now_us):
+                self.park(oldest)
+                self.release(oldest)
+
+    def _uncache(self, run: RunState) -> None:
+        self._cached_bytes -= self._cached.pop(run, 0)
 
     def park_if_suspended(self, run: RunState) -> None:
         """Park a paused, delayed or queued run, unless something is still happening to it."""
@@ -257,9 +298,11 @@ class RunParker:
         elif control.state.is_suspended(core.log.recent_us):
             self.park(run)
 
-    def park(self, run: RunState) -> None:
-        """Unload the code of a run, and append a `Parked` record."""
+    def park(self, run: RunState, *, keeps_code: bool = False) -> None:
+        """Append a `Parked` record unless the run ends with one, and unload the run's code."""
         core, program = self._core, run.program
+        if self._cached:
+            self._uncache(run)
         if program is not None and program.woken:
             hold_woken(core, run, program)
             return
@@ -272,10 +315,11 @@ class RunParker:
         has_children = program is not None and program.machine.uses_outbox
         awaited = awaited_when_parked(core, program) if program and has_children else None
         pending = pending_positions(core, run)
-        unload(core, run)
+        if not keeps_code:
+            unload(core, run)
         # A correction of group time may have moved the recorded timer (TM-6).
         if run.is_parked and not (core.corrections.entries and run.parked().due_us < due_us):
-            self._arm(run)  # It was loaded only for a query.
+            self._arm(run)  # Its code was cached, or loaded only for a query.
             return
         run.parked_op = _NOT_COMMITTED
         record = Parked(core.log.now_us(), due_us, sites, awaited, pending)

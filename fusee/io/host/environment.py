@@ -146,6 +146,8 @@ class Environment(msgspec.Struct, frozen=True):
     """How often due times are compared with the wall clock, in case the clock was set."""
     park_after_s: float = 5.0
     """A run that has waited this long is parked, at the latest after twice this time."""
+    caches_code: bool = False
+    """Whether parked runs may keep their code. Tests replay instead, to show nondeterminism."""
     turns_max: int = TURNS_PER_ITERATION_MAX
     """The most turns and timers that run before the engine yields to the application's tasks."""
     has_injected_crashes: bool = False

@@ -24,6 +24,8 @@ RUNS_AT_ONCE = 50
 """How many runs one callback of a budget scan parks, at about 0.1 ms each."""
 SCANNED_AT_ONCE = 4
 """How many runs one piece of a parking scan examines."""
+CACHE_SHARE = 8
+"""The cached code of parked runs may take 1/CACHE_SHARE of `memory_bytes` (PK-11)."""
 
 
 class EvictionScanner:
@@ -40,6 +42,8 @@ class EvictionScanner:
     ) -> None:
         core = scheduler.core
         self._parking = scheduler.parking
+        if environment.caches_code:
+            self._parking.cached_bytes_max = memory_bytes // CACHE_SHARE
         self.budget = MemoryBudget(core, scheduler.parking, memory_bytes)
         self.park_after_s = environment.park_after_s
         """The pause before the next parking scan. The simulator lengthens it as time passes."""

@@ -222,6 +222,7 @@ class Process:
             start_periodic_check=NoPeriodicCheck,
             clock_check_s=self.world.settings.clock_check_s,
             park_after_s=self.world.settings.park_after_s,
+            caches_code=self.world.settings.caches_code,
             turns_max=self.world.settings.turns_max,
             has_injected_crashes=True,
             function_of=partial(self.world.function_of, self),

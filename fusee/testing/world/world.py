@@ -65,6 +65,7 @@ class Settings:
     async_steps: int = 1000
     clock_check_s: float = float("inf")
     park_after_s: float = 5.0
+    caches_code: bool = False
     memory_bytes: int = MEMORY_BYTES
     turns_max: int = TURNS_PER_ITERATION_MAX
     restart_us_max: int = 1_000_000

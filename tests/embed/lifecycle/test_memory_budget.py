@@ -11,7 +11,7 @@ import pytest
 
 from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
-from fusee.engine.residency.memory_budget import WAITING_BYTES, weight_of
+from fusee.engine.residency.weight import WAITING_BYTES, weight_of
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.config import EngineConfig
