@@ -3,7 +3,7 @@
     no run has had a turn for a second    long slices, one after the other
     in a gap between other runs           short slices, one after the other
     while other runs are at work          pauses, each followed by a slice of an eighth of its time,
-                                          or of five eighths if a caller waits for the job
+                                          or of five eighths if they leave no gap and a caller waits
 
 A run of three steps needs about ten passes of the loop, so even a short slice in each pass would
 double its latency. A pause also leaves the GIL to the threads that write and replicate the log.
@@ -33,6 +33,10 @@ SHARES = 8
 """Each job gets 1/SHARES of the time that other work takes, and all together at most as much."""
 AWAITED_SHARES = 5
 """The shares while a caller waits. Other runs then take less than twice their usual time."""
+SATURATED_NS = 50_000_000
+"""Those shares apply only if there was no gap for this long. Gaps give a job enough time."""
+HURRIED_NS_MAX = 1_000_000_000
+"""They also end after this time, because work that keeps arriving piles up meanwhile."""
 AWAITED_IN_A_ROW_MAX = 3
 """After so many slices for awaited jobs, the job that is next in line gets one."""
 BACKLOG_JOBS = 4
@@ -68,7 +72,8 @@ class TimeSlicer:
         self._seen_turn = 0
         self._ended_ns = 0
         self._idle_from_ns = clock.monotonic_ns()
-        self._credit_ns = 0
+        self._gap_ns = self._idle_from_ns - SATURATED_NS
+        self._hurried_ns = self._credit_ns = 0
         self._in_a_row = self._awaited_in_a_row = 0
         core.background.attach(self._wake, turns_max)
 
@@ -81,7 +86,7 @@ class TimeSlicer:
 
     def _wake(self) -> None:
         if self._handle is None and not self._is_closed:
-            self._credit_ns = self._in_a_row = 0
+            self._credit_ns = self._hurried_ns = self._in_a_row = 0
             self._schedule(pauses=False)
 
     def _schedule(self, *, pauses: bool) -> None:
@@ -99,7 +104,11 @@ class TimeSlicer:
         if has_turns:
             self._idle_from_ns = now_ns + IDLE_NS
         gives_way = (has_turns or self._is_writing()) and len(jobs) < BACKLOG_JOBS
-        shares = max(len(jobs), AWAITED_SHARES) if self._prefer_awaited() else len(jobs)
+        shares = len(jobs)
+        if not gives_way:
+            self._gap_ns = now_ns
+        if (gives_way or shares > 1) and self._prefer_awaited() and self._may_hurry(now_ns):
+            shares = max(shares, AWAITED_SHARES)
         share_ns = min((now_ns - self._ended_ns) * min(shares, SHARES) // SHARES, SLICE_NS_MAX)
         if now_ns >= self._idle_from_ns or len(jobs) >= BACKLOG_JOBS:
             self._credit_ns = max(share_ns, TIME_SLICE_NS)
@@ -115,6 +124,12 @@ class TimeSlicer:
         if jobs:
             is_pause_due = self._in_a_row >= SLICES_IN_A_ROW_MAX and len(jobs) < BACKLOG_JOBS
             self._schedule(pauses=gives_way or is_pause_due)
+
+    def _may_hurry(self, now_ns: int) -> bool:
+        if now_ns - self._gap_ns < SATURATED_NS:
+            return False
+        self._hurried_ns += now_ns - self._ended_ns
+        return self._hurried_ns <= HURRIED_NS_MAX
 
     def _prefer_awaited(self) -> bool:
         """Move the first job that a caller waits for to the front; return whether there is one."""

@@ -89,6 +89,13 @@ def test_an_awaited_job_gets_a_third_of_a_busy_engine_but_less_than_half(tmp_pat
     assert 1 / 3 < run_in_virtual_time(share, tmp_path) < 1 / 2
 
 
+def test_a_very_long_awaited_job_falls_back_to_the_usual_share(tmp_path):
+    async def share(engine):
+        return await Work(engine, MS, 6_000, is_awaited=True).share_beside_turns(10 * MS)
+
+    assert run_in_virtual_time(share, tmp_path) < 1 / 8
+
+
 def test_an_awaited_job_overtakes_a_backlog_which_still_advances(tmp_path):
     async def check(engine):
         others = [Work(engine, 50_000, 6_000) for _ in range(20)]
