@@ -34,6 +34,8 @@ READS_JOURNAL = frozenset(
     )
 )
 """The requests that always wait for their journal."""
+_WAKES_RUN = (requests.SignalRequest, requests.UpdateRequest)
+"""These share one decoding of a stored journal with the replay that follows them."""
 
 
 class JournalWaits:
@@ -68,7 +70,12 @@ class JournalWaits:
         run, ordinal = core.table.remembered(request.workflow_id), getattr(request, "ordinal", None)
         if run is None or ordinal not in (None, run.ordinal):
             self._check_usable()  # Only the engine's own thread and process may read the store.
-            return bool(prefetcher.missing(request.workflow_id, ordinal))
+            if prefetcher.missing(request.workflow_id, ordinal):
+                return True
+            if run is not None or type(request) not in _WAKES_RUN:
+                return False
+            with suppress(RunStoreDamaged):  # The handler meets the damage again.
+                run = core.table.latest(request.workflow_id)
         if type(run) is not RunState:
             return False
         return _needs_history(request, run) and decoder_if_long(core, run) is not None

@@ -50,13 +50,13 @@ def replay_in_slices(
     replay_one: Callable[[Core, RunState, Program], None],
 ) -> None:
     """Replay the run whose turn it is, up to its last recorded outcome."""
-    watch, machine = core.watch, program.machine
+    log, watch, machine = core.log, core.watch, program.machine
 
     def job() -> bool:
         history, links = machine.history, run.links
-        is_over = history is None or len(history.deliveries) <= 1 or run.program is not program
-        needs_scheduler = program.woken or watch.blocked or (links is not None and links.is_due)
-        if is_over or needs_scheduler or core.log.is_full:
+        if history is None or len(history.deliveries) <= 1 or run.program is not program:
+            return _give_back(core, run)
+        if program.woken or watch.blocked or (links is not None and links.is_due) or log.is_full:
             return _give_back(core, run)
         watch.number += 1  # Before `watch.run` is set: see `TurnMonitor`.
         watch.run = run

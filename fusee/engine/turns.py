@@ -233,7 +233,12 @@ def replay_one(core: Core, run: RunState, program: Program) -> None:
         assert run.signals is not None
         arrival.payload = run.signals.received[record.number].payload
     program.deliver(arrival)
-    _after_turn(core, run, program)
+    if not program.machine.is_on_track():
+        _after_turn(core, run, program)
+        return
+    program.called.clear()  # See `_check_replay`, which would find nothing else to do.
+    if not run.queued:
+        core.queue(run)
 
 
 def _recorded_result(record: Completed) -> OpResult:

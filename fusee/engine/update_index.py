@@ -37,6 +37,8 @@ in an inbox are names of signals, which are never empty."""
 _DIGEST_BYTES = 16
 _KNOWN_BYTES = _DIGEST_BYTES + 8
 """An entry of `UpdatesKnown.entries`: the digest of an update's ID, and the ordinal of its run."""
+_UPDATE = OpKind.UPDATE
+"""Looking up an enum member takes 0.1 µs on Python 3.11."""
 
 
 class UpdateStage(IntEnum):
@@ -159,7 +161,7 @@ class UpdateIndex:
                 is_value = record.outcome == Outcome.VALUE
                 entry.stage = UpdateStage.COMPLETED if is_value else UpdateStage.FAILED
                 entry.outcome = record.payload
-        elif type(record) is Scheduled and record.op == OpKind.UPDATE:
+        elif type(record) is Scheduled and record.op == _UPDATE:
             entry = self.waiting.pop(record.target, None)
             entry = entry or UpdateEntry(record.target, record.name, record.input)
             entry.stage = UpdateStage.ACCEPTED

@@ -277,6 +277,11 @@ def add_turns(history: History | None, turns: Iterable[Sequence[AnyRecord]]) -> 
                 if not isinstance(record, Started):
                     raise DamagedJournal(f"a journal begins with {record!r}")
                 history = History(record)
+            # A `match` takes longer than the work for these, which make up most of a journal.
+            elif type(record) is Scheduled and history.closed is None:
+                _add_operation(history, record)
+            elif type(record) is Completed and history.closed is None:
+                _add_completed(history, record)
             else:
                 add_record(history, record)
     return history
@@ -299,7 +304,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
     """Add the next record of a run. Raises `DamagedJournal` if it contradicts the earlier ones."""
     if history.closed is not None:
         raise DamagedJournal(f"{record!r} after the end of the run")
-    match record:  # The most frequent kinds come first, because the cases are tried in order.
+    match record:
         case Scheduled():
             _add_operation(history, record)
         case Completed():

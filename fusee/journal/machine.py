@@ -234,10 +234,13 @@ class Machine:
             recorded = history.scheduled[position]
             assert isinstance(recorded, Scheduled), "the kinds have matched"
             self.size_bytes += len(recorded.input)  # The code of today may give another one (J-2).
-            whole = self._replay_input(recorded)
-            if whole is None or (whole != data and self._has_moved(op, name, target, whole, data)):
-                return None
-            self._pass_thresholds(position, self.size_bytes)
+            if recorded.flags or len(data) >= DELTA_INPUT_BYTES_MIN or recorded.input != data:
+                if (whole := self._replay_input(recorded)) is None:
+                    return None
+                if whole != data and self._has_moved(op, name, target, whole, data):
+                    return None
+            if position >= self._operations_warn or self.size_bytes >= self._bytes_warn:
+                self._pass_thresholds(position, self.size_bytes)
         self.position = position
         return position
 
@@ -458,8 +461,23 @@ class Machine:
         if not self.history.deliveries:
             return None
         record = self.history.deliveries.popleft()
-        self.now_us = max(self.now_us, record.at_us)
+        if record.at_us > self.now_us:  # noqa: PLR1730 - `max` is several times as slow
+            self.now_us = record.at_us
         return record
+
+    def is_on_track(self) -> bool:
+        """Return True for the usual replayed turn, after which nothing needs to be compared.
+
+        The code has made the call whose outcome comes next, and has neither read the time nor
+        changed an input.
+        """
+        history = self.history
+        assert history is not None
+        if history.reads or self._time_reads is not None or self.changed_inputs is not None:
+            return False
+        if self.mismatch is not None or not history.deliveries:
+            return False
+        return history.deliveries[0].position <= self.position
 
     def at_rest(self, rest: Callable[[], CodeAction], upcoming: Completed | None) -> None:
         """Compare the end of a replayed turn with the journal.

@@ -718,7 +718,8 @@ class Activation:
         op: StepOp[Any] = StepOp(self, position, name, spec, args, kwargs)
         if machine.history is not None:
             recorded = machine.recorded_input(position)
-            op.take_recorded(recorded, data)
+            if recorded != data:
+                op.take_recorded(recorded, data)
             if spec.is_transactional and recorded is not None:
                 op.may_have_committed = True
             data = data if recorded is None else recorded

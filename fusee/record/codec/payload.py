@@ -322,15 +322,17 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
             # A class would take the tag for an unknown field, and give every field its default.
             with suppress(PlanError):
                 data = write(plan.lower(ANY.lift(_read_plain(data))))
+        has_details = EXACT_MARK in data
+        if has_details and not is_constrained:
+            return lift(data)
         if may_have_non_finite(data) and MARK not in (plain := plain_payload(data)):
             # Only a lax decoder reads those texts. It checks constraints, and `lift` the types.
-            is_checked = is_constrained or EXACT_MARK not in data
-            if is_checked and (lax := lax_decoder()):
+            if lax := lax_decoder():
                 lax.decode(plain)
             return lift(data)
-        if EXACT_MARK not in data:
+        if not has_details:
             return lift(data) if is_open and MARK in data else read(data)
-        if is_constrained and MARK not in (plain := plain_payload(data)):
+        if MARK not in (plain := plain_payload(data)):
             read(plain)
         return lift(data)
 
