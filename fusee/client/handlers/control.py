@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +10,7 @@ from msgspec.structs import replace
 from fusee.api import requests
 from fusee.base.ids import Ticket
 from fusee.client.actor import log_action
-from fusee.client.handlers.reads import REPLAY_POLL_S, REPLAY_POLLS_MAX, read_run, ticket_of
+from fusee.client.handlers.reads import read_run, ticket_of, wait_for_replay
 from fusee.engine.command_types import ControlResult
 from fusee.engine.commands import delete
 from fusee.engine.commands.control import control
@@ -219,11 +218,12 @@ async def _with_state(local: LocalDispatcher, workflow_id: str, result: ResetRes
     """Add to the result of a reset or a retry whether its run is held or has failed at once."""
     if local.core.remote is not None:  # Wait until the parent has linked the run again (CH-7).
         await local.wait(partial(when_notified, local.core, workflow_id))
-    for _ in range(REPLAY_POLLS_MAX):
+
+    def is_replaying() -> bool:
         run = local.core.table.find(workflow_id, result.ordinal)
-        if not isinstance(run, RunState) or not (is_loading(run) or run.queued):
-            break
-        await asyncio.sleep(REPLAY_POLL_S)
+        return isinstance(run, RunState) and (is_loading(run) or run.queued)
+
+    await wait_for_replay(is_replaying)
     local.check_usable()
     run = local.core.table.find(workflow_id, result.ordinal)
     if run is not None:

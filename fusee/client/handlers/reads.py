@@ -40,6 +40,14 @@ REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
 _CONTINUED, _FAILED, _TERMINATED = Status.CONTINUED, Status.FAILED, Status.TERMINATED
 
 
+async def wait_for_replay(is_replaying: Callable[[], bool]) -> None:
+    """Wait while a condition holds, but no longer than an answer may wait for a replay."""
+    for _ in range(REPLAY_POLLS_MAX):
+        if not is_replaying():
+            return
+        await asyncio.sleep(REPLAY_POLL_S)
+
+
 async def missing_run(
     local: LocalDispatcher, workflow_id: str, ordinal: int | None, *, hides_data: bool = True
 ) -> FuseeError:
@@ -101,10 +109,7 @@ async def show(
     shown, ticket = without_data(found) if hides_data else found, ticket_of(found)
     info = describe.describe_history(shown, history, turns, core.journal_limits, core.corrections)
     if awaits_replay and isinstance(found, RunState) and _may_have_cancelled(found, history, info):
-        for _ in range(REPLAY_POLLS_MAX):
-            await asyncio.sleep(REPLAY_POLL_S)
-            if not is_loading(found):
-                break
+        await wait_for_replay(partial(is_loading, found))
         return await show(local, request, awaits_replay=False)
     entries: list[describe.JournalEntry] = []
     if request.with_journal:
@@ -172,10 +177,10 @@ async def _signal_state(
     from fusee.engine.reports import unread_signal  # A late import (LI-1).
 
     workflow_id, signal_id = request.workflow_id, request.signal_id or ""
-    for _ in range(REPLAY_POLLS_MAX):
-        if not unread_signal.is_undecided(local.core.table.remembered(workflow_id), signal_id):
-            break
-        await asyncio.sleep(REPLAY_POLL_S)
+    table = local.core.table
+    await wait_for_replay(
+        lambda: unread_signal.is_undecided(table.remembered(workflow_id), signal_id)
+    )
     read = partial(
         unread_signal.describe_signal,
         signal_id=signal_id,
