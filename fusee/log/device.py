@@ -56,6 +56,10 @@ class Device(Protocol):
         """
         ...
 
+    def read_aside(self, file: str, offset: int, size: int) -> bytes:
+        """Like `read`, on any thread."""
+        ...
+
     def reopen(self, file: str) -> None:
         """Let later reads use the file that has this name now. Call it where the reads are made.
 

@@ -107,6 +107,10 @@ class RamDevice:
         self.writes.append((file, offset, len(data)))
         self.content[file][offset : offset + len(data)] = data
 
+    def read_aside(self, file: str, offset: int, size: int) -> bytes:
+        """See `Device.read_aside`."""
+        return self.read(file, offset, size)
+
     def read(self, file: str, offset: int, size: int) -> bytes:
         assert offset % BLOCK_SIZE == 0
         assert size % BLOCK_SIZE == 0

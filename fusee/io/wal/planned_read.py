@@ -9,7 +9,6 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from fusee.io.disk.file_device import FileDevice
 from fusee.log.content import BatchRange
 from fusee.log.lookup import BatchReader
 from fusee.vr.batch_requests import BATCHES_PER_MESSAGE_MAX
@@ -41,8 +40,7 @@ def plan_read(
     device: Device, headers: Mapping[int, SegmentHeader], log: BatchRange, asked: ReadLog
 ) -> Callable[[], list[Batch]]:
     """Return a function that returns the readable batches among those that a peer requested."""
-    read = device.read_aside if isinstance(device, FileDevice) else device.read
-    reader_of = partial(BatchReader, read, dict(headers))
+    reader_of = partial(BatchReader, device.read_aside, dict(headers))
     if asked.after is None:
         reader = reader_of(_Excerpt(log, (one.op for one in asked.wanted)))
         return partial(_read_wanted, reader, asked.wanted)

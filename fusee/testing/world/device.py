@@ -361,6 +361,10 @@ class SimDevice:
 
     # ------------------------------------------------------------ reading
 
+    def read_aside(self, file: str, offset: int, size: int) -> bytes:
+        """See `Device.read_aside`."""
+        return self.read(file, offset, size)
+
     def read(self, file: str, offset: int, size: int) -> bytes:
         """Read whole blocks. Raises OSError if a unit is unreadable."""
         self._check_alive()
