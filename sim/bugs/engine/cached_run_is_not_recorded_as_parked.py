@@ -1,4 +1,4 @@
-DESCRIPTION = "A run that keeps its code is not recorded as parked."
+DESCRIPTION = "A run that keeps its code is not recorded as parked (PK-11)."
 MODULE = "fusee.engine.residency.park"
 FRAGMENT = "        run.parked_op = _NOT_COMMITTED\n"
 INSTEAD = "        if keeps_code:\n            return\n        run.parked_op = _NOT_COMMITTED\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "An input refers to the result of the previous position, whichever one it contains."
+DESCRIPTION = "An input refers to the previous position, whichever result it contains (J-11)."
 MODULE = "fusee.journal.inputs"
 FRAGMENT = "make_result_delta(result.position, "
 INSTEAD = "make_result_delta(position - 1, "

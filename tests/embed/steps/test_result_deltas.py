@@ -142,6 +142,6 @@ def test_resets_forks_and_exports_outlive_their_source(tmp_path, is_encrypted):
     read()
     keys = ("--key-file", key) if key else ()
     command("export", tmp_path / "export", "--dir", tmp_path / "data")
-    show = ("runs", "show", "fork-4", "--json", "--dir", tmp_path / "export")
+    show = ("runs", "show", "fork-4", "--journal", "-o", "json", "--dir", tmp_path / "export")
     assert command(*show, *keys).count(TEXTS[2][2:]) == 2
     assert (TEXTS[2][2:] in command(*show)) is not is_encrypted
