@@ -97,7 +97,21 @@ async def measured(ctx: Context) -> str:
     return repr(values)
 
 
-WORKFLOWS = [fallback, piece, assembly, echo, planner, measured, edited]
+async def draft(text: str, first: int) -> str:
+    return " ".join(map(str, range(first, first + 1_000)))
+
+
+@workflow(retention=app.KEPT)
+async def drafted(ctx: Context) -> str:
+    """The second input is a delta from a result, and the third one from the second."""
+    text = await ctx.step(draft, "", 0)
+    await ctx.step(draft, text, 1_000)
+    last = await ctx.step(draft, text, 2_000)
+    await ctx.wait_for(app.go)
+    return last[-4:]
+
+
+WORKFLOWS = [fallback, piece, assembly, echo, planner, measured, drafted, edited]
 LATER_WORKFLOWS = [*WORKFLOWS[:-1], edited_later]
 
 
@@ -106,6 +120,7 @@ async def record_runs(engine):
     await engine.run(planner, "planner")
     await at_rest(await engine.start(edited, "edited"))
     await at_rest(await engine.start(measured, "measured"))
+    await at_rest(await engine.start(drafted, "drafted"))
 
     await at_rest(await engine.start(fallback, "decided"))
     core = engine.runtime.core
@@ -125,6 +140,7 @@ def infos_of(infos):
 async def check_runs_finish(engine):
     assert await finish(engine.get(fallback, "mixed-bases")) == [True, "late then"]
     assert await finish(engine.get(measured, "measured")) == repr(MEASURED)
+    assert await finish(engine.get(drafted, "drafted")) == "2999"
 
     deployed = engine.get(edited_later, "edited")
     assert await finish(deployed) == [[0, 2, 4, 6, 8], None]
