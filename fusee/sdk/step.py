@@ -465,17 +465,15 @@ def _is_plain_partial(fn: functools.partial[Any]) -> bool:
     """Return whether the signature of a partial depends only on the number of its arguments."""
     if fn.keywords or vars(fn) or type(fn.func) is not FunctionType:
         return False
+    if fn.func.__closure__:  # The cache would keep the variables of a run alive.
+        return False
     return not hasattr(fn.func, "__wrapped__") and all(one is not _PLACEHOLDER for one in fn.args)
 
 
+@functools.lru_cache(maxsize=256)
 def _partial_signature(function: Callable[..., Any], count: int) -> CallSignature:
     """Return the signature that such partials share. It keeps none of their arguments alive."""
-    key = (function, name_of(function), count)
-    cached: tuple[object, CallSignature] | None = getattr(function, _BOUND_SIGNATURE, None)
-    if cached is None or cached[0] != key:
-        cached = (key, step_signature(functools.partial(function, *[None] * count)))
-        setattr(function, _BOUND_SIGNATURE, cached)
-    return cached[1]
+    return step_signature(functools.partial(function, *[None] * count))
 
 
 def spec_of(fn: Callable[..., Any]) -> StepSpec:

@@ -53,6 +53,31 @@ def test_it_says_what_it_opened_and_carries_on_with_open_runs(start_fusee, fusee
     assert not (shop_dir / "owner.sock").exists()
 
 
+IDLE_APP = """
+import sys, fusee
+
+@fusee.workflow
+async def idle(ctx: fusee.Context) -> None:
+    for _ in range(30):
+        await ctx.sleep(0.001)
+    try:
+        await ctx.sleep(120)
+    finally:
+        print("left memory:", sys.exception() is not None, flush=True)
+"""
+
+
+@pytest.mark.slow
+def test_a_parked_run_keeps_no_code_so_that_it_is_replayed(start_fusee, fusee, tmp_path):
+    (tmp_path / "idle_app.py").write_text(IDLE_APP)
+    process = start_fusee("dev", "idle_app:idle", cwd=tmp_path)
+    opened(process)
+
+    assert fusee("runs", "start", "idle", "idle", "--dir", tmp_path / ".fusee").exit_code == 0
+
+    assert next(line for line in process.stdout if "left" in line) == "left memory: True\n"
+
+
 def test_the_default_directory_is_below_the_working_directory(start_fusee, tmp_path):
     process = start_fusee("dev", f"{SHOP}:checkout", cwd=tmp_path)
 

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import copy
 import functools
+import gc
 import math
 import os
 import pickle
 import sqlite3
 import threading
+import weakref
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ParamSpec
 from unittest import mock
@@ -369,3 +371,19 @@ async def test_such_callables_run_in_worker_processes() -> None:
         (worker,) = set(await engine.run(flow, "f"))
 
     assert worker != pid(None, Item(1))
+
+
+def weigh(first: Item, second: Item, third: int) -> int:
+    return first.n + second.n + third
+
+
+def test_partials_share_their_signature_and_it_keeps_no_argument_alive():
+    item = Item(1)
+    alive = weakref.ref(item)
+    signature = spec_of(functools.partial(weigh, item)).signature
+    del item
+    gc.collect()
+
+    assert alive() is None
+    assert spec_of(functools.partial(weigh, Item(2))).signature is signature
+    assert spec_of(functools.partial(weigh, 1, 2)).signature.encode_call((3,), {}) == b'{"third":3}'
