@@ -201,7 +201,10 @@ class _Builder:
         name = self.source.name
         if isinstance(plan, ListPlan):
             items = f"[{self.copy(plan.item)} for item in value]"
-            return plan.base, [f"return {items}" if plan.base is list else f"return tuple({items})"]
+            if body := self._loop_over_flat_objects(plan.item):
+                items = "copies"
+            items = items if plan.base is list else f"tuple({items})"
+            return plan.base, [*body, f"return {items}"]
         if isinstance(plan, DictPlan):
             is_choice = isinstance(plan.key, (Choice, EnumScalar)) and len(plan.key.kinds) == 1
             require(is_choice or plan.key.plain & {str, int, UUID, date})
@@ -227,6 +230,16 @@ class _Builder:
         if isinstance(plan, ObjectPlan):
             return plan.cls, [*self._object(plan), "return copy"]
         raise NotSimple
+
+    def _loop_over_flat_objects(self, item: Plan) -> list[str]:
+        """Return statements that set `copies` without a call for each item, if the items allow."""
+        if not isinstance(item, ObjectPlan) or isinstance(item, TypedDictPlan):
+            return []
+        if not all(map(self._immutable, item.plans)):
+            return []
+        check = unless(f"type(value) is {self.source.name(item.cls)}")
+        lines = [check, *self._object(item), "copies.append(copy)"]
+        return ["copies = []", "for value in value:", *(f"    {line}" for line in lines)]
 
     def _object(self, plan: ObjectPlan) -> list[str]:
         """Return statements that make the copy as the reader does, without the constructor."""
