@@ -2,6 +2,7 @@
 
 import { Session } from "node:inspector/promises";
 import { Engine, signal, step, workflow } from "fusee";
+import { advanceWith, passOrder } from "./order.js";
 
 const STARTS_AT_ONCE = 100;
 const WATCHED_RUNS = 1000;
@@ -15,6 +16,11 @@ export async function start({ dir, command }, countDown) {
     return steps;
   });
 
+  const advance = step("advance", advanceWith(countDown));
+  const orders = workflow("orders", (ctx, size) =>
+    passOrder(size, (order) => ctx.step(advance, order)),
+  );
+
   // The host parks runs in the order of their starts, so it is enough to watch the newest.
   const newest = [];
   let waiting = 0;
@@ -23,10 +29,11 @@ export async function start({ dir, command }, countDown) {
     await ctx.waitFor(wake);
   });
 
-  const engine = await Engine.open({ dir, command, workflows: [chain, waits] });
+  const engine = await Engine.open({ dir, command, workflows: [chain, orders, waits] });
   const inspector = new Session(); // It opens no port.
   return {
     run: (id, steps) => engine.run(chain, id, steps),
+    runOrder: (id, size) => engine.run(orders, id, size),
     close: () => engine.close(),
 
     /** Starts runs that wait for a signal, until there are so many. Returns the engine's count. */

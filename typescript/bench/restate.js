@@ -6,6 +6,7 @@ import { createServer } from "node:http2";
 import { createRequire } from "node:module";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { advanceWith, passOrder } from "./order.js";
 
 const START_ATTEMPTS = 400;
 const agent = new Agent({ keepAlive: true, maxFreeSockets: Infinity });
@@ -38,9 +39,24 @@ async function untilReady(attempt) {
   }
 }
 
-export async function start({ cache, host, admin, ingress }, countDown) {
+/** Serves the handlers, and waits until `chain` takes `probe`. Returns a function that calls one. */
+export async function serve({ cache, host, admin, ingress }, handlersOf, probe) {
   process.env.RESTATE_LOGGING = "ERROR"; // The SDK would log two lines for each run.
   const restate = createRequire(`${cache}/restate-node-sdk/`)("@restatedev/restate-sdk");
+  const services = [restate.service({ name: "Bench", handlers: handlersOf(restate) })];
+  const server = createServer(
+    { maxSessionMemory: 1000 },
+    restate.createEndpointHandler({ services }),
+  );
+  await once(server.listen(0, host), "listening");
+  const uri = `http://${host}:${server.address().port}`;
+  const call = (name, input) => post(`${ingress}/Bench/${name}`, input);
+  await untilReady(() => post(`${admin}/deployments`, { uri }));
+  await untilReady(() => call("chain", probe));
+  return call;
+}
+
+export async function start(settings, countDown) {
   const chain = async (ctx, first) => {
     let steps = 0;
     for (let left = first; left > 0; steps++) {
@@ -48,15 +64,12 @@ export async function start({ cache, host, admin, ingress }, countDown) {
     }
     return steps;
   };
-  const services = [restate.service({ name: "Bench", handlers: { chain } })];
-  const server = createServer(
-    { maxSessionMemory: 1000 },
-    restate.createEndpointHandler({ services }),
-  );
-  await once(server.listen(0, host), "listening");
-  const uri = `http://${host}:${server.address().port}`;
-  const run = (_id, steps) => post(`${ingress}/Bench/chain`, steps);
-  await untilReady(() => post(`${admin}/deployments`, { uri }));
-  await untilReady(() => run("", 1));
-  return { run };
+  const advance = advanceWith(countDown);
+  const orders = (ctx, size) =>
+    passOrder(size, (order) => ctx.run("advance", () => advance(order)));
+  const call = await serve(settings, () => ({ chain, orders }), 1);
+  return {
+    run: (_id, steps) => call("chain", steps),
+    runOrder: (_id, size) => call("orders", size),
+  };
 }

@@ -20,16 +20,17 @@ const { start } = await import(`./${name}.js`);
 const driver = await start(JSON.parse(settings), countDown);
 
 /** Starts runs at once, and waits for their results. */
-async function burst(runs, steps) {
+async function burst(runs, input, run = driver.run) {
   stamps = [];
   const began = performance.now();
-  const results = Array.from({ length: runs }, () => driver.run(`run-${++lastRun}`, steps));
+  const results = Array.from({ length: runs }, () => run(`run-${++lastRun}`, input));
   const counts = await Promise.all(results);
   const seconds = (performance.now() - began) / 1000;
   return { seconds, stamps, steps: counts.reduce((sum, count) => sum + count) };
 }
 
-const methods = { ...driver, burst };
+const orders = (runs, steps, lines) => burst(runs, { steps, lines }, driver.runOrder);
+const methods = { ...driver, burst, orders };
 for await (const line of createInterface({ input: process.stdin })) {
   const [method, ...given] = JSON.parse(line);
   console.log(JSON.stringify(await methods[method](...given)));

@@ -15,6 +15,7 @@ import (
 
 const (
 	chainWorkflow = fusee.Workflow[int, int]("chain")
+	orderWorkflow = fusee.Workflow[bench.Size, int]("orders")
 	waitsWorkflow = fusee.Workflow[fusee.None, fusee.None]("waits")
 	wake          = fusee.Signal[fusee.None]("wake")
 	startsAtOnce  = 100
@@ -28,6 +29,12 @@ func chain(ctx *fusee.Context, left int) (steps int, err error) {
 		left, err = fusee.Step(ctx, "count_down", bench.CountDown, left)
 	}
 	return steps, err
+}
+
+func orders(ctx *fusee.Context, size bench.Size) (int, error) {
+	return bench.PassOrder(size, func(order bench.Order) (bench.Order, error) {
+		return fusee.Step(ctx, "advance", bench.Advance, order)
+	})
 }
 
 func waits(ctx *fusee.Context, _ fusee.None) (fusee.None, error) {
@@ -61,11 +68,12 @@ func memory([]int) any {
 
 func main() {
 	ctx, config := context.Background(), bench.Settings[fusee.Config]()
-	config.Workflows = []fusee.Definition{chainWorkflow.Define(chain), waitsWorkflow.Define(waits)}
+	config.Workflows = []fusee.Definition{chainWorkflow.Define(chain), orderWorkflow.Define(orders), waitsWorkflow.Define(waits)}
 	engine := bench.Must(fusee.Open(ctx, config))
 	run := bench.Run(func(id string, steps int) (int, error) { return chainWorkflow.Run(ctx, engine, id, steps) })
 	bench.Serve(bench.Methods{
 		"burst":  run.Burst,
+		"orders": bench.Orders(func(id string, size bench.Size) (int, error) { return orderWorkflow.Run(ctx, engine, id, size) }),
 		"fill":   func(args []int) any { return fill(ctx, engine, int64(args[0])) },
 		"memory": memory,
 	})

@@ -8,8 +8,10 @@ use fusee::{Client, Config, Ctx, Engine, Signal, Step, Workflow};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
+use trial::Order;
 
 const CHAIN: Workflow<u32, u32> = Workflow::new("chain");
+const ORDERS: Workflow<(u32, u32), u32> = Workflow::new("orders");
 const WAITS: Workflow<(), ()> = Workflow::new("waits");
 const WAKE: Signal<()> = Signal::new("wake");
 const STARTS_AT_ONCE: usize = 100;
@@ -46,6 +48,19 @@ async fn chain(ctx: Ctx, mut left: u32) -> fusee::Result<u32> {
     Ok(steps)
 }
 
+async fn advance(_: Step, order: Order) -> fusee::Result<Order> {
+    Ok(order.advance())
+}
+
+async fn orders(ctx: Ctx, (length, lines): (u32, u32)) -> fusee::Result<u32> {
+    let (mut order, mut steps) = (Order::new(length, lines), 0);
+    while order.left > 0 {
+        order = ctx.step("advance", advance, &order).await?;
+        steps += 1;
+    }
+    Ok(order.result(steps, lines))
+}
+
 async fn waits(ctx: Ctx, (): ()) -> fusee::Result<()> {
     LOADS.fetch_add(1, Relaxed);
     let _loaded = Loaded;
@@ -54,6 +69,11 @@ async fn waits(ctx: Ctx, (): ()) -> fusee::Result<()> {
 
 async fn run_chain(client: Client, id: String, steps: u32) -> trial::Result<u32> {
     let run = client.start(CHAIN, &id, &steps).await?;
+    Ok(run.result().await?)
+}
+
+async fn run_orders(client: Client, id: String, size: (u32, u32)) -> trial::Result<u32> {
+    let run = client.start(ORDERS, &id, &size).await?;
     Ok(run.result().await?)
 }
 
@@ -90,11 +110,12 @@ async fn main() -> trial::Result<()> {
     let Settings { dir, command } = trial::settings()?;
     let mut host = Command::new(&command[0]);
     host.args(&command[1..]);
-    let config = Config::new().dir(dir).command(host);
+    let config = Config::new().dir(dir).command(host).workflow(ORDERS.define(orders));
     let engine = Engine::open(config.workflow(CHAIN.define(chain)).workflow(WAITS.define(waits))).await?;
     let client: &Client = &engine;
     trial::serve(async |name, args| match name {
         "burst" => trial::burst(args, |id, steps| run_chain(client.clone(), id, steps)).await,
+        "orders" => trial::burst(args, |id, steps| run_orders(client.clone(), id, (steps, args[2]))).await,
         "fill" => fill(client, args[0]).await,
         "memory" => memory(),
         _ => Err(format!("unknown request {name}").into()),

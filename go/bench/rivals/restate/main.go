@@ -32,11 +32,20 @@ func chain(ctx restate.Context, left int) (steps int, err error) {
 	return steps, err
 }
 
+func orders(ctx restate.Context, size bench.Size) (int, error) {
+	return bench.PassOrder(size, func(order bench.Order) (bench.Order, error) {
+		advance := func(ctx restate.RunContext) (bench.Order, error) { return bench.Advance(ctx, order) }
+		return restate.Run(ctx, advance, restate.WithName("advance"))
+	})
+}
+
 // serve starts the service, and returns its URL.
 func serve(host string) string {
 	// The SDK would log two lines for each run.
 	quiet := slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})
-	service := restate.NewService("Bench").Handler("chain", restate.NewServiceHandler(chain))
+	service := restate.NewService("Bench").
+		Handler("chain", restate.NewServiceHandler(chain)).
+		Handler("orders", restate.NewServiceHandler(orders))
 	endpoint := http.Server{
 		Handler:   bench.Must(server.NewRestate().WithLogger(quiet, true).Bind(service).Handler()),
 		Protocols: new(http.Protocols),
@@ -77,5 +86,6 @@ func main() {
 	postUntilReady(settings.Admin+"/deployments", map[string]string{"uri": serve(settings.Host)})
 	postUntilReady(url, 1)
 	run := bench.Run(func(_ string, steps int) (int, error) { return post[int](url, steps) })
-	bench.Serve(bench.Methods{"burst": run.Burst})
+	runOrder := func(_ string, size bench.Size) (int, error) { return post[int](settings.Ingress+"/Bench/orders", size) }
+	bench.Serve(bench.Methods{"burst": run.Burst, "orders": bench.Orders(runOrder)})
 }

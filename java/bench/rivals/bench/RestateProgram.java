@@ -36,6 +36,8 @@ final class RestateProgram {
 
     private static final int START_TIMEOUT_S = 40;
     private static final Serde<Integer> INTEGER = JacksonSerdeFactory.DEFAULT.create(Integer.class);
+    private static final Serde<Order> ORDER = JacksonSerdeFactory.DEFAULT.create(Order.class);
+    private static final Serde<Order.Size> SIZE = JacksonSerdeFactory.DEFAULT.create(Order.Size.class);
 
     private final Vertx vertx = Vertx.vertx();
     private final io.vertx.core.Context clientLoop = vertx.getOrCreateContext();
@@ -50,12 +52,20 @@ final class RestateProgram {
         return steps;
     }
 
+    private static Integer orders(Context ctx, Order.Size size) {
+        return Order.pass(size, order -> ctx.run("advance", ORDER, () -> Order.advance(order)));
+    }
+
     /** Starts the service, and returns its URL. */
     private String serve(String host) {
         HandlerRunner<Integer, Integer> runner =
                 HandlerRunner.of(RestateProgram::chain, JacksonSerdeFactory.DEFAULT, HandlerRunner.Options.DEFAULT);
         var handler = HandlerDefinition.of("chain", HandlerType.SHARED, INTEGER, INTEGER, runner);
-        var endpoint = Endpoint.builder().bind(ServiceDefinition.of("Bench", ServiceType.SERVICE, List.of(handler)));
+        HandlerRunner<Order.Size, Integer> orderRunner =
+                HandlerRunner.of(RestateProgram::orders, JacksonSerdeFactory.DEFAULT, HandlerRunner.Options.DEFAULT);
+        var orders = HandlerDefinition.of("orders", HandlerType.SHARED, SIZE, INTEGER, orderRunner);
+        var endpoint =
+                Endpoint.builder().bind(ServiceDefinition.of("Bench", ServiceType.SERVICE, List.of(handler, orders)));
         var streams = new Http2Settings().setMaxConcurrentStreams(RUNS_AT_ONCE_MAX);
         var server = RestateHttpServer.fromEndpoint(endpoint, new HttpServerOptions().setInitialSettings(streams));
         server.listen(0, host).toCompletionStage().toCompletableFuture().join();
@@ -102,7 +112,10 @@ final class RestateProgram {
         program.postUntilReady(settings.get("admin").asText() + "/deployments", Map.of("uri", service));
         program.postUntilReady(url, 1);
         Trial.Run run = (id, steps) -> program.post(url, steps).thenApply(Integer::valueOf);
-        Trial.serve(Map.of("burst", Trial.burst(run)));
+        String ordersUrl = settings.get("ingress").asText() + "/Bench/orders";
+        Trial.Method orders =
+                Trial.orders((id, size) -> program.post(ordersUrl, size).thenApply(Integer::valueOf));
+        Trial.serve(Map.of("burst", Trial.burst(run), "orders", orders));
         System.exit(0);
     }
 }

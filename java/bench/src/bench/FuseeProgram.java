@@ -16,6 +16,7 @@ import java.util.stream.Stream;
 /** Measures Fusee with default settings, standalone. */
 final class FuseeProgram {
     private static final Workflow<Integer, Integer> CHAIN = Workflow.of("chain", Integer.class, Integer.class);
+    private static final Workflow<Order.Size, Integer> ORDERS = Workflow.of("orders", Order.Size.class, Integer.class);
     private static final Workflow<Void, Void> WAITS = Workflow.of("waits", Void.class, Void.class);
     private static final Signal<Signal.Empty> WAKE = Signal.of("wake");
     private static final int STARTS_AT_ONCE = 100;
@@ -33,6 +34,10 @@ final class FuseeProgram {
             left = ctx.step("count_down", Trial::countDown, left);
         }
         return steps;
+    }
+
+    private static int orders(Context ctx, Order.Size size) {
+        return Order.pass(size, order -> ctx.step("advance", Order::advance, order));
     }
 
     private static Void waits(Context ctx, Void unused) {
@@ -88,12 +93,16 @@ final class FuseeProgram {
                 .directory(Path.of(settings.get("dir").asText()))
                 .command(command.toArray(String[]::new))
                 .workflow(CHAIN, FuseeProgram::chain)
+                .workflow(ORDERS, FuseeProgram::orders)
                 .workflow(WAITS, FuseeProgram::waits)
                 .open()) {
             Trial.Run run = (id, steps) ->
                     callers.submit(() -> engine.start(CHAIN, id, steps).result());
+            Trial.Method orders = Trial.orders((id, size) ->
+                    callers.submit(() -> engine.start(ORDERS, id, size).result()));
             Trial.Method fill = request -> fill(engine, request.get(1).asLong());
-            Trial.serve(Map.of("burst", Trial.burst(run), "fill", fill, "memory", request -> memory()));
+            Trial.serve(
+                    Map.of("burst", Trial.burst(run), "orders", orders, "fill", fill, "memory", request -> memory()));
         }
         callers.shutdown();
     }

@@ -14,6 +14,7 @@ import java.util.Map;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.Future;
+import java.util.function.BiFunction;
 
 /**
  * The Java side of a trial of {@code python -m bench.engines.java}.
@@ -72,6 +73,15 @@ final class Trial {
                 steps += result.get();
             }
             return Map.of("seconds", seconds() - start, "stamps", STAMPS, "steps", steps);
+        };
+    }
+
+    /** Returns a method like {@link #burst}, whose third argument is the number of lines of an order. */
+    static Method orders(BiFunction<String, Order.Size, Future<Integer>> run) {
+        return request -> {
+            int lines = request.get(3).asInt();
+            Run ofSize = (id, steps) -> run.apply(id, new Order.Size(steps, lines));
+            return burst(ofSize).answer(request);
         };
     }
 

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
+use trial::Order;
 
 const RUNS_AT_ONCE_MAX: u32 = 10_000;
 const START_TIMEOUT: Duration = Duration::from_secs(40);
@@ -34,6 +35,17 @@ impl Bench {
             steps += 1;
         }
         Ok(steps)
+    }
+
+    #[handler]
+    async fn orders(&self, ctx: Context<'_>, size: Json<(u32, u32)>) -> Result<u32, HandlerError> {
+        let (length, lines) = size.0;
+        let (mut order, mut steps) = (Order::new(length, lines), 0);
+        while order.left > 0 {
+            order = ctx.run(move || async move { Ok(Json(order.advance())) }).name("advance").await?.0;
+            steps += 1;
+        }
+        Ok(order.result(steps, lines))
     }
 }
 
@@ -81,5 +93,10 @@ async fn main() -> trial::Result<()> {
     post_until_ready(&client, &format!("{admin}/deployments"), deployment).await?;
     post_until_ready(&client, &url, json!(1)).await?;
     let run = |_, steps| post(client.clone(), url.clone(), json!(steps));
-    trial::serve(async |_, args| trial::burst(args, run).await).await
+    let run_orders = |size| post(client.clone(), format!("{ingress}/Bench/orders"), size);
+    trial::serve(async |name, args| match name {
+        "orders" => trial::burst(args, |_, steps| run_orders(json!([steps, args[2]]))).await,
+        _ => trial::burst(args, run).await,
+    })
+    .await
 }

@@ -1,0 +1,45 @@
+//! The value that the runs of the request `orders` pass from step to step.
+
+use serde::{Deserialize, Serialize};
+
+/// An order has about 1 KB of JSON for every ten lines.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Order {
+    id: String,
+    note: String,
+    /// The steps that its run has left.
+    pub left: u32,
+    lines: Vec<Line>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Line {
+    sku: String,
+    title: String,
+    quantity: u32,
+    price: f64,
+}
+
+impl Order {
+    /// Returns the first order of a run.
+    pub fn new(steps: u32, lines: u32) -> Self {
+        let line = |quantity| Line {
+            sku: format!("SKU-{}", 100_000 + quantity),
+            title: "A product with a fair name".into(),
+            quantity,
+            price: 9.95,
+        };
+        let note = "n".repeat(12 * lines as usize);
+        Self { id: "order-7".into(), note, left: steps, lines: (0..lines).map(line).collect() }
+    }
+
+    /// The step function for orders.
+    pub fn advance(self) -> Self {
+        Self { left: crate::count_down(self.left), ..self }
+    }
+
+    /// Returns the result of a run: its number of steps, or 0 if lines were lost.
+    pub fn result(&self, steps: u32, lines: u32) -> u32 {
+        if self.lines.len() == lines as usize { steps } else { 0 }
+    }
+}

@@ -1,0 +1,24 @@
+/** The value that the runs of the request `orders` pass from step to step. */
+
+/** Returns the step function for orders. */
+export const advanceWith = (countDown) => async (order) => ({
+  ...order,
+  left: await countDown(order.left),
+});
+
+/**
+ * Passes a new order through an engine's steps. Returns their number, or 0 if lines were lost.
+ * An order has about 1 KB of JSON for every ten lines.
+ */
+export async function passOrder(size, step) {
+  const lines = Array.from({ length: size.lines }, (_, quantity) => ({
+    sku: `SKU-${100_000 + quantity}`,
+    title: "A product with a fair name",
+    quantity,
+    price: 9.95,
+  }));
+  let order = { id: "order-7", note: "n".repeat(12 * size.lines), left: size.steps, lines };
+  let steps = 0;
+  for (; order.left > 0; steps++) order = await step(order);
+  return order.lines.length === size.lines ? steps : 0;
+}
