@@ -1,6 +1,6 @@
 """Measure Fusee and check each figure against its bound.
 
-By default this compares the working tree with another commit, in about ten minutes. `--only scale`
+By default this compares the working tree with another commit, in about 20 minutes. `--only scale`
 measures the engine with a long log and very many runs. The exit code is 1 if a bound is missed.
 """
 
@@ -21,19 +21,28 @@ from typing import Any
 
 import msgspec
 
-from bench import cpu, ratios, store_bytes
+from bench import code_cache, cpu, ratios, store_bytes, zones
 from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit, resolve_commit
 from bench.gains import REFERENCE
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
 from bench.rows import Row, checked, exit_code, failed_row, progress, table
+from bench.shapes import measures as shapes
 from bench.tails import measures as tails
 
 SCALE = ("reopen", "parked", "stored", "beside")
 """Modules with `measure(place, quick=...) -> list[Row]`. Each runs in a process of its own."""
 RATIOS = (*cpu.NAMES, store_bytes.NAME, *ratios.NAMES)
-GAINS = (*RATIOS, *tails.MEASURES)
-SETS = {"ratios": RATIOS, "cpu": cpu.NAMES, "elapsed": ratios.NAMES, "scale": SCALE, **tails.SETS}
-DEFAULT_SETS = ("ratios", "tails")
+GAINS = (*RATIOS, *tails.MEASURES, *shapes.NAMES)
+SETS = {
+    "ratios": RATIOS,
+    "cpu": cpu.NAMES,
+    "elapsed": ratios.NAMES,
+    "shapes": (*shapes.NAMES, code_cache.NAME),
+    "zones": zones.LAYOUTS,
+    "scale": SCALE,
+    **tails.SETS,
+}
+DEFAULT_SETS = ("ratios", "shapes", "tails")
 TIMEOUT_S = 900.0
 
 Measure = Callable[[argparse.Namespace, Path, dict[str, Any]], list[Row]]
@@ -76,10 +85,16 @@ def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any])
         baseline = extract_commit(commit, place / "baseline")
         for tree in (ROOT, baseline):
             compile_tree(tree)
-        is_reference = commit.startswith(REFERENCE)
         measure_tails = partial(tails.measure, seconds=options.seconds)
         for measure in (cpu.measure, store_bytes.measure, ratios.measure, measure_tails):
-            rows += measure(names, baseline, place, is_reference=is_reference, quick=options.quick)
+            rows += measure(names, baseline, place, quick=options.quick)
+        is_reference = commit.startswith(REFERENCE)
+        rows += shapes.measure(
+            names, baseline, place, is_reference=is_reference, quick=options.quick
+        )
+    if code_cache.NAME in names:
+        rows += code_cache.measure(place, quick=options.quick)
+    rows += zones.measure(names, place, quick=options.quick)
     for name in filter(names.__contains__, SCALE):
         with progress(name):
             rows += run_child(name, place, quick=options.quick)
@@ -155,7 +170,7 @@ def new_parser(module: str, description: str | None, names: list[str]) -> argpar
 
 
 def main() -> int:
-    parser = new_parser("bench", __doc__, [*SETS, *GAINS, *SCALE])
+    parser = new_parser("bench", __doc__, [*SETS, *GAINS, code_cache.NAME, *zones.LAYOUTS, *SCALE])
     parser.add_argument(
         "--against",
         default=REFERENCE,

@@ -67,7 +67,7 @@ class Advice:
         return Side(self.load, python=python), Side(self.load)
 
     def row(self, name: str, with_us: float, without_us: float) -> Row:
-        return Gain(name, self.title, None).row(with_us, without_us, is_reference=False)
+        return Gain(name, self.title, None).row(with_us, without_us)
 
 
 def _measures() -> dict[str, Cost | Advice]:

@@ -20,37 +20,34 @@ ROUNDS = 3
 """Each round has new processes, because two processes of one commit can differ by a twentieth."""
 AGENT = Load(step="agent", steps=300)
 PROCESS = "{:,.0f} µs"
-NO_LOSS = (0.97, 1.1)
-"""The bound and the aim of most rows."""
 
 LOADS = {
-    Gain("pydantic", "CPU of a step with the pydantic order", *NO_LOSS):
+    Gain("pydantic", "CPU of a step with the pydantic order"):
         Load(step="pydantic", runs=60),
-    Gain("retry", "CPU of that step with a retry policy", 1.1): Load(step="retry", runs=60),
-    Gain("shipment", "CPU of a step with another pydantic model", *NO_LOSS):
+    Gain("retry", "CPU of that step with a retry policy"): Load(step="retry", runs=60),
+    Gain("shipment", "CPU of a step with another pydantic model"):
         Load(step="shipment", runs=40),
-    Gain("dataclass", "CPU of a step with the dataclass", *NO_LOSS):
+    Gain("dataclass", "CPU of a step with the dataclass"):
         Load(step="dataclass", runs=150),
-    Gain("dict", "CPU of a step with the dict", *NO_LOSS): Load(step="dict", runs=200),
-    Gain("agent", "CPU of a turn of the agent's loop", *NO_LOSS): AGENT,
-    Gain("agent_replay", "CPU of a turn of its replay", 15, 45): replace(AGENT, kind="replay"),
-    Gain("empty", "CPU of an empty step", *NO_LOSS): Load(runs=1000),
-    Gain("one_step_run", "CPU of a run of one step", *NO_LOSS): Load(runs=2000, steps=1),
-    Gain("suspends", "CPU of a step that suspends", *NO_LOSS): Load(step="suspends", runs=500),
-    Gain("thread", "CPU of a step in a thread", *NO_LOSS): Load(step="thread", runs=500),
-    # A replay compares small arguments with the recorded ones, which may cost a tenth.
-    Gain("replay", "CPU of a step in a replay of 10,000", 0.9, 1.1): Load("replay", steps=10_000),
-    Gain("server", "a server's CPU for a step", *NO_LOSS): Load("server", runs=200, steps=50),
-    Gain("first_result", "CPU from process start to a first result", *NO_LOSS, PROCESS):
+    Gain("dict", "CPU of a step with the dict"): Load(step="dict", runs=200),
+    Gain("agent", "CPU of a turn of the agent's loop"): AGENT,
+    Gain("agent_replay", "CPU of a turn of its replay"): replace(AGENT, kind="replay"),
+    Gain("empty", "CPU of an empty step"): Load(runs=1000),
+    Gain("one_step_run", "CPU of a run of one step"): Load(runs=2000, steps=1),
+    Gain("suspends", "CPU of a step that suspends"): Load(step="suspends", runs=500),
+    Gain("thread", "CPU of a step in a thread"): Load(step="thread", runs=500),
+    Gain("replay", "CPU of a step in a replay of 10,000"): Load("replay", steps=10_000),
+    Gain("server", "a server's CPU for a step"): Load("server", runs=200, steps=50),
+    Gain("first_result", "CPU from process start to a first result", template=PROCESS):
         Load("first_result"),
-    Gain("runs_list", "CPU of `fusee runs list`", *NO_LOSS, PROCESS): Load("runs_list", runs=20),
+    Gain("runs_list", "CPU of `fusee runs list`", template=PROCESS): Load("runs_list", runs=20),
 }  # fmt: skip
 LOAD_OF = {gain.name: load for gain, load in LOADS.items()}
 
 GROWTHS = {"agent_growth": "the agent's loop", "agent_replay_growth": "its replay"}
 """Rows that pair the working tree's load with the same load at a third of its length."""
 
-MEMORY = Gain("memory", "peak memory, mean of six loads", 0.98, None, "{:.1f} MiB", floor=0.98)
+MEMORY = Gain("memory", "peak memory, mean of six loads", 0.98, "{:.1f} MiB")
 MEMORY_LOADS = ("empty", "one_step_run", "pydantic", "dict", "agent", "replay")
 MEMORY_LOAD_FLOOR = 0.95
 
@@ -63,13 +60,13 @@ def median_round(rounds: Sequence[list[list[Sample]]]) -> list[list[Sample]]:
     return ordered[len(ordered) // 2]
 
 
-def memory_row(pairs: Mapping[str, Sequence[Sequence[Sample]]], *, is_reference: bool) -> Row:
+def memory_row(pairs: Mapping[str, Sequence[Sequence[Sample]]]) -> Row:
     """Compare each load's peaks after equal work, although the faster side went on for longer."""
     peaks: dict[str, tuple[float, float]] = {}
     for name, (current, baseline) in pairs.items():
         last = min(len(current), len(baseline)) - 1
         peaks[name] = current[last].peak_mib, baseline[last].peak_mib
-    row = MEMORY.row(*map(fmean, zip(*peaks.values(), strict=True)), is_reference=is_reference)
+    row = MEMORY.row(*map(fmean, zip(*peaks.values(), strict=True)))
     row.figures["lowest"] = min(MEMORY.of(*pair) for pair in peaks.values())
     row.limits.append(Limit("lowest", "each load", at_least=MEMORY_LOAD_FLOOR))
     row.notes.append(", ".join(f"{name} {MEMORY.of(*pair):.2f}" for name, pair in peaks.items()))
@@ -88,9 +85,7 @@ def growth_row(name: str, long_us: float, short_us: float) -> Row:
     )
 
 
-def measure(
-    names: Sequence[str], baseline: Path, place: Path, *, is_reference: bool, quick: bool
-) -> list[Row]:
+def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
     """Measure the named rows. If a process fails, only the rows that need it fail."""
     window = QUICK if quick else WINDOW
     gains = {gain.name: gain for gain in LOADS}
@@ -105,12 +100,12 @@ def measure(
     def row(name: str) -> Row:
         if name == MEMORY.name:
             pairs = {load: samples(load) for load in MEMORY_LOADS}
-            return memory_row(pairs, is_reference=is_reference)
+            return memory_row(pairs)
         if name in GROWTHS:
             load = loads[name.removesuffix("_growth")]
             sides = [Side(load), Side(replace(load, steps=load.steps // 3))]
             return growth_row(name, *map(mean_cpu_us, measure_pair(sides, place, window)))
-        return gains[name].row(*map(mean_cpu_us, samples(name)), is_reference=is_reference)
+        return gains[name].row(*map(mean_cpu_us, samples(name)))
 
     rows: list[Row] = []
     for name in filter(names.__contains__, NAMES):

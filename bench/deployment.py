@@ -92,19 +92,25 @@ def group_addresses() -> dict[str, str]:
     return {name: f"127.0.0.1:{port}" for name, port in zip(REPLICAS, ports, strict=True)}
 
 
+def run_fusee(tree: Path, *arguments: str) -> None:
+    """Run a tree's `fusee` command, and raise `BenchmarkError` if it fails."""
+    command = [sys.executable, *FUSEE_COMMAND, *arguments]
+    done = subprocess.run(
+        command, env=_environment(tree), capture_output=True, text=True, check=False
+    )
+    if done.returncode:
+        raise BenchmarkError(f"fusee {' '.join(arguments[:2])} failed: {done.stderr.strip()}")
+
+
 def cluster_command(tree: Path, addresses: Mapping[str, str], *arguments: str) -> None:
     """Run `fusee cluster ...`, and retry while the replicas are still starting."""
-    seeds = ",".join(addresses.values())
-    command = [sys.executable, *FUSEE_COMMAND, "cluster", *arguments, "--seed", seeds]
     deadline = time.monotonic() + TIMEOUT_S / 2
     while True:
-        done = subprocess.run(
-            command, env=_environment(tree), capture_output=True, text=True, check=False
-        )
-        if done.returncode == 0:
-            return
-        if time.monotonic() > deadline:
-            raise BenchmarkError(f"fusee cluster {arguments[0]} failed: {done.stderr.strip()}")
+        try:
+            return run_fusee(tree, "cluster", *arguments, "--seed", ",".join(addresses.values()))
+        except BenchmarkError:
+            if time.monotonic() > deadline:
+                raise
         time.sleep(0.1)
 
 

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 
 from bench.rows import Limit, Row
 
-REFERENCE = "37b37ff3"
-"""The commit for which the bounds and aims are stated."""
+REFERENCE = "dbf1cead"
+"""The default baseline. A bound above 1 applies only against this commit."""
 CPU_FLOOR, ELAPSED_FLOOR = 0.97, 0.9
-"""The bounds against any other commit: no loss beyond what the method can resolve."""
+"""The usual bounds: no loss beyond what the method can resolve."""
 
 
 @dataclass(frozen=True)
@@ -21,28 +21,25 @@ class Gain:
 
     name: str
     title: str
-    bound: float | None
-    """The least gain over the reference commit, or None if the gain is only reported."""
-    aim: float | None = None
+    bound: float | None = CPU_FLOOR
+    """The least gain, or None if the gain is only reported."""
     template: str = "{:,.1f} µs"
     """Formats a side's figure with its unit."""
-    floor: float = CPU_FLOOR
-    """The least gain over any other commit."""
     is_rate: bool = False
     """Whether a larger figure is better."""
+    aim: float | None = None
 
     def of(self, current: float, baseline: float) -> float:
         """Return the gain that two figures show."""
         return current / baseline if self.is_rate else baseline / current
 
-    def row(self, current: float, baseline: float, *, is_reference: bool) -> Row:
+    def row(self, current: float, baseline: float) -> Row:
         """Make the row from the figures of the working tree and of the other commit."""
         gain = self.of(current, baseline)
         figures = {"gain": gain, "current": current, "baseline": baseline}
         note = f"{self.template.format(current)} against {self.template.format(baseline)}"
-        if is_reference and self.aim is not None:
+        if self.aim is not None:
             figures["aim"] = self.aim
             note += f"; aim {self.aim:g}"
-        bound = self.bound if is_reference else self.floor
-        limits = [] if self.bound is None else [Limit("gain", "", at_least=bound)]
+        limits = [] if self.bound is None else [Limit("gain", "", at_least=self.bound)]
         return Row(self.name, self.title, f"{gain:.2f}", figures, limits, [note])

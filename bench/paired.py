@@ -12,8 +12,8 @@ import select
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import fmean
@@ -74,16 +74,21 @@ def measure_pair(sides: Sequence[Side], place: Path, window: Window) -> list[lis
         return _collect(processes, window)
 
 
-def _start(side: Side, directory: Path) -> ChildProcess:
-    """Start a side on the last core, which it inherits from this process."""
-    load = msgspec.json.encode(side.load).decode()
+@contextmanager
+def on_last_core() -> Generator[None]:
+    """Pin this process to the last core for a while. Processes that it starts stay there."""
     cores = os.sched_getaffinity(0)
     os.sched_setaffinity(0, {max(cores)})
     try:
-        arguments = ["-m", "bench.loads", str(directory), load]
-        return ChildProcess(side.tree, arguments, directory.with_suffix(".log"), side.python)
+        yield
     finally:
         os.sched_setaffinity(0, cores)
+
+
+def _start(side: Side, directory: Path) -> ChildProcess:
+    arguments = ["-m", "bench.loads", str(directory), msgspec.json.encode(side.load).decode()]
+    with on_last_core():
+        return ChildProcess(side.tree, arguments, directory.with_suffix(".log"), side.python)
 
 
 def _collect(processes: Sequence[ChildProcess], window: Window) -> list[list[Sample]]:

@@ -77,40 +77,35 @@ class Ratio:
     """The samples of each side in a round."""
 
     def row(
-        self,
-        current: list[list[float]],
-        baseline: list[list[float]],
-        raw_unrest: float,
-        *,
-        is_reference: bool,
+        self, current: list[list[float]], baseline: list[list[float]], raw_unrest: float
     ) -> Row:
         """Make the row from each side's samples, by round, and the unrest of the disk floor."""
         medians = (p50([x for block in side for x in block]) for side in (current, baseline))
         rounds = list(map(self.gain.of, map(p50, current), map(p50, baseline)))
-        row = self.gain.row(*medians, is_reference=is_reference)
+        row = self.gain.row(*medians)
         row.text += f" [{min(rounds):.2f}-{max(rounds):.2f}]"
         row.figures[UNREST] = raw_unrest
         return row
 
 
-_elapsed = partial(Gain, template="{:,.0f} µs", floor=ELAPSED_FLOOR)
+_elapsed = partial(Gain, template="{:,.0f} µs", bound=ELAPSED_FLOOR)
 LOCAL = (
-    Ratio(_elapsed("local_chain", "local chain p50", 0.97, 1.1), chain_us, 20),
-    Ratio(_elapsed("order_chain", "local chain p50, pydantic order", 0.97, 1.1), order_chain_us, 4),
+    Ratio(_elapsed("local_chain", "local chain p50"), chain_us, 20),
+    Ratio(_elapsed("order_chain", "local chain p50, pydantic order"), order_chain_us, 4),
 )
 # A round samples these in order: idle CPU before more load, and kills last.
 REPLICATED = (
     Ratio(Gain("idle_cpu", "CPU of an idle replica", None, template="{:.2f} %"), idle_percent, 1),
-    Ratio(_elapsed("replicated_chain", "replicated chain p50", 0.97, 1.1), chain_us, 8),
+    Ratio(_elapsed("replicated_chain", "replicated chain p50"), chain_us, 8),
     Ratio(
         _elapsed(
-            "replicated_throughput", "replicated throughput", 0.97, 1,
+            "replicated_throughput", "replicated throughput",
             template="{:,.0f} steps/s", is_rate=True,
         ),
         steps_per_s, 6,
     ),
     Ratio(
-        _elapsed("failover", "failover with 10,000 open runs", 0.9, 1, template="{:.1f} ms"),
+        _elapsed("failover", "failover with 10,000 open runs", template="{:.1f} ms"),
         failover_ms, 5,
     ),
 )  # fmt: skip
@@ -154,9 +149,7 @@ def disk_unrest(place: Path) -> float:
         return unrest(raw.write(200))
 
 
-def measure(
-    names: Sequence[str], baseline: Path, place: Path, *, is_reference: bool, quick: bool
-) -> list[Row]:
+def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
     """Measure the named ratios. If a deployment fails, only the rows that share it fail."""
     sizes = QUICK if quick else FULL
     rows: list[Row] = []
@@ -171,8 +164,5 @@ def measure(
         except BenchmarkError as error:
             rows += [failed_row(ratio.gain.name, str(error)) for ratio in samples]
         else:
-            rows += [
-                ratio.row(*sides, p50(unrests), is_reference=is_reference)
-                for ratio, sides in samples.items()
-            ]
+            rows += [ratio.row(*sides, p50(unrests)) for ratio, sides in samples.items()]
     return rows

@@ -17,10 +17,11 @@ from typing import Any
 
 import msgspec
 
-from bench import plots, tables
+from bench import plots, summary, tables
 from bench.deployment import ROOT
 from bench.engines.results import Results
 from bench.engines.verdicts import p99_rows
+from bench.gains import REFERENCE
 from bench.machine import warning
 from bench.rows import Row
 from bench.stats import p50
@@ -33,17 +34,27 @@ COMMANDS = {
     "engines": 'make bench-engines ARGS="{}"',
     "queue_rates": "python -m bench.engines.queues {}",
     "agent_times": "python -m bench.engines.agents {}",
-    **{language: f"python -m bench.engines.{language} {{}}" for language in RUNTIMES},
+    "rival_shapes": "python -m bench.engines.shapes {}",
+    **{
+        name: f"python -m bench.engines.{name} --only fusee-{name} --only restate-{name} {{}}"
+        for name in RUNTIMES
+    },
+    **{f"{name}_others": f"python -m bench.engines.{name} {{}}" for name in RUNTIMES},
+    "host_gains": "python -m bench.engines.host_gains {}",
     "costs": 'make bench-costs ARGS="{}"',
     "server": 'make bench-server ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
     "features": 'make bench-features ARGS="{}"',
     "ratios": 'make bench ARGS="--only ratios {}"',
+    "shapes": 'make bench ARGS="--only shapes {}"',
+    "zones": 'make bench ARGS="--only zones {}"',
     "tails": 'make bench ARGS="--only tails {}"',
     "long_tails": 'make bench ARGS="--only long_tails {}"',
     "full_load": 'make bench ARGS="--only full_load {}"',
 }
 """By the name of a file of results, the command that saves it."""
+OTHER_ROWS = re.compile(r"_over_(?!restate)|^parked")
+"""What is published from an SDK's complete run. The short run with Restate supplies the rest."""
 PLOTS = {"docs/images/chain.svg": plots.chain_plot, "docs/images/load.svg": plots.load_plot}
 CHAIN_PLOT = "![The time from one step to the next, for each engine]({}images/chain.svg)"
 LOAD_PLOT = "![Open-loop latency against offered load, for each engine](images/load.svg)"
@@ -73,6 +84,8 @@ def load(path: Path) -> Results | Rows:
         raise ReportError(f"{path} has no engine with figures")
     if text := warning(document.machine["foreign_cpu_during"]):
         print(f"{path}: {text}", file=sys.stderr)
+    if isinstance(document, Rows) and path.stem.endswith("_others"):
+        document.rows = [row for row in document.rows if OTHER_ROWS.search(row.name)]
     return document
 
 
@@ -93,14 +106,15 @@ def machine_table(machines: dict[str, dict[str, Any]]) -> str:
     return tables.markdown(heads, [[name, *cells(facts)] for name, facts in machines.items()])
 
 
-def headline(results: Results) -> str:
+def headline(results: Results, saved: summary.SavedRows) -> str:
     """Return the README's figures."""
     floors = [one.figures.floor_us.median for one in results.engines if one.figures]
     machine = (
-        f"Measured on {results.machine['cpu']}, with a disk that flushes in "
+        f"Python was measured on {results.machine['cpu']}, with a disk that flushes in "
         f"{tables.duration(p50(floors))}."
     )
-    return "\n\n".join([tables.headline_table(results), machine, CHAIN_PLOT.format("docs/")])
+    table = tables.headline_table(results, summary.languages_line(saved))
+    return "\n\n".join([table, machine, CHAIN_PLOT.format("docs/")])
 
 
 def rising_load(results: Results) -> str:
@@ -109,13 +123,16 @@ def rising_load(results: Results) -> str:
     return f"{LOAD_PLOT}\n\n{tables.load_table(results)}\n\nEach cell has at least {runs:,} runs."
 
 
-def bounds(saved: Rows) -> str:
-    """Return the rows with their verdicts, and name the commits that they compare."""
+def bounds(name: str, saved: Rows) -> str:
+    """Return the rows with their verdicts. Gains count only if they are over the reference."""
     table, facts = tables.bounds_table(saved.rows), saved.machine
     if "against" not in facts:
         return table
-    commits = f"This run compared commit `{facts['commit']}` with `{facts['against']}`"
-    return f"{commits}, and has the bounds for that comparison.\n\n{table}"
+    if facts["against"] == REFERENCE:
+        return f"This run compared commit `{facts['commit']}` with `{REFERENCE}`.\n\n{table}"
+    missing = f"No comparison with `{REFERENCE}` is saved. {how_to_measure(name)}"
+    rest = [row for row in saved.rows if "gain" not in row.figures]
+    return f"{tables.bounds_table(rest)}\n\n{missing}" if rest else missing
 
 
 def advice(costs: Rows) -> str:
@@ -129,6 +146,8 @@ def sdks(runtime: str, results: Rows) -> str:
     facts = results.machine
     others = " and ".join(f"`{text}`" for key, text in facts.items() if key.endswith("_sdk"))
     versions = f"{runtime} was `{facts[runtime.lower()]}`" + (others and f", with {others}")
+    if "window_s" not in facts:
+        versions += ". The lengths of this run's phases differ from those of the present method"
     return f"{tables.plain_table(results.rows)}\n\n{versions}."
 
 
@@ -136,18 +155,18 @@ def _of_rows(table: Callable[[Sequence[Row]], str]) -> Callable[[Rows], str]:
     return lambda document: table(document.rows)
 
 
-def _of_features(*prefixes: str) -> Callable[[Rows], str]:
-    """Return the writer of the features' rows whose names begin with one of these."""
+def _picked(name: str, *prefixes: str) -> Callable[[Rows], str]:
+    """Return the writer of a file's rows whose names begin with one of these."""
 
-    def write(features: Rows) -> str:
-        rows = [row for row in features.rows if row.name.startswith(prefixes)]
-        return tables.plain_table(rows) if rows else how_to_measure("features")
+    def write(saved: Rows) -> str:
+        rows = [row for row in saved.rows if row.name.startswith(prefixes)]
+        return tables.plain_table(rows) if rows else how_to_measure(name)
 
     return write
 
 
 PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
-    "README.md": {"headline": ("engines", headline)},
+    "README.md": {},
     "docs/performance.md": {
         "chain_plot": ("engines", lambda _: CHAIN_PLOT.format("")),
         "chain_order": ("engines", partial(tables.chain_table, workload="order")),
@@ -157,6 +176,10 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "load": ("engines", rising_load),
         "tails": ("tails", _of_rows(tables.tails_table)),
         "long_tails": ("long_tails", _of_rows(tables.tails_table)),
+        "rival_shapes": ("rival_shapes", _of_rows(tables.shapes_table)),
+        "code_cache": ("shapes", _picked("shapes", "code_cache")),
+        "zones": ("zones", _of_rows(tables.zones_table)),
+        "process_capacity": ("engines", tables.process_capacity_table),
         "step_kinds": ("costs", _of_rows(tables.step_kinds_table)),
         "payloads": ("costs", _of_rows(tables.payloads_table)),
         "advice": ("costs", advice),
@@ -165,16 +188,24 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "server": ("server", _of_rows(tables.server_table)),
         "scale": ("scale", _of_rows(tables.plain_table)),
         "queue_rates": ("queue_rates", _of_rows(tables.plain_table)),
-        "queues": ("features", _of_features("queue")),
-        "remote_and_bulk": ("features", _of_features("remote", "bulk")),
-        "streams": ("features", _of_features("stream")),
-        "agents": ("features", _of_features("agent")),
+        "queues": ("features", _picked("features", "queue")),
+        "remote_and_bulk": ("features", _picked("features", "remote", "bulk")),
+        "streams": ("features", _picked("features", "stream")),
+        "agents": ("features", _picked("features", "agent")),
         "agent_times": ("agent_times", _of_rows(tables.plain_table)),
-        **{name: (name, partial(sdks, runtime)) for name, runtime in RUNTIMES.items()},
+        **{
+            name: (name, partial(sdks, runtime))
+            for language, runtime in RUNTIMES.items()
+            for name in (language, f"{language}_others")
+        },
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
-        **{name: (name, bounds) for name in COMMANDS if name not in ("engines", "costs")},
+        **{
+            name: (name, partial(bounds, name))
+            for name in COMMANDS
+            if name not in ("engines", "costs")
+        },
         "engines": ("engines", lambda results: tables.bounds_table(p99_rows(results))),
     },
 }
@@ -195,6 +226,21 @@ def fill(page: Path, sections: dict[str, str]) -> str:
     return SECTION.sub(lambda match: f"{match[1]}\n{sections[match[2]]}\n\n{match[3]}", text)
 
 
+def combined_sections(saved: dict[str, Results | Rows]) -> dict[str, dict[str, str]]:
+    """Return the sections that draw on several files of results, by page."""
+    rows = {name: one.rows for name, one in saved.items() if isinstance(one, Rows)}
+    engines = next((one for one in saved.values() if isinstance(one, Results)), None)
+    return {
+        "README.md": {
+            "headline": headline(engines, rows) if engines else how_to_measure("engines")
+        },
+        "docs/performance.md": {
+            "summary": summary.wins_and_losses(engines, rows),
+            "machine": machine_table({name: one.machine for name, one in saved.items()}),
+        },
+    }
+
+
 def render(results: Path, root: Path) -> dict[Path, str]:
     """Return the new text of the pages and plots under `root`, by path."""
     paths = (results / f"{name}.json" for name in COMMANDS)
@@ -202,14 +248,13 @@ def render(results: Path, root: Path) -> dict[Path, str]:
     if not saved:
         raise ReportError(f"{results} holds no results; run a benchmark with --json first")
     files: dict[Path, str] = {}
+    combined = combined_sections(saved)
     for page, writers in PAGES.items():
         sections = {
             section: write(saved[name]) if name in saved else how_to_measure(name)
             for section, (name, write) in writers.items()
         }
-        if page == "docs/performance.md":
-            sections["machine"] = machine_table({name: one.machine for name, one in saved.items()})
-        files[root / page] = fill(root / page, sections)
+        files[root / page] = fill(root / page, sections | combined.get(page, {}))
     if isinstance(engines := saved.get("engines"), Results):
         files |= {root / path: plot(engines) for path, plot in PLOTS.items()}
     return files

@@ -27,8 +27,8 @@ WAVES, WAVE_RUNS, STEPS = 20, 100, 10
 _BYTES = "{:,.0f} B a step"
 GAINS = (
     # How often a page is written again depends on the timing of the transactions.
-    Gain("store_written", "bytes that the store writes for the order", 2, 4, _BYTES, ELAPSED_FLOOR),
-    Gain("store_kept", "bytes that the store keeps for the order", 2, 4, _BYTES),
+    Gain("store_written", "bytes that the store writes for the order", ELAPSED_FLOOR, _BYTES),
+    Gain("store_kept", "bytes that the store keeps for the order", template=_BYTES),
 )
 
 
@@ -58,9 +58,7 @@ def bytes_per_step(tree: Path, place: Path, waves: int) -> list[float]:
     return [total / (waves * WAVE_RUNS * STEPS) for total in (written, kept)]
 
 
-def measure(
-    names: Sequence[str], baseline: Path, place: Path, *, is_reference: bool, quick: bool
-) -> list[Row]:
+def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
     """Return both rows if they are selected."""
     if NAME not in names:
         return []
@@ -69,10 +67,7 @@ def measure(
             sides = [bytes_per_step(t, place, 1 if quick else WAVES) for t in (ROOT, baseline)]
         except BenchmarkError as error:
             return [failed_row(NAME, str(error))]
-    return [
-        gain.row(ours, theirs, is_reference=is_reference)
-        for gain, ours, theirs in zip(GAINS, *sides, strict=True)
-    ]
+    return [gain.row(ours, theirs) for gain, ours, theirs in zip(GAINS, *sides, strict=True)]
 
 
 if __name__ == "__main__":

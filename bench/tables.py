@@ -82,6 +82,20 @@ def throughput_table(results: Results, workload: Workload) -> str:
     return markdown(heads, [[engine.title, *cells(engine)] for engine in results.engines])
 
 
+def process_capacity_table(results: Results) -> str:
+    """Return what one process carries, which follows from its CPU time for a concurrent step."""
+    cells = [
+        [title, duration(cpu_us), *(significant(1e6 / (cpu_us + own)) for own in (0, 1000))]
+        for engine in results.engines
+        if engine.is_fusee and engine.nodes == 1 and engine.figures
+        for workload, title in WORKLOADS.items()
+        for cpu_us in [engine.figures.workloads[workload].cpu_us_per_step.median]
+    ]
+    return markdown(
+        ["concurrent runs", "CPU per step", "steps/s", "steps/s if your code adds 1 ms"], cells
+    )
+
+
 def load_table(results: Results) -> str:
     """Return open-loop p50 and p99 at each power of ten, and at the highest sustained load."""
     rates = (10, 100, 1000)
@@ -100,7 +114,7 @@ def load_table(results: Results) -> str:
     return markdown(heads, [[engine.title, *cells(engine)] for engine in results.engines])
 
 
-def headline_table(results: Results) -> str:
+def headline_table(results: Results, *more: Sequence[str]) -> str:
     """Return Fusee beside the best other engine with as many nodes, chosen for each column."""
 
     def latency(figures: StepFigures) -> tuple[float, str]:
@@ -128,13 +142,15 @@ def headline_table(results: Results) -> str:
         alike = [engine for engine in results.engines if engine.figures and engine.nodes == nodes]
         ours = [engine for engine in alike if engine.is_fusee]
         if ours:
-            rows.append([f"**Fusee**, {where}", *(f"**{text}**" for text, _ in best(ours))])
+            rows.append(
+                [f"**Fusee** in Python, {where}", *(f"**{text}**" for text, _ in best(ours))]
+            )
         if others := [engine for engine in alike if engine not in ours]:
             cells = [f"{text} ({title.partition(',')[0]})" for text, title in best(others)]
             rows.append([f"the best other engine, {where}", *cells])
     heads = ["", "a step with the order", "such steps/s", "an empty step", "empty steps/s"]
     heads.append(f"a run at {HEADLINE_RATE} runs/s, p50 / p99")
-    return markdown(heads, rows)
+    return markdown(heads, [*rows, *more])
 
 
 def settings_table(results: Results) -> str:
@@ -181,9 +197,12 @@ def bounds_table(rows: Sequence[Row]) -> str:
 
 def plain_table(rows: Sequence[Row]) -> str:
     """Return rows as plain measurements, without their bounds."""
+    return markdown(["measure", "figure"], [[row.measure, _with_remark(row)] for row in rows])
+
+
+def _with_remark(row: Row) -> str:
     remarks = {"FAILED": " (the measurement failed)", "DISTURBED": " (on a busy machine)"}
-    cells = [[row.measure, row.text + remarks.get(row.verdict, "")] for row in rows]
-    return markdown(["measure", "figure"], cells)
+    return row.text + remarks.get(row.verdict, "")
 
 
 def _figures(rows: Sequence[Row]) -> dict[str, dict[str, float]]:
@@ -251,6 +270,37 @@ def group_table(rows: Sequence[Row]) -> str:
         "idle_cpu": ("CPU of an idle replica", "{current:.1f} % of a core"),
     }
     return _picked_table(rows, lines)
+
+
+def shapes_table(rows: Sequence[Row]) -> str:
+    """Return the times of Fusee and Restate for each shape."""
+
+    def cells(figures: dict[str, float], time: str) -> list[str]:
+        both = (duration(figures[f"{engine}_{time}_us"]) for engine in ("fusee", "restate"))
+        return [" / ".join(both), f"{figures[time]:.2f}"]
+
+    lines = [
+        [*row.measure.split(": "), *cells(row.figures, "elapsed"), *cells(row.figures, "cpu")]
+        for row in rows
+        if "elapsed" in row.figures
+    ]
+    lines += [["", row.name, "the measurement failed"] for row in rows if row.problem]
+    heads = ["in", "operation", "time: Fusee / Restate", "ratio", "CPU: Fusee / Restate", "ratio"]
+    return markdown(heads, lines)
+
+
+def zones_table(rows: Sequence[Row]) -> str:
+    """Return the time of a step between zones, beside the round trip and the flush."""
+    times = ("step_us", "round_trip_us", "flush_us")
+    cells = [
+        [
+            row.measure.partition(":")[0],
+            *(duration(row.figures[name]) if name in row.figures else "-" for name in times),
+            _with_remark(row),
+        ]
+        for row in rows
+    ]
+    return markdown(["engine", "step p50", "round trip", "flush", "step / their sum"], cells)
 
 
 def tails_table(rows: Sequence[Row]) -> str:

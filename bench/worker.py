@@ -2,7 +2,8 @@
 
     python -m bench.worker DIRECTORY [NAME a=HOST:PORT b=HOST:PORT c=HOST:PORT]
 
-DIRECTORY may be the URL of a server. The variable BENCH_BACKUP names a directory for a backup.
+DIRECTORY may be the URL of a server. The variable BENCH_BACKUP names a directory for a backup, and
+BENCH_CONFIG names a configuration file.
 
 Each line of standard input is a JSON list: the name of a `Worker` method and its arguments. The
 result goes to standard output as one line of JSON. The engine closes when the input ends.
@@ -88,8 +89,9 @@ async def locate(ctx: Context) -> int:
 def open_engine(directory: str, cluster: Cluster | None, *more: Workflow[Any, Any]) -> Engine:
     """Return an engine with default settings. Entering it waits until it answers calls."""
     workflows = [chain, order_chain, waiting, locate, *more]
-    backup: dict[str, Any] = {"backup": url} if (url := os.environ.get("BENCH_BACKUP")) else {}
-    return Engine.open(directory, workflows=workflows, cluster=cluster, wait="ready", **backup)
+    given = {name: os.environ.get(f"BENCH_{name.upper()}") for name in ("backup", "config")}
+    options: dict[str, Any] = {name: value for name, value in given.items() if value}
+    return Engine.open(directory, workflows=workflows, cluster=cluster, wait="ready", **options)
 
 
 def run_ids() -> Iterator[str]:

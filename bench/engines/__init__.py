@@ -13,6 +13,8 @@ usage       CPU, memory and disk flushes, read from /proc
 results     combines trials into figures
 command     the command line of the smaller comparisons: queues, agents and the SDKs
 sdk         compares the SDKs of one language, for `typescript` and `go`; `sdk_trial` is its trial
+host_gains  compares the TypeScript SDK and its host with those of the reference commit
+shapes      compares Fusee with Restate on `bench.shapes`; `shapes_trial` is its trial
 
 A trial runs in the engine's own virtual environment. The modules from `trial` to `usage` therefore
 import only the standard library, pydantic and, in a driver, that engine's SDK.

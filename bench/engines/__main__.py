@@ -2,7 +2,8 @@
 
 The first run installs pinned versions with pip, npm and micromamba (or mamba or conda), and
 compiles Obelisk. An engine that cannot be installed is reported as missing. The exit code is 1 if a
-trial failed, or if Fusee's p99 under load is not the lowest.
+trial failed, or if Fusee's p99 under load is not the lowest. The comparison ends with that of
+`bench.engines.shapes`, whose results go into rival_shapes.json beside the file of `--json`.
 """
 
 from __future__ import annotations
@@ -18,9 +19,11 @@ from time import monotonic
 
 import msgspec
 
+from bench.__main__ import run
 from bench.deployment import ROOT
+from bench.engines import shapes
 from bench.engines.catalog import CONTENDERS, Contender
-from bench.engines.install import Missing, require
+from bench.engines.install import install_all
 from bench.engines.results import Results, Trial, engine_result
 from bench.engines.schedule import TrialRunner, run_rounds
 from bench.engines.verdicts import p99_rows
@@ -30,21 +33,6 @@ from bench.stats import p50
 from bench.tables import duration, engine_tables
 
 WINDOW_S, WINDOW_S_QUICK = 0.8, 0.1
-
-
-def install_all(
-    contenders: Sequence[Contender], cache: Path, *, may_install: bool
-) -> dict[Contender, str]:
-    """Install what the engines need. Return the reason for each engine that is missing."""
-    missing: dict[Contender, str] = {}
-    for component in dict.fromkeys(one for each in contenders for one in each.components):
-        try:
-            require(component, cache, may_install=may_install)
-        except Missing as error:
-            missing |= {each: str(error) for each in contenders if component in each.components}
-    for contender, reason in missing.items():
-        print(f"{contender.name} is missing: {reason}", file=sys.stderr)
-    return missing
 
 
 def progress(outcome: Trial | str) -> str:
@@ -121,8 +109,8 @@ def compare(
 def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     """Read the command line."""
     parser = argparse.ArgumentParser(prog="python -m bench.engines", description=__doc__)
-    add, names = parser.add_argument, [contender.name for contender in CONTENDERS]
-    only = f"measure only this engine; may be repeated. One of: {', '.join(names)}"
+    add, names = parser.add_argument, [*(contender.name for contender in CONTENDERS), "shapes"]
+    only = f"measure only this; may be repeated. One of: {', '.join(names)}"
     add("--only", action="append", choices=names, metavar="NAME", help=only)
     add("--dir", type=Path, default=Path(), help="measure on the disk of this directory")
     cache = "install the engines here (default: .fusee-engines in the repository)"
@@ -151,7 +139,14 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = parse(arguments)
     contenders = [each for each in CONTENDERS if not options.only or each.name in options.only]
     missing = install_all(contenders, options.cache.resolve(), may_install=not options.no_install)
-    return int(bool(missing)) if options.install_only else compare(options, contenders, missing)
+    if options.install_only:
+        return int(bool(missing))
+    code = compare(options, contenders, missing) if contenders else 0
+    has_restate = not any(each.driver == "restate" for each in missing)
+    if has_restate and (not options.only or "shapes" in options.only):
+        options.only, options.json = None, options.json and options.json.with_stem("rival_shapes")
+        code = max(code, run(options, shapes.measure))
+    return code
 
 
 if __name__ == "__main__":

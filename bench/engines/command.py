@@ -9,8 +9,8 @@ from typing import Any
 
 from bench.__main__ import new_parser, run
 from bench.deployment import ROOT, BenchmarkError
-from bench.engines.__main__ import install_all
 from bench.engines.catalog import Contender
+from bench.engines.install import install_all
 from bench.rows import Row
 
 Compare = Callable[[argparse.Namespace, list[Contender], Path, dict[str, Any]], list[Row]]

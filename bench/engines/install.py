@@ -7,10 +7,11 @@ import platform
 import shutil
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from bench.deployment import ROOT
-from bench.engines.catalog import OBELISK, OBELISK_TOOLS, Component
+from bench.engines.catalog import OBELISK, OBELISK_TOOLS, Component, Contender
 
 TIMEOUT_S = 600
 COMPILE_TIMEOUT_S = 7200
@@ -19,6 +20,21 @@ STAMP = "installed-pins.txt"
 
 class Missing(Exception):
     """A component is not installed and could not be installed. The message says why."""
+
+
+def install_all(
+    contenders: Sequence[Contender], cache: Path, *, may_install: bool
+) -> dict[Contender, str]:
+    """Install what the engines need. Return the reason for each engine that is missing."""
+    missing: dict[Contender, str] = {}
+    for component in dict.fromkeys(one for each in contenders for one in each.components):
+        try:
+            require(component, cache, may_install=may_install)
+        except Missing as error:
+            missing |= {each: str(error) for each in contenders if component in each.components}
+    for contender, reason in missing.items():
+        print(f"{contender.name} is missing: {reason}", file=sys.stderr)
+    return missing
 
 
 def require(component: Component, cache: Path, *, may_install: bool) -> None:

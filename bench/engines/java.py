@@ -64,8 +64,6 @@ JAVA = Language(
     JAVA_CONTENDERS,
     build,
     command,
-    warm_up_windows=16,
-    phase_windows=5,
     memory_options=["-XX:+AlwaysPreTouch"],
 )
 

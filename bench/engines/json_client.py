@@ -19,18 +19,26 @@ class JsonClient:
 
     async def post(self, path: str, document: object) -> Any:
         """Send a JSON document and return the decoded answer."""
+        return await self._request("POST", path, json.dumps(document))
+
+    async def get(self, path: str) -> Any:
+        """Return the decoded answer to a GET request."""
+        return await self._request("GET", path, "")
+
+    async def _request(self, method: str, path: str, body: str) -> Any:
+        while self._idle and self._idle[-1][0].at_eof():  # The server has closed it.
+            self._idle.pop()[1].close()
         connection = self._idle.pop() if self._idle else None
         reader, writer = connection or await asyncio.open_connection(HOST, self._port)
-        body = json.dumps(document)
         writer.write(
-            f"POST {path} HTTP/1.1\r\nHost: {HOST}\r\nContent-Type: application/json\r\n"
-            f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+            f"{method} {path} HTTP/1.1\r\nHost: {HOST}:{self._port}\r\n"
+            f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
         )
         head = await reader.readuntil(b"\r\n\r\n")
         answer = await _read_body(reader, head)
         if not answer or not head.startswith(b"HTTP/1.1 2"):
             writer.close()
-            raise ServerError(f"POST {path}: {(head + answer).decode()!r}")
+            raise ServerError(f"{method} {path}: {(head + answer).decode()!r}")
         self._idle.append((reader, writer))
         return json.loads(answer)
 

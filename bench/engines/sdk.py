@@ -10,13 +10,14 @@ import argparse
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.deployment import BenchmarkError
 from bench.engines.catalog import PYTHON, Contender
 from bench.engines.schedule import TRIAL_TIMEOUT_S, TrialRunner, rotated
-from bench.engines.sdk_trial import Memory, Speed
+from bench.engines.sdk_trial import ORDERS_KB, Memory, Speed, runs_with
 from bench.rows import Limit, Row, progress
 from bench.stats import p50, p99
 from bench.tables import duration
@@ -36,14 +37,20 @@ class Target(NamedTuple):
     at_least: float | None = None
 
 
+OVER_RESTATE = {
+    "throughput_over_restate": Target(3, at_least=1.15),
+    "order_1kb_over_restate": Target(3, at_least=1),
+}
+"""The targets of every language."""
 TARGETS = {
+    **OVER_RESTATE,
     "chain": Target(1.3, at_most=2.2),
     "chain_lead": Target(4, at_least=2),
     "cpu": Target(0.4, at_most=1),
     "memory": Target(at_most=1.2),
     "threads": Target(at_most=1.2),
 }
-"""The targets of a compiled language. The other ratios are `throughput` and `throughput_lead`."""
+"""The targets of a compiled language. Other ratios are only reported."""
 
 
 class Language(NamedTuple):
@@ -59,10 +66,6 @@ class Language(NamedTuple):
     command: Callable[[str, Path], list[str]]
     """Takes a driver and the cache, and returns the command of its program."""
     targets: Mapping[str, Target] = TARGETS
-    warm_up_windows: int = 0
-    """The length of an extra warm-up for a slow JIT compiler. Every engine gets it."""
-    phase_windows: int = 1
-    """The length of each other phase. Every engine gets it."""
     memory_options: Sequence[str] = ()
     """Further options for the language's runtime in the trial of memory."""
 
@@ -96,7 +99,7 @@ FULL, QUICK = Size(3, 1.0, 1_000, (1_000, 100_000)), Size(1, 0.0, 20, (10, 100))
 
 
 def engine_rows(engine: Contender, trials: list[tuple[Speed, float]], runs: int) -> list[Row]:
-    """Return an engine's chain and throughput. Each trial comes with its disk floor in µs."""
+    """Return an engine's chain and throughputs. Each trial comes with its disk floor in µs."""
     chains = [speed.chain for speed, _ in trials]
     steps_us, rates = [p50(one.gaps_us) for one in chains], [one.steps_per_s for one, _ in trials]
     figures = {
@@ -115,14 +118,22 @@ def engine_rows(engine: Contender, trials: list[tuple[Speed, float]], runs: int)
             f"{figures['flushes']:.1f} flushes a step"
         ],
     )
-    throughput = Row(
-        f"throughput_{engine.name}",
-        f"Steps a second in {runs:,} runs of ten steps: {engine.title}",
+    rows = [chain, _rate_row("throughput", f"{runs:,} runs of ten steps", engine, rates)]
+    rows[1].notes = [pin for one in engine.components for pin in one.pins]
+    for kb in trials[0][0].order_steps_per_s:
+        load = f"{runs_with(kb, runs):,} runs of ten steps with an order of {kb} KB"
+        rates = [speed.order_steps_per_s[kb] for speed, _ in trials]
+        rows.append(_rate_row(f"order_{kb}kb", load, engine, rates))
+    return rows
+
+
+def _rate_row(name: str, load: str, engine: Contender, rates: list[float]) -> Row:
+    return Row(
+        f"{name}_{engine.name}",
+        f"Steps a second in {load}: {engine.title}",
         f"{p50(rates):,.0f} ({min(rates):,.0f} to {max(rates):,.0f})",
         {"rate": p50(rates)},
-        notes=[pin for one in engine.components for pin in one.pins],
     )
-    return [chain, throughput]
 
 
 def ratio_rows(language: Language, rows: list[Row]) -> Iterator[Row]:
@@ -144,7 +155,14 @@ def ratio_rows(language: Language, rows: list[Row]) -> Iterator[Row]:
             text = f"Time of a step with {other.title}, relative to Fusee"
             yield language.row("chain_lead", chain, text, their_us / our_us)
             text = f"Fusee's throughput, relative to {other.title}"
-            yield language.row("throughput_lead", throughput, text, our_rate / their_rate)
+            target = f"throughput_over_{other.driver}"
+            yield language.row(target, throughput, text, our_rate / their_rate)
+        for kb in ORDERS_KB:
+            if theirs := figures.get(f"order_{kb}kb_{other.name}"):
+                ratio = figures[f"order_{kb}kb_{fusee.name}"]["rate"] / theirs["rate"]
+                text = f"Fusee's throughput with an order of {kb} KB, relative to {other.title}"
+                over = f"order_{kb}kb_over_"
+                yield language.row(over + other.driver, over + other.name, text, ratio)
 
 
 def _speed_of(figures: dict[str, dict[str, float]], engine: Contender) -> tuple[float, float]:
@@ -200,17 +218,17 @@ def measure(
     trials: dict[Contender, list[tuple[Speed, float]]] = {
         engine: [] for engine in (PYTHON, *language.contenders) if engine in engines
     }
-    times_s = language.phase_windows * size.window_s, language.warm_up_windows * size.window_s
+    facts["window_s"] = size.window_s
     for number in range(size.trials):
         for engine in rotated(list(trials), number, size.trials):
             program = [] if engine is PYTHON else language.command(engine.driver, cache)
-            trial = ["speed", engine.driver, *times_s, size.runs_of(engine), *program]
+            trial = ["speed", engine.driver, size.window_s, size.runs_of(engine), *program]
             with progress(engine.name):
                 speed, floor_us, _ = runner.run([*command, *trial], Speed, TRIAL_TIMEOUT_S)
             trials[engine].append((speed, floor_us))
             facts.setdefault("settings", {})[engine.name] = speed.settings
-    pairs = [engine_rows(engine, found, size.runs_of(engine)) for engine, found in trials.items()]
-    rows = [chain for chain, _ in pairs] + [throughput for _, throughput in pairs]
+    lists = [engine_rows(engine, found, size.runs_of(engine)) for engine, found in trials.items()]
+    rows = [row for alike in zip_longest(*lists) for row in alike if row]
     rows += list(ratio_rows(language, rows))
     if fusee in trials:
         rows += cpu_rows(language, [speed for speed, _ in trials[fusee]])

@@ -1,6 +1,6 @@
 """One trial of `bench.engines.sdk`. It writes `result.json` in the working directory.
 
-python -m bench.engines.sdk_trial CACHE speed DRIVER WINDOW_S WARM_UP_S SIZE [COMMAND ...]
+python -m bench.engines.sdk_trial CACHE speed DRIVER WINDOW_S SIZE [COMMAND ...]
 python -m bench.engines.sdk_trial CACHE memory FEW MANY COMMAND ...
 
 SIZE is the number of steps in a chain, and of runs in a burst. COMMAND starts the driver's program;
@@ -8,11 +8,13 @@ without one, the trial measures Fusee in Python. The program's last argument is 
 `_start_engine`. It answers each line of its input with a line of JSON, and exits after the last:
 
 ["burst", RUNS, STEPS]  runs so many chains at once, and gives the fields of `Burst`
+["orders", RUNS, STEPS, LINES]
+                        does the same with steps that take and return an order of so many lines
 ["fill", TOTAL]         starts waiting runs until there are so many, and gives the engine's count
 ["memory"]              collects garbage, and gives the bytes `resident` and `heap`, and the number
                         of runs that are still `loaded`
 
-Only Fusee's driver needs the last two.
+Only the drivers of Fusee and Restate need `orders`, and only Fusee's needs the last two.
 """
 
 from __future__ import annotations
@@ -33,6 +35,7 @@ from bench.engines.drivers.fusee import FuseeDriver
 from bench.engines.phases import BURST_STEPS, Chain, StepsMissing
 from bench.engines.servers import (
     HOST,
+    RestateNode,
     ServerError,
     Servers,
     isolate,
@@ -43,8 +46,12 @@ from bench.engines.servers import (
 )
 from bench.engines.step import recording
 from bench.engines.trial import run_trial, settle
+from bench.payloads import ORDER_LINES
 
 _LINE_BYTES_MAX = 2**24
+WARM_BURST_WINDOWS, WARM_CHAIN_WINDOWS, BURST_WINDOWS = 9, 2, 2
+"""The lengths of the phases, for every language. The JVM's compiler needs the long warm-up."""
+ORDERS_KB = (1, 10)
 
 Ask = Callable[..., Awaitable[Any]]
 """Calls a method of a driver's program by its name, and returns the result."""
@@ -83,6 +90,8 @@ class Speed:
     steps_per_s: float
     cpu_us: dict[str, list[float]] = field(default_factory=dict[str, list[float]])
     """`Burst.cpu_us` for one step, of a `chain` and of a `burst`."""
+    order_steps_per_s: dict[int, float] = field(default_factory=dict[int, float])
+    """By the KB of the order."""
 
 
 @dataclass
@@ -118,7 +127,18 @@ async def running(program: Sequence[str], **settings: object) -> AsyncGenerator[
         await process.wait()
 
 
-def _hosted(servers: Servers) -> dict[str, object]:
+def on_restate(servers: Servers, node: RestateNode) -> dict[str, object]:
+    """Return the settings of a program that serves a node of Restate."""
+    return {
+        "cache": servers.cache,
+        "host": HOST,
+        "admin": f"http://{HOST}:{node.admin_port}",
+        "ingress": f"http://{HOST}:{node.ingress_port}",
+    }
+
+
+def hosted(servers: Servers) -> dict[str, object]:
+    """Return the settings of a program that opens Fusee."""
     command = [sys.executable, "-m", "fusee.cli"]
     return {"dir": servers.directory / "data", "command": command}
 
@@ -147,12 +167,7 @@ async def _start_engine(
             yield {"cache": servers.cache, "url": url}
         case "restate":
             node = start_restate(servers, nodes=1)
-            yield {
-                "cache": servers.cache,
-                "host": HOST,
-                "admin": f"http://{HOST}:{node.admin_port}",
-                "ingress": f"http://{HOST}:{node.ingress_port}",
-            }
+            yield on_restate(servers, node)
             settings = await restate_settings(servers, node)
         case "temporal":
             isolate()
@@ -160,7 +175,7 @@ async def _start_engine(
             yield {"address": address}
         case _:
             settings = {}
-            yield _hosted(servers)
+            yield hosted(servers)
     reported.update(settings)
 
 
@@ -170,17 +185,21 @@ async def _burst(program: Program, pids: list[int], runs: int, steps: int) -> Bu
     return Burst(**answer, cpu_us=[usage.process_cpu_us(pid) - before_us[pid] for pid in pids])
 
 
+async def _orders(program: Program, kb: int, runs: int, steps: int) -> Burst:
+    return Burst(**await program.ask("orders", runs, steps, kb * ORDER_LINES))
+
+
+def runs_with(kb: int, runs: int) -> int:
+    """Return the number of runs in a burst, which is smaller for a large order."""
+    return max(1, runs // max(1, kb))
+
+
 async def speed(
-    driver: str,
-    window_s: float,
-    size: int,
-    command: Sequence[str],
-    servers: Servers,
-    warm_up_s: float = 0,
+    driver: str, window_s: float, size: int, command: Sequence[str], servers: Servers
 ) -> Speed:
-    """Start an engine and measure it. `warm_up_s` adds to the warm-up that every trial has."""
+    """Start an engine and measure it."""
     if not command:
-        return await _measure(await _python(servers), servers, window_s, size, warm_up_s)
+        return await _measure({0: await _python(servers)}, servers, window_s, size)
     settings: dict[str, str] = {}
     async with (
         _start_engine(driver, servers, settings) as given,
@@ -188,31 +207,41 @@ async def speed(
     ):
         await program.ask("burst", 1, 1)  # After this, the host exists.
         pids = [program.pid, usage.only_child(program.pid)] if driver == "fusee" else []
-        measured = await _measure(
-            partial(_burst, program, pids), servers, window_s, size, warm_up_s
-        )
+        loads: dict[int, RunBurst] = {0: partial(_burst, program, pids)}
+        if driver in ("fusee", "restate"):
+            loads |= {kb: partial(_orders, program, kb) for kb in ORDERS_KB}
+        measured = await _measure(loads, servers, window_s, size)
     measured.settings = settings
     return measured
 
 
 async def _measure(
-    burst: RunBurst, servers: Servers, window_s: float, size: int, warm_up_s: float
+    loads: dict[int, RunBurst], servers: Servers, window_s: float, size: int
 ) -> Speed:
-    await burst(1, 1)
-    if warm_up_s:  # A JIT compiler counts calls, and bursts make the most calls in a given time.
-        await repeat(burst, size // 5, BURST_STEPS, 0.75 * warm_up_s)
-        await repeat(burst, 1, size, 0.25 * warm_up_s)
+    """Measure the loads, whose keys are the KB of their values."""
+    burst = loads[0]
+    # A JIT compiler counts calls, and bursts make the most calls in a given time. These also open
+    # all connections.
+    for kb, load in reversed(loads.items()):
+        warm_up_s = WARM_BURST_WINDOWS * window_s / len(loads)
+        await repeat(load, runs_with(kb, size), BURST_STEPS, warm_up_s)
     await settle()
-    await repeat(burst, 1, size, 2 * window_s)  # A JIT compiles the hot code meanwhile.
+    await repeat(burst, 1, size, WARM_CHAIN_WINDOWS * window_s)
     flushes = usage.disk_flushes(servers.directory)
     chains = await repeat(burst, 1, size, window_s)
     flushes = usage.disk_flushes(servers.directory) - flushes
     gaps_us = [(after - before) * 1e6 for one in chains for before, after in pairwise(one.stamps)]
     chain = Chain(gaps_us, flushes / sum(one.steps for one in chains))
-    await repeat(burst, size // 5, BURST_STEPS, window_s)  # A warm-up, which opens connections.
-    bursts = await repeat(burst, size, BURST_STEPS, window_s)
-    rate = sum(one.steps for one in bursts) / sum(one.seconds for one in bursts)
-    return Speed({}, chain, rate, {"chain": _step_cpu_us(chains), "burst": _step_cpu_us(bursts)})
+    bursts = {
+        kb: await repeat(load, runs_with(kb, size), BURST_STEPS, BURST_WINDOWS * window_s)
+        for kb, load in loads.items()
+    }
+    rates = {
+        kb: sum(one.steps for one in found) / sum(one.seconds for one in found)
+        for kb, found in bursts.items()
+    }
+    cpu_us = {"chain": _step_cpu_us(chains), "burst": _step_cpu_us(bursts[0])}
+    return Speed({}, chain, rates.pop(0), cpu_us, rates)
 
 
 def _step_cpu_us(bursts: list[Burst]) -> list[float]:
@@ -235,7 +264,7 @@ async def repeat(burst: RunBurst, runs: int, steps: int, seconds: float) -> list
 async def memory(sizes: list[int], command: Sequence[str], servers: Servers) -> Memory:
     """Start runs that wait for a signal, and read the program's memory whenever all are parked."""
     found = Memory([], [], [])
-    async with running(command, **_hosted(servers)) as (pid, ask):
+    async with running(command, **hosted(servers)) as (pid, ask):
         for size in sizes:
             if (counted := await ask("fill", size)) != size:
                 raise ServerError(f"the engine has {counted} runs instead of {size}")
@@ -252,9 +281,9 @@ def main(cache: str, kind: str, *given: str) -> None:
     if kind == "memory":
         asyncio.run(run_trial(cache, partial(memory, list(map(int, given[:2])), given[2:])))
     else:
-        driver, window_s, warm_up_s, size, *command = given
+        driver, window_s, size, *command = given
         trial = partial(speed, driver, float(window_s), int(size), command)
-        asyncio.run(run_trial(cache, partial(trial, warm_up_s=float(warm_up_s))))
+        asyncio.run(run_trial(cache, trial))
 
 
 if __name__ == "__main__":

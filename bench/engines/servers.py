@@ -54,6 +54,11 @@ class Servers:
         self._started.append((process, log, stop_signal))
         self._options[process] = options
 
+    @property
+    def pids(self) -> list[int]:
+        """The servers' process IDs, in the order of their starts."""
+        return [process.pid for process, _, _ in self._started]
+
     @contextmanager
     def outage(self) -> Generator[None, None, None]:
         """End all servers, and start them again on the same data after the block."""

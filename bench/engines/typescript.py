@@ -6,20 +6,19 @@ is 1 if a bound is missed. bench/METHOD.md has the method.
 
 from __future__ import annotations
 
-import argparse
 import sys
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 from bench.deployment import ROOT
-from bench.engines import host_gains, sdk
-from bench.engines.catalog import PYTHON, TYPESCRIPT_CONTENDERS, Contender
+from bench.engines.catalog import TYPESCRIPT_CONTENDERS
 from bench.engines.command import main
-from bench.engines.sdk import Language, Target, run_build
-from bench.rows import Row
+from bench.engines.sdk import OVER_RESTATE, Language, Target, measure, run_build
 
-GAINS = Contender("host-gains", "Fusee", PYTHON.durability)
-"""Lets `--only` select the gains over the reference commit."""
+
+def node(driver: str, tree: Path = ROOT) -> list[str]:
+    """Return the command that runs one of the drivers in a tree's `typescript/bench/`."""
+    return ["node", str(tree / "typescript" / "bench" / "trial.js"), driver]
 
 
 def build(_drivers: list[str], _cache: Path) -> dict[str, str]:
@@ -36,26 +35,19 @@ TYPESCRIPT = Language(
     "Node",
     TYPESCRIPT_CONTENDERS,
     build,
-    lambda driver, _cache: host_gains.node(driver),
+    lambda driver, _cache: node(driver),
     {
         "chain": Target(1.5, at_most=2.2),
         "throughput": Target(0.5, at_least=0.15),
         "chain_lead": Target(3, at_least=1.5),
-        "throughput_lead": Target(3),
+        "throughput_over_dbos": Target(3),
+        **OVER_RESTATE,
         "memory": Target(at_most=1.2),
     },
 )
 
 
-def measure(
-    options: argparse.Namespace, engines: list[Contender], place: Path, facts: dict[str, Any]
-) -> list[Row]:
-    """Return the rows that every SDK has, and the host's gains."""
-    rows = sdk.measure(TYPESCRIPT, options, engines, place, facts)
-    if GAINS in engines:
-        rows += host_gains.measure(place, is_quick=options.quick)
-    return rows
-
-
 if __name__ == "__main__":
-    sys.exit(main("bench.engines.typescript", __doc__, [*TYPESCRIPT.choices, GAINS], measure))
+    sys.exit(
+        main("bench.engines.typescript", __doc__, TYPESCRIPT.choices, partial(measure, TYPESCRIPT))
+    )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -32,6 +33,15 @@ def cpu_s() -> float:
 def process_cpu_us(pid: int) -> float:
     """Return the CPU time of one process, with that of its threads that have ended."""
     return time.clock_gettime_ns((~pid << 3) | 2) / 1000  # Linux's clock ID of a process.
+
+
+def with_descendants(pids: Sequence[int]) -> list[int]:
+    """Return some processes of the tree, and their descendants."""
+    found = list(pids)
+    for pid, fields in _process_tree().items():  # A parent comes before its children.
+        if int(fields[1]) in found:
+            found.append(pid)
+    return found
 
 
 def only_child(parent: int) -> int:

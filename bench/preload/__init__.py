@@ -1,4 +1,4 @@
-"""Small C libraries that a measured process loads with LD_PRELOAD.
+"""Small C libraries that count or delay I/O. A measured process loads one with LD_PRELOAD.
 
 SQLite calls the C library directly, so Python code can neither count nor delay its writes.
 """
@@ -13,6 +13,11 @@ from bench.deployment import BenchmarkError
 
 def preloading(name: str, place: Path) -> dict[str, str]:
     """Compile a library into a directory, and return the environment variable that loads it."""
+    return {"LD_PRELOAD": compiled(name, place)}
+
+
+def compiled(name: str, place: Path) -> str:
+    """Compile a library into a directory, and return its path."""
     source, library = Path(__file__).with_name(f"{name}.c"), place.resolve() / f"{name}.so"
     if not library.exists():
         command = ["cc", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"]
@@ -20,4 +25,4 @@ def preloading(name: str, place: Path) -> dict[str, str]:
             subprocess.run(command, check=True)
         except (OSError, subprocess.CalledProcessError) as error:
             raise BenchmarkError(f"this row needs a C compiler named `cc`: {error}") from error
-    return {"LD_PRELOAD": str(library)}
+    return str(library)

@@ -19,7 +19,7 @@ from bench.tails.worker import Figures
 
 P50_BOUND = 0.85
 TAIL_FLOOR = 0.5
-"""The bound of a p99 or a block against any other commit. Both vary much between equal trials."""
+"""The bound of a p99 or a block. Both vary much between equal trials."""
 SATURATED_CORES = 0.9
 BACKGROUND_PERCENT = 15
 """The load beside a replay or an export."""
@@ -44,14 +44,14 @@ class Tail:
     percent: int
     spread: Target = REPORTED
     """For p99 / p50 in the working tree."""
-    p99: Target = REPORTED
-    block: Target = REPORTED
+    bounded: tuple[str, ...] = ()
+    """Which of the gains `p99` and `block` have a bound."""
 
     @property
     def title(self) -> str:
         return f"{self.where}, {self.percent} % load"
 
-    def measure(self, name: str, trials: Trials, *, is_reference: bool) -> list[Row]:
+    def measure(self, name: str, trials: Trials) -> list[Row]:
         rate, seconds = trials.rate(self.setup, self.percent), trials.sizes.seconds
         current: list[Figures] = []
         baseline: list[Figures] = []
@@ -64,11 +64,9 @@ class Tail:
                 baseline.append(theirs)
             floor = p99(floor_ms(trials.place, arrivals(rate, seconds / 4, seed)))
             current.append(ours | {"runs_per_s": rate, "floor_p99": floor})
-        return self.rows(name, current, baseline, is_reference=is_reference)
+        return self.rows(name, current, baseline)
 
-    def rows(
-        self, name: str, current: list[Figures], baseline: list[Figures], *, is_reference: bool
-    ) -> list[Row]:
+    def rows(self, name: str, current: list[Figures], baseline: list[Figures]) -> list[Row]:
         """Make the rows from each side's rounds. Without a baseline there are no gains."""
         rows = [self._spread_row(name, current)]
         if any(lowest(side)["cores"] > SATURATED_CORES for side in (current, baseline) if side):
@@ -76,14 +74,11 @@ class Tail:
         if not baseline:
             return rows
         ours, theirs = lowest(current), lowest(baseline)
-        for figure, label, (bound, aim), floor in (
-            ("p50", "p50", (P50_BOUND, 1), P50_BOUND),
-            ("p99", "p99", self.p99, TAIL_FLOOR),
-            ("block", "the longest block", self.block, TAIL_FLOOR),
-        ):
+        bounds = {"p50": P50_BOUND} | dict.fromkeys(self.bounded, TAIL_FLOOR)
+        for figure, label in (("p50", "p50"), ("p99", "p99"), ("block", "the longest block")):
             title = f"{self.title}: gain of {label}"
-            gain = Gain(f"{name}_{figure}", title, bound, aim, "{:,.2f} ms", floor)
-            rows.append(gain.row(ours[figure], theirs[figure], is_reference=is_reference))
+            gain = Gain(f"{name}_{figure}", title, bounds.get(figure), "{:,.2f} ms")
+            rows.append(gain.row(ours[figure], theirs[figure]))
         return rows
 
     def _spread_row(self, name: str, rounds: list[Figures]) -> Row:
@@ -108,7 +103,7 @@ class Background:
 
     setup: Setup
 
-    def measure(self, name: str, trials: Trials, *, is_reference: bool) -> list[Row]:
+    def measure(self, name: str, trials: Trials) -> list[Row]:
         sizes, rate = trials.sizes, trials.rate(self.setup, BACKGROUND_PERCENT)
         if self.setup.has_backup:
             what, method, more = f"an export of {sizes.stored_runs:,} runs", "during_export", []
@@ -146,7 +141,7 @@ class FullLoad:
     setup: Setup
     note_bytes: int = 0
 
-    def measure(self, name: str, trials: Trials, *, is_reference: bool) -> list[Row]:
+    def measure(self, name: str, trials: Trials) -> list[Row]:
         # Large orders fill the disk quickly.
         seconds = trials.sizes.seconds / (3 if self.note_bytes else 1)
         call = ("closed_loop", FULL_LOAD_RUNS, seconds, self.note_bytes)
@@ -155,8 +150,8 @@ class FullLoad:
             max(side, key=lambda one: one["stored_per_s"]) for side in zip(*pairs, strict=True)
         ]
         title = f"{self.where}: gain of the rate at full load"
-        gain = Gain(name, title, ELAPSED_FLOOR, 1, "{:,.0f} runs/s", ELAPSED_FLOOR, is_rate=True)
-        row = gain.row(*(side["stored_per_s"] for side in sides), is_reference=is_reference)
+        gain = Gain(name, title, ELAPSED_FLOOR, "{:,.0f} runs/s", is_rate=True)
+        row = gain.row(*(side["stored_per_s"] for side in sides))
         for figure, note in (
             ("slowest", "slowest run {:,.0f} ms against {:,.0f} ms"),
             ("lag_s", "the store caught up in {:.2f} s against {:.2f} s"),
@@ -170,10 +165,10 @@ LOCAL, GROUP, SERVER = Setup(), Setup("group"), Setup("server")
 SLOW, STORED = Setup(has_slow_flush=True), Setup(has_stored_runs=True)
 SETS: dict[str, dict[str, Tail | Background | FullLoad]] = {
     "tails": {
-        "local_5": Tail("standalone", LOCAL, 5, spread=(3, 2), block=(4, 20)),
-        "local_50": Tail("standalone", LOCAL, 50, p99=(2.5, 8), block=(2, 10)),
-        "group_5": Tail("a group", GROUP, 5, spread=(3, 2), p99=(6, 12)),
-        "group_50": Tail("a group", GROUP, 50, p99=(3, 8), block=(2, 10)),
+        "local_5": Tail("standalone", LOCAL, 5, spread=(3, 2), bounded=("block",)),
+        "local_50": Tail("standalone", LOCAL, 50, bounded=("p99", "block")),
+        "group_5": Tail("a group", GROUP, 5, spread=(3, 2), bounded=("p99",)),
+        "group_50": Tail("a group", GROUP, 50, bounded=("p99", "block")),
         "during_replay": Background(LOCAL),
     },
     "long_tails": {
@@ -202,7 +197,6 @@ def measure(
     baseline: Path,
     place: Path,
     *,
-    is_reference: bool,
     quick: bool,
     seconds: float | None = None,
 ) -> list[Row]:
@@ -213,7 +207,7 @@ def measure(
     for name in filter(names.__contains__, MEASURES):
         with progress(name):
             try:
-                found = MEASURES[name].measure(name, trials, is_reference=is_reference)
+                found = MEASURES[name].measure(name, trials)
             except BenchmarkError as error:
                 found = [failed_row(name, str(error))]
             os.sync()

@@ -16,9 +16,10 @@ class ProgramChecks:
 
     @in_loop
     async def test_a_trial_times_each_step_and_both_processes(self, program, tmp_path):
-        found = await speed("fusee", 0, 10, program, Servers(tmp_path, tmp_path), warm_up_s=0.01)
+        found = await speed("fusee", 0, 10, program, Servers(tmp_path, tmp_path))
 
         assert len(found.chain.gaps_us) == 9
+        assert list(found.order_steps_per_s) == [1, 10]
         assert [[spent > 0 for spent in pair] for pair in found.cpu_us.values()] == [
             [True, True]
         ] * 2

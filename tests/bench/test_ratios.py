@@ -21,26 +21,15 @@ RATIOS = {ratio.gain.name: ratio for ratio in (*ratios.LOCAL, *ratios.REPLICATED
 needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="pins processes to a core")
 
 
-@pytest.mark.parametrize(
-    ("baseline_us", "is_reference", "verdict"),
-    [
-        (109, True, "NOT REACHED"),
-        (111, True, "reached"),
-        (96, False, "NOT REACHED"),
-        (97, False, "reached"),
-    ],
-)
-def test_the_bound_depends_on_the_other_commit(baseline_us, is_reference, verdict) -> None:
-    row = GAINS["retry"].row(100, baseline_us, is_reference=is_reference)
-
-    assert row.verdict == verdict
-    assert ("aim" in GAINS["empty"].row(1, 1, is_reference=is_reference).figures) == is_reference
+@pytest.mark.parametrize(("baseline_us", "verdict"), [(96, "NOT REACHED"), (97, "reached")])
+def test_cpu_time_may_not_grow_beyond_the_noise(baseline_us, verdict) -> None:
+    assert GAINS["retry"].row(100, baseline_us).verdict == verdict
 
 
 def test_a_ratio_divides_the_medians_and_shows_the_range_of_the_rounds() -> None:
     current, baseline = [[100] * 3, [100] * 3], [[110, 120, 900], [120, 130, 140]]
 
-    row = RATIOS["local_chain"].row(current, baseline, 1.1, is_reference=True)
+    row = RATIOS["local_chain"].row(current, baseline, 1.1)
 
     assert row.text == "1.25 [1.20-1.30]"
     assert row.verdict == "reached"
@@ -48,18 +37,18 @@ def test_a_ratio_divides_the_medians_and_shows_the_range_of_the_rounds() -> None
 
 def test_more_throughput_is_a_gain_and_more_latency_is_a_loss() -> None:
     def verdict(name, current) -> str:
-        return RATIOS[name].row([[current]], [[100]], 1.1, is_reference=True).verdict
+        return RATIOS[name].row([[current]], [[100]], 1.1).verdict
 
-    assert verdict("replicated_throughput", 96) == "NOT REACHED"
-    assert verdict("replicated_throughput", 98) == "reached"
-    assert verdict("local_chain", 104) == "NOT REACHED"
+    assert verdict("replicated_throughput", 89) == "NOT REACHED"
+    assert verdict("replicated_throughput", 91) == "reached"
+    assert verdict("local_chain", 112) == "NOT REACHED"
 
 
 def test_memory_is_compared_after_equal_work_and_for_each_load() -> None:
     def verdict(*current_mib) -> str:
         current, baseline = [Sample(1, peak) for peak in current_mib], [Sample(1, 100)]
         pairs = {"one": [current, baseline], "other": [[Sample(1, 90)], baseline]}
-        return cpu.memory_row(pairs, is_reference=True).verdict
+        return cpu.memory_row(pairs).verdict
 
     assert verdict(100, 200) == "reached", "only the faster side did the second repetition"
     assert verdict(106) == "NOT REACHED", "the other load's saving must not hide this"

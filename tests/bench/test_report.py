@@ -14,6 +14,8 @@ from bench.__main__ import save
 from bench.deployment import ROOT
 from bench.engines.catalog import CONTENDERS
 from bench.engines.results import Results, engine_result
+from bench.engines.shapes import count_row, shape_row
+from bench.gains import REFERENCE
 from bench.plots import LogAxis
 from bench.rows import Limit, Row, failed_row
 from bench.tables import duration
@@ -142,10 +144,33 @@ def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
     assert [text for text in (">= 0.9", "NOT REACHED", "aim 3") if text in pages[PAGE]] == []
 
 
-def test_a_table_of_gains_names_the_commit_that_its_run_compared_with(tmp_path: Path) -> None:
-    save(tmp_path / "ratios.json", MACHINE | {"against": "def5678"}, ROWS["ratios"])
+@pytest.mark.parametrize("against", [REFERENCE, "def5678"])
+def test_only_gains_over_the_reference_are_published(tmp_path: Path, against: str) -> None:
+    save(tmp_path / "ratios.json", MACHINE | {"against": against}, ROWS["ratios"])
 
-    assert "compared commit `abc1234` with `def5678`" in rewrite(tmp_path)["bench/BOUNDS.md"]
+    assert ("| failover | 0.80 |" in rewrite(tmp_path)["bench/BOUNDS.md"]) == (against == REFERENCE)
+
+
+def test_the_page_opens_with_wins_and_losses_even_from_some_results(tmp_path: Path) -> None:
+    rows = [
+        shape_row("local", "update", (10, 10), (20, 30)),
+        shape_row("local", "signal", (10, 10), (10, 10)),
+        shape_row("typescript", "one-step", (10, 40), (10, 10)),
+        failed_row("servers/http", "no space"),
+    ]
+    save(tmp_path / "rival_shapes.json", MACHINE, [*rows, count_row(rows)])
+    order = Row("order_1kb_over_restate-go", "", "", {"ratio": 0.5})
+    save(tmp_path / "go.json", MACHINE | {"go": "go1.2"}, [order])
+
+    pages = generate(tmp_path)
+    opening = pages[PAGE].partition("## ")[0]
+
+    assert "3.0 times as fast as Restate in 1 of 2 comparisons: an update to an active" in opening
+    assert "| a run of one step | 4.0 times as long (40 µs against 10 µs) | | Go |" in opening
+    assert "loses 2 and ties 1" in opening
+    assert "This count is incomplete" in opening
+    assert "| 10 µs / 30 µs | 3.00 | 10 µs / 20 µs | 2.00 |" in pages[PAGE]
+    assert "| 0.5 times as fast (Go) |" in pages["README.md"]
 
 
 def test_a_section_without_results_says_how_to_measure_them(tmp_path: Path) -> None:

@@ -23,7 +23,8 @@ def missed(language, steps_us, rates):
 @pytest.mark.parametrize(
     ("steps_us", "rates", "names"),
     [
-        ((100, 219, 330, 330), (100, 16, 99, 99), []),
+        ((100, 219, 330, 330), (100, 16, 99, 13), []),
+        ((100, 219, 330, 330), (100, 16, 99, 14), ["throughput_over_restate-typescript"]),
         ((100, 221, 900, 900), (100, 16, 1, 1), ["chain_over_fusee-python"]),
         ((100, 200, 900, 900), (100, 14, 1, 1), ["throughput_over_fusee-python"]),
         ((100, 200, 299, 900), (100, 16, 1, 1), ["chain_over_dbos-typescript"]),
@@ -43,8 +44,18 @@ def test_each_ratio_of_typescript_has_its_bound(steps_us, rates, names):
         ((100, 200, 399, 399), ["chain_over_restate-go", "chain_over_temporal-go"]),
     ],
 )
-def test_go_has_bounds_for_the_chain_and_only_reports_throughput(steps_us, names):
-    assert missed(GO, steps_us, (100, 1, 100, 100)) == names
+def test_go_has_bounds_for_the_chain(steps_us, names):
+    assert missed(GO, steps_us, (100, 2, 1, 100)) == names
+
+
+@pytest.mark.parametrize(("rate", "names"), [(100, []), (99, ["order_1kb_over_restate-go"])])
+def test_only_the_small_order_has_a_bound(rate, names):
+    ours = Speed({}, Chain([1], 1), 2, {}, {1: rate, 10: 1})
+    theirs = Speed({}, Chain([9], 1), 1, {}, {1: 100, 10: 100})
+    fusee, restate, _ = GO.contenders
+    rows = engine_rows(fusee, [(ours, 50)], 10) + engine_rows(restate, [(theirs, 50)], 10)
+
+    assert [row.name for row in ratio_rows(GO, rows) if row.missed] == names
 
 
 def test_the_sdk_may_use_as_much_cpu_as_its_host():

@@ -31,8 +31,8 @@ FACTS = {"cores": 0.5, "runs_per_s": 50, "floor_p99": 1, "full_collections": 0}
 
 def rows_of(name, *rounds):
     current = [ROUND | FACTS | one for one in rounds]
-    baseline = [FACTS | {"p50": 2, "p99": 36, "block": 20}]
-    return MEASURES[name].rows(name, current, baseline, is_reference=True)
+    baseline = [FACTS | {"p50": 2, "p99": 3.1, "block": 2.5}]
+    return MEASURES[name].rows(name, current, baseline)
 
 
 @pytest.mark.parametrize(
@@ -40,10 +40,10 @@ def rows_of(name, *rounds):
     [
         ("local_5", {"p99": 6.1}, "local_5"),
         ("local_5", {"block": 5.1}, "local_5_block"),
-        ("local_50", {"p99": 14.5}, "local_50_p99"),
-        ("local_50", {"block": 10.1}, "local_50_block"),
-        ("group_5", {"p50": 2.1, "p99": 6.1}, "group_5_p99"),
-        ("group_50", {"p99": 12.1}, "group_50_p99"),
+        ("local_50", {"p99": 6.3}, "local_50_p99"),
+        ("local_50", {"block": 5.1}, "local_50_block"),
+        ("group_5", {"p50": 2.2, "p99": 6.3}, "group_5_p99"),
+        ("group_50", {"p99": 6.3}, "group_50_p99"),
         ("server_50", {"p50": 2.4}, "server_50_p50"),
     ],
 )

@@ -46,35 +46,35 @@ async def order_chain(ctx: restate.Context, request: list[int]) -> int:
     return steps
 
 
+def serve(*services: restate.Service | restate.VirtualObject) -> tuple[str, asyncio.Task[None]]:
+    """Serve the services. Return their URL, and the task, which the caller must keep."""
+    address = f"{HOST}:{free_ports(1)[0]}"
+    config = hypercorn.Config.from_mapping(
+        bind=[address],
+        loglevel="ERROR",
+        # Hypercorn's default limits would hold up runs and close Restate's connection.
+        h2_max_concurrent_streams=2**31 - 1,
+        keep_alive_max_requests=sys.maxsize,
+        keep_alive_timeout=3600,
+    )
+    app, never = restate.app(list(services)), asyncio.Event()
+    serving = hypercorn.asyncio.serve(app, config, shutdown_trigger=never.wait)
+    return f"http://{address}", asyncio.create_task(serving)
+
+
 class RestateDriver(Driver):
     """The variants are `single` and `cluster`."""
 
     async def start(self, variant: str, servers: Servers) -> dict[str, str]:
         node = start_restate(servers, nodes=3 if variant == "cluster" else 1)
-        deployment = {"uri": self._serve()}
+        url, self._service = serve(service)
+        deployment = {"uri": url}
         await servers.until_ready(
             partial(JsonClient(node.admin_port).post, "/deployments", deployment)
         )
         self._ingress = JsonClient(node.ingress_port)
         await servers.until_ready(partial(self.run, -1, 1))
         return await restate_settings(servers, node)
-
-    def _serve(self) -> str:
-        """Serve the workflows and return their URL."""
-        address = f"{HOST}:{free_ports(1)[0]}"
-        config = hypercorn.Config.from_mapping(
-            bind=[address],
-            loglevel="ERROR",
-            # Hypercorn's default limits would hold up runs and close Restate's connection.
-            h2_max_concurrent_streams=2**31 - 1,
-            keep_alive_max_requests=sys.maxsize,
-        )
-        self._service = asyncio.create_task(
-            hypercorn.asyncio.serve(
-                restate.app([service]), config, shutdown_trigger=asyncio.Event().wait
-            )
-        )
-        return f"http://{address}"
 
     async def run(self, number: int, steps: int) -> int:
         return int(await self._ingress.post("/Bench/chain", [number, steps]))

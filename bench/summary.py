@@ -1,0 +1,127 @@
+"""Say in words where Fusee wins and where it loses, from the results of several benchmarks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from bench.engines.results import Results
+from bench.engines.shapes import AHEAD, BEHIND
+from bench.rows import Row
+from bench.tables import NOT_MEASURED, WORKLOADS, duration, markdown
+
+LANGUAGES = {"typescript": "TypeScript", "go": "Go", "java": "Java", "rust": "Rust"}
+SDK_LOADS = {
+    "chain": "a chain of empty steps",
+    "throughput": "throughput with empty steps",
+    "order_1kb": "throughput with an order of 1 KB",
+    "order_10kb": "throughput with an order of 10 KB",
+}
+LEADS_NAMED = 3
+
+SavedRows = Mapping[str, Sequence[Row]]
+"""By the name of a file of results."""
+
+
+class Comparison(NamedTuple):
+    """Fusee's speed in one workload, relative to Restate's."""
+
+    ratio: float
+    where: str
+    what: str
+    detail: str = ""
+
+
+def _over_restate(saved: SavedRows, load: str) -> dict[str, float]:
+    """Return the ratio of each language that has a result for the load."""
+    return {
+        title: row.figures["ratio"]
+        for language, title in LANGUAGES.items()
+        for row in saved.get(language, ())
+        if row.name == f"{load}_over_restate-{language}"
+    }
+
+
+def _joined(parts: Sequence[str]) -> str:
+    return " and ".join(filter(None, [", ".join(parts[:-1]), parts[-1]]))
+
+
+def _span(ratios: Sequence[float]) -> str:
+    return " to ".join(dict.fromkeys(f"{ratio:.1f}" for ratio in (min(ratios), max(ratios))))
+
+
+def languages_line(saved: SavedRows) -> list[str]:
+    """Return the cells of the README's line for the languages other than Python."""
+
+    def cell(load: str) -> str:
+        if not (ratios := _over_restate(saved, load)):
+            return NOT_MEASURED
+        some = f" ({_joined(list(ratios))})" if len(ratios) < len(LANGUAGES) else ""
+        return f"{_span(list(ratios.values()))} times as fast{some}"
+
+    title = f"**Fusee** in {_joined(list(LANGUAGES.values()))}, against Restate on one node"
+    return [title, NOT_MEASURED, *map(cell, ("order_1kb", "chain", "throughput")), NOT_MEASURED]
+
+
+def _comparisons(saved: SavedRows) -> Iterator[Comparison]:
+    for row in saved.get("rival_shapes", ()):
+        if "elapsed" in row.figures:
+            times = (duration(row.figures[f"{one}_elapsed_us"]) for one in ("fusee", "restate"))
+            where, _, what = row.measure.partition(": ")
+            yield Comparison(row.figures["elapsed"], where, what, " ({} against {})".format(*times))
+    for load, what in SDK_LOADS.items():
+        for language, ratio in _over_restate(saved, load).items():
+            yield Comparison(ratio, language, what)
+
+
+def _short_chains(results: Results) -> Iterator[str]:
+    single = [
+        (one.is_fusee, one.figures) for one in results.engines if one.figures and one.nodes == 1
+    ]
+    for workload, title in WORKLOADS.items():
+        ours = [figures.workloads[workload] for is_fusee, figures in single if is_fusee]
+        others = [figures.workloads[workload] for is_fusee, figures in single if not is_fusee]
+        if ours and others:
+            chain = min(one.chain_p50_us.median for one in others) / ours[0].chain_p50_us.median
+            rate = ours[0].steps_per_s.median / max(one.steps_per_s.median for one in others)
+            yield (
+                f"- In Python {title}, a chain is {chain:.1f} times as fast as on the best other "
+                f"engine, and the throughput is {rate:.1f} times as high."
+            )
+
+
+def _wins(found: Sequence[Comparison]) -> Iterator[str]:
+    for where in dict.fromkeys(one.where for one in found):
+        alike = sorted((one for one in found if one.where == where), reverse=True)
+        if wins := [one for one in alike if one.ratio > AHEAD]:
+            leads = _joined([one.what for one in wins[:LEADS_NAMED]])
+            lead_in = ". The largest leads are for" if len(wins) > LEADS_NAMED else ":"
+            yield (
+                f"- In {where}, Fusee is {_span([one.ratio for one in wins])} times as fast as "
+                f"Restate in {len(wins)} of {len(alike)} comparisons{lead_in} {leads}."
+            )
+
+
+def wins_and_losses(engines: Results | None, saved: SavedRows) -> str:
+    """Summarize the wins, and list every loss, the worst first."""
+    found = list(_comparisons(saved))
+    wins = [*(_short_chains(engines) if engines else ()), *_wins(found)]
+    losses = [
+        [one.where, one.what, f"{1 / one.ratio:.1f} times as long{one.detail}"]
+        for one in sorted(found)
+        if one.ratio < BEHIND
+    ]
+    ties = sum(BEHIND <= one.ratio <= AHEAD for one in found)
+    parts = ["**Where Fusee wins**", "\n".join(wins), "**Where it still loses to Restate**"]
+    if losses:
+        parts.append(markdown(["in", "workload", "Fusee takes"], losses))
+    parts.append(
+        f"Of {len(found)} comparisons with Restate, Fusee loses {len(losses) or 'none'} and ties "
+        f"{ties or 'none'}. A tie is a speed between {BEHIND} and {AHEAD} times Restate's."
+    )
+    if not any(row.limits for row in saved.get("rival_shapes", ())):
+        parts.append(
+            "This count is incomplete: results are missing for the "
+            "[other workloads](#other-workloads-beside-restate), where losses are most likely."
+        )
+    return "\n\n".join(parts)
