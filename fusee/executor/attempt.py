@@ -49,6 +49,8 @@ class ObservedStep(RunningStep):
     is_stop_requested = False
     is_closing = False
     saw_stop = False
+    on_closing: Callable[[], None] | None = None
+    """Called by `announce_closing`. It must not block."""
 
     @property
     def cancelled(self) -> bool:  # type: ignore[override]
@@ -81,7 +83,7 @@ class ObservedStep(RunningStep):
     def announce_closing(self) -> None:
         """Let the function see `closing`. Any thread may call this."""
         self.is_closing = True
-        for wake in self._closing_waiters().copy():
+        for wake in filter(None, (self.on_closing, *self._closing_waiters())):
             with suppress(RuntimeError):  # The waiter's loop has been closed.
                 wake()
 

@@ -9,13 +9,12 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
-from collections import deque
 from contextvars import ContextVar
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from msgspec import Raw
+from msgspec import UNSET, Raw, Struct
 
 from fusee.api.step_documents import delayed
 from fusee.base.clock import FOREVER_NS
@@ -33,7 +32,7 @@ from fusee.host.values import ABSENT, error_of, exception_of, raw_of
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Callable, Mapping
 
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
@@ -49,6 +48,10 @@ WRITES_MAX = 100
 """How many writes of one attempt may wait for their answer."""
 
 
+class _LoadedRun(Protocol):
+    def offer_turn(self, operation: int, task: StepTask) -> Offer | None: ...
+
+
 class Closures:
     """Stands for the functions of one loaded run. The program keeps them while this exists."""
 
@@ -57,14 +60,44 @@ class Closures:
         self.run = run
 
 
-OPERATION: ContextVar[tuple[Closures, int]] = ContextVar("fusee_hosted_operation")
-"""Set while a step is called. Its attempts get the variables of that call."""
+OPERATION: ContextVar[tuple[Closures, int, Raw | None]] = ContextVar("fusee_hosted_operation")
+"""Gives each attempt its run, its operation's ID, and the input that the program has kept."""
 
 
 async def hosted_step(input: Any = ABSENT) -> Any:
-    """Run an attempt of the program's step."""
-    closures, operation = OPERATION.get()
-    return await closures.attempts.run(closures.run, operation, input)
+    """Have the program run the current attempt, and return or raise its outcome."""
+    closures, operation, kept = OPERATION.get()
+    attempt: Attempt = CURRENT.get()  # type: ignore[assignment]
+    attempts, task = closures.attempts, attempt.task
+    message = outgoing.Attempt(0, closures.run, operation, task.name, task.key, task.attempt)
+    if input is kept:
+        message.kept = True
+    elif input is not ABSENT:
+        message.input = raw_of(input)
+    hosted = attempts.early_runs.get(closures.run)
+    if offer := hosted and hosted.offer_turn(operation, task):
+        message.early = offer.now_us
+    del hosted  # The attempt may outlive the run's code.
+    end = CallbackTask(partial(attempts.tell, outgoing.Stop, message))
+    while True:
+        running = attempts.begin(attempt, message, end)
+        await end
+        finish = running.finish
+        if running.refusal is not None:
+            raise running.refusal
+        if finish.stopped or (finish.expired and attempt.is_stop_requested):
+            attempt.saw_stop = attempt.is_stop_requested or attempt.is_closing
+            raise asyncio.CancelledError
+        if not finish.expired:
+            break
+        message.early = None  # A turn may have withdrawn the offer meanwhile.
+        attempts.note_clock(finish.clock)
+    if finish.partial:
+        attempt.saw_stop = True
+    value = value_of(finish, attempts.codecs, message.name)
+    if offer is not None:
+        offer.counts = not (attempt.saw_stop or is_lost(task))
+    return value
 
 
 async def hosted_start(completion: Any) -> None:
@@ -72,18 +105,18 @@ async def hosted_start(completion: Any) -> None:
     await hosted_step({"token": completion.token, "url": completion.url})
 
 
-class _Running:
+class _Running(Struct):
     """An attempt that the program has got."""
 
-    def __init__(self, attempt: Attempt | Job, on_finish: Callable[[], object]) -> None:
-        self.attempt = attempt
-        self.on_finish = on_finish
-        self.finish: Finish | None = None
-        self.refusal: FuseeError | None = None
-        """Why a heartbeat was refused. It fails the attempt, as it would in Python."""
-        self.answers: deque[outgoing.Written] = deque()
-        """The answers to its writes that wait for room."""
-        self.answering: asyncio.Task[None] | None = None
+    attempt: Attempt | Job
+    on_finish: Callable[[], object]
+    finish: Finish = UNSET  # type: ignore[assignment]
+    """Set before `on_finish` is called."""
+    refusal: FuseeError | None = None
+    """Why a heartbeat was refused. It fails the attempt, as it would in Python."""
+    answers: tuple[outgoing.Written, ...] = ()
+    """The answers to its writes that wait for room."""
+    answering: asyncio.Task[None] | None = None
 
 
 class Attempts:
@@ -93,8 +126,10 @@ class Attempts:
     """Set if the program runs remote steps too, as in its tests: their pools, by run and ID."""
     runtime_of: Callable[[], Runtime]
     """Set before the first attempt."""
-    offer_turn: Callable[[int, int, StepTask], Offer | None]
-    """See `Runs.offer_turn`. Set before the first attempt."""
+    early_runs: Mapping[int, _LoadedRun]
+    """The runs that may offer early turns, by number. Set before the first attempt."""
+    keeps_inputs = False
+    """Whether the program has chosen the feature `kept_values`."""
 
     def __init__(self, pipe: Pipe, clock_ms: float, codecs: Codecs) -> None:
         self.codecs = codecs
@@ -102,69 +137,47 @@ class Attempts:
         self._thread = threading.get_ident()
         self._tokens = count(1)
         self._running: dict[int, _Running] = {}
+        self.tokens = self._running.keys()
+        """A live view of the attempts that the program runs."""
         self._offset_ms = clock_ms - time.monotonic() * 1e3
         """The program's clock minus ours. It errs towards an earlier deadline."""
 
-    @property
-    def running_count(self) -> int:
-        """How many attempts the program runs."""
-        return len(self._running)
-
-    async def run(self, run: int, operation: int, given: Any) -> Any:
-        """Send the current attempt to the program, and return or raise its outcome."""
-        attempt = cast("Attempt", CURRENT.get())
-        message = self._message(attempt, run, operation, given)
-        if (offer := self.offer_turn(run, operation, attempt.task)) is not None:
-            message.early = offer.now_us
-        runtime = self.runtime_of()
-        log, clock = runtime.core.log, runtime.environment.clock
-        task = CallbackTask(partial(self._tell, outgoing.Stop, message))
-        while True:
-            if log.may_act_until_ns < FOREVER_NS:
-                left_ms = (log.may_act_until_ns - clock.monotonic_ns()) / 1e6
-                if left_ms <= 0:
-                    raise MayNotAct
-                message.until = time.monotonic() * 1e3 + self._offset_ms + left_ms
-            finish = await self._finish_of(_Running(attempt, task.resume), message, task)
-            if finish.stopped or (finish.expired and attempt.is_stop_requested):
-                attempt.saw_stop = attempt.is_stop_requested or attempt.is_closing
-                raise asyncio.CancelledError
-            if not finish.expired:
-                attempt.saw_stop |= finish.partial
-                value = value_of(finish, self.codecs, message.name)
-                if offer is not None:
-                    offer.counts = not (attempt.saw_stop or is_lost(attempt.task))
-                return value
-            message.early = None  # A turn may have withdrawn the offer meanwhile.
-            if finish.clock is not None:
-                self._offset_ms = max(self._offset_ms, finish.clock - time.monotonic() * 1e3)
-
-    async def run_remote(self, job: Job, message: outgoing.Attempt) -> Finish | None:
-        """Send a step worker's attempt to the program. Return None if it need not begin."""
-        job.interrupt = partial(self._tell, outgoing.Stop, message)
-        if job.is_stop_requested or job.is_closing:
-            return None
-        ended = asyncio.Event()
-        return await self._finish_of(_Running(job, ended.set), message, ended.wait())
-
-    def _message(self, attempt: Attempt, run: int, operation: int, given: Any) -> outgoing.Attempt:
-        task = attempt.task
-        message = outgoing.Attempt(0, run, operation, task.name, task.key, task.attempt)
-        if given is not ABSENT:
-            message.input = given if type(given) is Raw else raw_of(given)
+    def begin(self, attempt: Attempt, message: outgoing.Attempt, end: CallbackTask) -> _Running:
+        """Complete the message of an engine's attempt, and send it. Raises `MayNotAct`."""
+        task, runtime = attempt.task, self.runtime_of()
         if task.details:
             message.details = Raw(self.codecs.report(task.details))
         if task.timeout_s:
             message.timeout = task.timeout_s
         if task.started.headers:
             message.headers = dict(attempt.headers)
-        if trace := self.runtime_of().runner.trace_headers() or task.started.trace_context:
+        if trace := runtime.runner.trace_headers() or task.started.trace_context:
             message.trace = trace
-        return message
+        if (until_ns := runtime.core.log.may_act_until_ns) < FOREVER_NS:
+            left_ms = (until_ns - runtime.environment.clock.monotonic_ns()) / 1e6
+            if left_ms <= 0:
+                raise MayNotAct
+            message.until = time.monotonic() * 1e3 + self._offset_ms + left_ms
+        return self._send(_Running(attempt, end.resume), message)
 
-    def _tell(
-        self, news: type[outgoing.Stop | outgoing.Closing], message: outgoing.Attempt
-    ) -> None:
+    def note_clock(self, clock_ms: float | None) -> None:
+        """Take the time on the program's clock at which an attempt has expired."""
+        if clock_ms is not None:
+            self._offset_ms = max(self._offset_ms, clock_ms - time.monotonic() * 1e3)
+
+    async def run_remote(self, job: Job, message: outgoing.Attempt) -> Finish | None:
+        """Send a step worker's attempt to the program. Return None if it need not begin."""
+        job.interrupt = partial(self.tell, outgoing.Stop, message)
+        if job.is_stop_requested or job.is_closing:
+            return None
+        ended = asyncio.Event()
+        running = self._send(_Running(job, ended.set), message)
+        await ended.wait()
+        if running.refusal is not None:
+            raise running.refusal
+        return running.finish
+
+    def tell(self, news: type[outgoing.Stop | outgoing.Closing], message: outgoing.Attempt) -> None:
         """Send news of an attempt, unless it has ended. Any thread may call this."""
 
         def send() -> None:
@@ -176,29 +189,20 @@ class Attempts:
         else:
             self._pipe.loop.call_soon_threadsafe(send)
 
-    async def _finish_of(
-        self, running: _Running, message: outgoing.Attempt, end: Awaitable[object]
-    ) -> Finish:
+    def _send(self, running: _Running, message: outgoing.Attempt) -> _Running:
         token = message.token = next(self._tokens)
-        # Others would share its write, but a lone attempt has nothing to wait for.
-        (self._pipe.send if self._running else self._pipe.send_now)(message)
+        if self._running:
+            self._pipe.send(message)
+        else:  # No other attempt could share the write.
+            self._pipe.send_now(message)
         self._running[token] = running
-        waiters = running.attempt._closing_waiters()  # pyright: ignore[reportPrivateUsage]
-        waiters.append(partial(self._tell, outgoing.Closing, message))
-        try:
-            await end
-        finally:
-            del self._running[token]
-            waiters.pop()
-        assert running.finish is not None, "only the end resumes the proxy"
-        if running.refusal is not None:
-            raise running.refusal
-        return running.finish
+        running.attempt.on_closing = partial(self.tell, outgoing.Closing, message)
+        return running
 
     def finish(self, message: Finish) -> None:
         """Take the end of an attempt."""
-        running = self._running.get(message.token)
-        if running is None or running.finish is not None:
+        running = self._running.pop(message.token, None)
+        if running is None:
             self._pipe.refuse(f"the end of attempt {message.token}, which is not running")
         running.finish = message
         running.on_finish()
@@ -242,28 +246,29 @@ class Attempts:
             )
         except (FuseeError, ValueError) as error:
             answer.error = error_of(error)
-        running.answers.append(answer)
-        if running.answering is None:
-            if full is None:
-                self._pipe.send(running.answers.pop())
-            else:
-                running.answering = self._pipe.loop.create_task(self._answer(running, full))
+        if running.answering is not None:
+            running.answers += (answer,)
+        elif full is None:
+            self._pipe.send(answer)
+        else:
+            running.answers = (answer,)
+            running.answering = self._pipe.loop.create_task(self._answer(running, full))
 
     async def _answer(self, running: _Running, full: FullBuffer) -> None:
         try:
             await full.wait()
         except FuseeError as error:
             running.answers[0].error = error_of(error)
-        running.answering = None
-        while running.answers:
-            self._pipe.send(running.answers.popleft())
+        answers, running.answers, running.answering = running.answers, (), None
+        for answer in answers:
+            self._pipe.send(answer)
 
 
 def value_of(finish: Finish, codecs: Codecs, step: str) -> Any:
     """Return the value with which a function has ended, or raise its error."""
     if finish.error is None:
         try:
-            return codecs.checked(finish.value)
+            return finish.value if finish.readable else codecs.checked(finish.value)
         except PayloadError as refusal:
             mark_unstorable(refusal, step)
             raise

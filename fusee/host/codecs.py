@@ -26,11 +26,12 @@ if TYPE_CHECKING:
     from fusee.record.codec.plan import JsonSource
 
 NULL = Raw(b"null")
+_NULLS = (b"", b"null")
 _NAMES_MAX = 1024
 """For how many names of each kind the codecs are kept."""
 _ANY = codec_for(Any, where="the value", limit=sys.maxsize)
 _DIGITS = bytes.maketrans(b"123456789E+", b"000000000e0")
-_LARGE_EXPONENT = re.compile(rb"e000+(?:[\s,\]}]|\Z)")
+_LARGE_EXPONENT = re.compile(rb"e000(?<=0e000)0*\s*(?:[,\]}]|\Z)")
 _SMALL_BYTES = 200
 """A shorter text can have neither too many digits nor too many levels."""
 _UNUSUAL = re.compile(rb"[$\x80-\xff]|[eE]\+?\d{3}")
@@ -47,6 +48,15 @@ _TAG_KEY = re.compile(rb'"\$fusee"\s*:')
 _ANY_TAG_KEY = re.compile(rb'"\$(?:fusee|js)"\s*:')
 
 
+def _has_huge_number(data: bytes) -> bool:
+    digits = data.translate(_DIGITS)
+    return _LARGE_EXPONENT.search(digits) is not None or _MANY_DIGITS in digits
+
+
+def _without_strings(data: bytes) -> bytes:
+    return b"".join(data.replace(b"\\\\", b"").replace(b'\\"', b"").split(b'"')[::2])
+
+
 def _is_surely_readable(data: bytes) -> bool:
     """Return whether valid JSON has no huge number and no deep nesting. This does not parse it."""
     if not data.isascii():
@@ -54,8 +64,7 @@ def _is_surely_readable(data: bytes) -> bool:
             data.decode()
         except UnicodeError:
             return False
-    digits = data.translate(_DIGITS)
-    if _LARGE_EXPONENT.search(digits) or _MANY_DIGITS in digits:
+    if _has_huge_number(data) and _has_huge_number(_without_strings(data)):
         return False
     brackets = data.translate(_BRACKETS, _NO_BRACKETS)
     for _ in range(_SHALLOW):
@@ -116,10 +125,14 @@ class RawCodec(Codec):
             raise encode_error(error, self.where) from None
 
     def _roundtrip(self, value: Any) -> tuple[bytes, Raw]:
-        if type(value) is Raw and 0 < len(value) < _SMALL_BYTES:
+        if type(value) is Raw:
             payload = bytes(value)
-            if not (_DOLLAR in payload or _SPACE in payload or _RETURN in payload):
-                return b"" if payload == b"null" else payload, Raw(payload)
+            is_spaced = _SPACE in payload and _SPACED.search(payload, 0, _SAMPLE_BYTES)
+            if not (is_spaced or _DOLLAR in payload or _RETURN in payload):
+                if payload in _NULLS:
+                    return b"", NULL
+                if len(payload) <= self._limit:
+                    return payload, Raw(payload)
         payload = self._encode(value)
         return payload, self._decode(payload)
 

@@ -14,7 +14,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import JOURNAL_BYTES_ENOUGH, PAYLOAD_BYTES_MAX
+from msgspec import Struct
+
+from fusee.base.limits import JOURNAL_BYTES_ENOUGH, OPERATIONS_ENOUGH, PAYLOAD_BYTES_MAX
 from fusee.engine.program import OpResult
 from fusee.record.kinds import OpKind, Outcome
 
@@ -26,33 +28,33 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
 
 RUNS_AHEAD_MAX = 32
+_EARLY_BYTES_MAX = JOURNAL_BYTES_ENOUGH - PAYLOAD_BYTES_MAX
+"""In a smaller journal, no result can change `should_continue`."""
+_STEP = OpKind.STEP
 
 
-class Offer:
+class Offer(Struct, gc=False):
     """One attempt's offer of an early turn."""
 
-    __slots__ = ("counts", "now_us", "operation", "place")
-
-    def __init__(self, operation: int, now_us: int) -> None:
-        self.operation = operation
-        self.now_us = now_us
-        self.place: list[Commands] = []
-        """It gets the commands of that turn, if the program takes it."""
-        self.counts = False
-        """Whether the engine has got this attempt's value. The step's value may instead be that of
-        a later attempt, or one that a deposed primary has forwarded (LD-7)."""
+    operation: int
+    now_us: int
+    answer: Commands | None = None
+    """Set if the program has taken that turn."""
+    counts: bool = False
+    """Whether the engine has got this attempt's value. The step's value may instead be that of
+    a later attempt, or one that a deposed primary has forwarded (LD-7)."""
 
 
 def awaits_only(activation: Activation, task: StepTask) -> bool:
     """Return whether an attempt's value would give a run without handlers an ordinary next turn."""
     machine, op = activation.machine, activation.pending.get(task.position)
-    if op is None or op.kind is not OpKind.STEP or op.cancel_requested:
+    if op is None or op.kind is not _STEP or op.cancel_requested:
         return False
     if len(activation.pending) > 1 or activation.run_state.inbox or machine.history is not None:
         return False
     if task.timeout_s or task.call.heartbeat_s:
         return False  # The next attempt could begin before this one ends.
-    return not machine.has_enough and machine.size_bytes + PAYLOAD_BYTES_MAX < JOURNAL_BYTES_ENOUGH
+    return machine.position < OPERATIONS_ENOUGH and machine.size_bytes < _EARLY_BYTES_MAX
 
 
 def next_step_result(activation: Activation, codec: RawCodec) -> OpResult | Completed | None:

@@ -67,6 +67,7 @@ class Operations:
         self._activation = activation
         self._closures = closures
         self._codecs = closures.attempts.codecs
+        self._keeps_inputs = closures.attempts.keeps_inputs
         self._own_spec = _spec_of(self._codecs)
         self.delivered = NO_VALUE
         """The result of this turn. It needs no check if the code passes it on."""
@@ -98,13 +99,7 @@ class Operations:
         return self._signals[key]
 
     def call(self, command: commands.Operation) -> Op[Any]:
-        """Return the handle of an operation. Raises what the same call raises in Python."""
-        if (is_step := type(command) is commands.Step) or type(command) is commands.AwaitCompletion:
-            token = OPERATION.set((self._closures, command.id))
-            try:
-                return self._step(command) if is_step else self._completion(command)
-            finally:
-                OPERATION.reset(token)
+        """Return the handle of any operation but a step. Raises what it raises in Python."""
         context = self._context
         match command:
             case commands.Sleep() if command.until is not None:
@@ -114,13 +109,20 @@ class Operations:
             case commands.Wait():
                 signal = self.signal_of(command)
                 return context.wait_for(signal, timeout=command.timeout, default=ABSENT)
+            case commands.AwaitCompletion():
+                token = OPERATION.set((self._closures, command.id, None))
+                try:
+                    return self._completion(command)
+                finally:
+                    OPERATION.reset(token)
             case commands.StartChild():
                 child = self._children[command.id] = self._child(command)
                 return child
             case _:
                 return self._message(command)
 
-    def _step(self, step: Any) -> Op[Any]:
+    def step(self, step: Any) -> Op[Any]:
+        """Return the handle of a step. Raises what the same call raises in Python."""
         name, options = _step_name(step.name), NO_OPTIONS
         given = (
             step.retry,
@@ -139,7 +141,9 @@ class Operations:
                 heartbeat=step.heartbeat,
                 limit=[limit_of(one) for one in limits],
             )
-        value = self.input_of(step.input)
+        value = sent = self.delivered if step.passes_result else step.input
+        if self._rounds or not step.readable:
+            value = self.input_of(sent)
         if step.pool is None:
             spec, args = self._own_spec, (value,) if value else ()
         else:
@@ -147,7 +151,11 @@ class Operations:
             if (pools := self._closures.attempts.pools) is not None:
                 pools[self._closures.run, step.id] = step.pool
                 spec = _spec_of(self._codecs)
-        return self._activation.call_step(spec, name, args, {}, options)
+        op = self._activation.call_step(spec, name, args, {}, options)
+        # The codec may have rewritten the input, or a replay may have put the recorded one there.
+        kept = op.args[0] if self._keeps_inputs and op.args == (sent,) else None
+        op.variables.run(OPERATION.set, (self._closures, step.id, kept))
+        return op
 
     def _completion(self, command: Any) -> Op[Any]:
         op: Op[Any] = self._context.options(retry=retry_of(command.retry)).await_completion(

@@ -17,6 +17,7 @@ from collections import deque
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
+from io import BytesIO
 from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
@@ -31,6 +32,8 @@ from fusee.web.values import has_half_pair
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from fusee.host.look_ahead import Offer
 
 LOGGER = logger("fusee")
 LINE_BYTES_MAX = 64 * MIB
@@ -64,12 +67,12 @@ class Pipe:
         os.set_blocking(input_fd, False)
         os.set_blocking(output_fd, False)
         self._partial = bytearray()
-        self._unread: deque[bytes] = deque()
+        self._unread: list[bytes] = []
         self._messages: deque[AnyMessage] = deque()
         self._asked: deque[tuple[outgoing.Turn, list[Commands]]] = deque()
         """For each turn without an answer: the turn, and the place for its answers."""
-        self.offered: dict[int, list[Commands]] = {}
-        """For each run that may take its next turn early: the place for the answer."""
+        self.offered: dict[int, Offer] = {}
+        """The offers of early turns that the program may still take, by run."""
         self._unsent = bytearray()
         self._has_room = asyncio.Event()
         self._is_listening = self._is_scheduled = self._awaits_room = False
@@ -93,7 +96,8 @@ class Pipe:
     def send(self, message: outgoing.AnyMessage) -> None:
         """Send a message, in one write with all others of this iteration of the loop."""
         self._add(message)
-        self._schedule()
+        if not self._is_scheduled:
+            self._schedule()
 
     def send_now(self, message: outgoing.AnyMessage) -> None:
         """Send a message without waiting for the end of this iteration."""
@@ -117,8 +121,8 @@ class Pipe:
         return len(self._unsent) > _UNSENT_BYTES_ENOUGH
 
     def _add(self, message: outgoing.AnyMessage) -> None:
-        self._unsent += _encode(message).replace(b"\n", b" ")  # A payload may have white space.
-        self._unsent += b"\n"
+        # A payload may have white space.
+        self._unsent += _encode(message).replace(b"\n", b" ") + b"\n"
 
     def _schedule(self) -> None:
         if not self._is_scheduled:
@@ -166,7 +170,7 @@ class Pipe:
         self._add(hello)
         while not self._unread:
             self._wait()
-        return self._unread.popleft()
+        return self._unread.pop(0)
 
     def listen(self, on_message: Callable[[AnyMessage], None]) -> None:
         """Pass on each message that answers no turn."""
@@ -215,22 +219,21 @@ class Pipe:
             data = b""
         if not data:
             os._exit(1)
-        start, end = 0, data.find(b"\n")  # For long lines, this is ten times as fast as `split`.
-        if len(self._partial) + (len(data) if end < 0 else end) > LINE_BYTES_MAX:
-            self.refuse(f"a message of over {LINE_BYTES_MAX // MIB} MiB")
-        if end >= 0 and self._partial:
-            self._unread.append(b"".join((self._partial, data[:end])))
-            self._partial = bytearray()
-            start, end = end + 1, data.find(b"\n", end + 1)
-        while end >= 0:
-            self._unread.append(data[start:end])
-            start, end = end + 1, data.find(b"\n", end + 1)
-        self._partial += data[start:]
+        lines = BytesIO(data).readlines()  # For long lines, this is ten times as fast as `split`.
+        if self._partial:
+            is_whole = lines[0].endswith(b"\n")
+            if len(self._partial) + len(lines[0]) - is_whole > LINE_BYTES_MAX:
+                self.refuse(f"a message of over {LINE_BYTES_MAX // MIB} MiB")
+            if is_whole:
+                lines[0], self._partial = b"".join((self._partial, lines[0])), bytearray()
+        if not data.endswith(b"\n"):
+            self._partial += lines.pop()
+        self._unread += lines
         return len(data)
 
     def _parse(self) -> None:
-        while self._unread:
-            line = self._unread.popleft()
+        lines, self._unread = self._unread, []
+        for line in lines:
             try:
                 message = _decode(line)
             except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
@@ -238,8 +241,8 @@ class Pipe:
             if type(message) is not Commands:
                 self._messages.append(message)
             elif message.early:
-                if (place := self.offered.pop(message.run, None)) is not None:
-                    place.append(message)  # Otherwise the run has been evicted meanwhile.
+                if (offer := self.offered.pop(message.run, None)) is not None:
+                    offer.answer = message  # Otherwise the run has been evicted meanwhile.
             elif self._asked and self._asked[0][0].run == message.run:
                 turn, place = self._asked[0] if message.more else self._asked.popleft()
                 place.append(message)

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from fusee.sdk.activation import Activation
     from fusee.sdk.context import Context
 
-_PATCH_LEVEL = FormatLevel.RESETS
+PATCH_LEVEL = FormatLevel.RESETS
 _RANDOM_BITS = 53
 _UNUSED_BITS = 64 - _RANDOM_BITS
 
@@ -94,7 +94,7 @@ class TurnPatches:
             self._reached = [marker for marker in self._reached if marker[1] >= position]
         elif history is not None and history.deliveries:
             return []
-        if is_past_journal(activation) and activation.services.group_level() >= _PATCH_LEVEL:
+        if is_past_journal(activation) and activation.services.group_level() >= PATCH_LEVEL:
             return None
         return [name for _, _, name in self._reached]
 

@@ -12,6 +12,7 @@ from fusee.base.names import check_id, check_name
 from fusee.engine.reports.describe import status_word
 from fusee.host.codecs import Codecs
 from fusee.host.messages.outgoing import Page, StreamEntry
+from fusee.host.signatures import OWN_START
 from fusee.record.codec.exact import may_have_tag
 from fusee.record.kinds import Status
 from fusee.telemetry.incoming import continuing_trace, trace_context_of
@@ -36,11 +37,13 @@ async def start_run(target: WebTarget, start: Start) -> StartResponse:
     """Do what `POST /runs` does for a start without options."""
     key = GENERATED_KEY_PREFIX + os.urandom(16).hex() if start.key is None else start.key
     headers = [(name.lower().encode(), text.encode()) for name, text in start.trace.items()]
+    workflow_id = check_id(start.workflow_id, what="workflow ID")
+    arguments = b'{"input":%b}' % (_payload_of(start.input) or b"null") if start.input else b""
     request = StartRequest(
-        check_id(start.workflow_id, what="workflow ID"),
+        workflow_id,
         check_name(start.workflow, what="workflow's name"),
         check_name(start.version, what="workflow version") if start.version else "",
-        b'{"input":%b}' % (_payload_of(start.input) or b"null") if start.input else b"",
+        arguments,
         hash128(check_id(key, what="the key of a start").encode()),
         "fail",
         "allow_failed_only",
@@ -48,6 +51,7 @@ async def start_run(target: WebTarget, start: Start) -> StartResponse:
         trace_context=trace_context_of(headers) if headers else {},
         is_id_given=not key.startswith(GENERATED_KEY_PREFIX),
     )
+    OWN_START.set((start.workflow, arguments, start.fits))
     with continuing_trace(headers):
         began = await target.call(request)
     return StartResponse(start.workflow_id, began.ordinal, began.started_by_me, began.input_differs)

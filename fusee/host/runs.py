@@ -30,7 +30,13 @@ from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_
 from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.operations import Operations
-from fusee.host.recorded import TurnPatches, record_draw, recorded_draws, scheduled_start
+from fusee.host.recorded import (
+    PATCH_LEVEL,
+    TurnPatches,
+    record_draw,
+    recorded_draws,
+    scheduled_start,
+)
 from fusee.host.schema_effects import SchemaEffects
 from fusee.host.slow_turns import SlowTurns
 from fusee.host.times import ProgramTimes
@@ -98,7 +104,7 @@ class Runs:
         self.unbatched: dict[str, None] = {}
         """The keys of the latest runs for which the engine has not confirmed a batch."""
         self.on_load: Callable[[], None] = lambda: None
-        attempts.offer_turn = self.offer_turn
+        attempts.early_runs = self.loaded
 
     def ask_ahead(self, core: Core, asking: HostedRun) -> None:
         """Send the next turns of the other ready runs, as far as they are certain."""
@@ -108,11 +114,6 @@ class Runs:
                 self.first_turns.ask(core, run)
             elif (other := self.by_program.get(run.program)) is not None and other is not asking:
                 other.ask_ahead()
-
-    def offer_turn(self, run: int, operation: int, task: StepTask) -> Offer | None:
-        """Offer an early turn for the value of an attempt, or return None."""
-        hosted = self.loaded.get(run)
-        return None if hosted is None else hosted.offer_turn(operation, task)
 
     def hold_stray(self, core: Core, message: incoming.Stray) -> None:
         """Hold a run whose code has called its context outside a turn (J-7)."""
@@ -362,8 +363,8 @@ class HostedRun:
         """Return the answer to an event, or None if the program has taken another one ahead."""
         ahead, offer = self._ahead, self._offer
         self._ahead = self._offer = None
-        if offer is not None and offer.place:
-            ahead = offer.operation, offer.place
+        if offer is not None and offer.answer is not None:
+            ahead = offer.operation, [offer.answer]
         if ahead is None:
             turn = self._turn_of(event)
             if self._may_batch and self._ends_a_lone_operation(event):
@@ -383,7 +384,7 @@ class HostedRun:
             )
         self._pipe.offered.pop(self._number, None)
         # The early turn may also have crossed this one.
-        has_crossed = offer is not None and offer.place and not offer.counts
+        has_crossed = offer is not None and offer.answer is not None and not offer.counts
         return answer if is_in_order and not has_crossed else None
 
     def _ends_a_lone_operation(self, event: events.AnyEvent) -> bool:
@@ -460,17 +461,15 @@ class HostedRun:
         )
 
     def offer_turn(self, operation: int, task: StepTask) -> Offer | None:
-        """See `Runs.offer_turn`."""
-        activation = self.activation
+        """Offer an early turn for the value of an attempt, or return None."""
         if self._offer is not None or self._batch is not None:
             return None  # Early commands do not say to which attempt they belong.
-        if self._has_handlers or not awaits_only(activation, task):
+        if self._has_handlers or not awaits_only(self.activation, task):
             return None
-        if self._patches.applied(activation) is not None:
-            return None
-        self._offer = Offer(operation, self._now_us())
-        self._pipe.offered[self._number] = self._offer.place
-        return self._offer
+        if self._core.log.format_level < PATCH_LEVEL:
+            return None  # All patches apply in an early turn.
+        offer = self._offer = self._pipe.offered[self._number] = Offer(operation, self._now_us())
+        return offer
 
     def ask_ahead(self) -> None:
         """Send the run's next turn now, if it is certain."""
@@ -478,7 +477,7 @@ class HostedRun:
             return
         if self._times.is_guessing:
             return  # The time of that turn is not known yet.
-        if self._offer is not None and (self._offer.place or not self._offer.counts):
+        if self._offer is not None and (self._offer.answer is not None or not self._offer.counts):
             return  # The program has taken that turn early, or still may.
         result = next_step_result(self.activation, self._runs.codecs.value)
         if result is not None and (operation := self._ids.get(result.position)) is not None:
@@ -504,8 +503,9 @@ class HostedRun:
     def _is_stopped(self) -> bool:
         """Return whether the run is being held or is leaving memory."""
         activation = self.activation
-        is_held = activation.ending is not None and bool(activation.ending.hold)
-        return is_held or activation.loop.evicting or activation.machine.mismatch is not None
+        if activation.ending is not None and activation.ending.hold:
+            return True
+        return activation.loop.evicting or activation.machine.mismatch is not None
 
     def _turn(self, event: events.AnyEvent) -> None:
         self._events.append(event)
@@ -524,17 +524,34 @@ class HostedRun:
             if isinstance(machine.mismatch, FuseeError) and machine.history is not None:
                 self._reload()  # The message of the hold needs the site.
 
+    def _apply_early(self, answer: incoming.Commands, value: Raw) -> None:
+        """Apply the early turn of a result. Most steps end in this way, which needs no event."""
+        operations = self._operations
+        assert operations is not None, "an evicted run takes no turn"
+        self._ahead = self._offer = None
+        operations.delivered = value
+        self._is_applying = True
+        try:
+            self._apply_all(answer.commands)
+        except Evicted:
+            return
+        finally:
+            operations.delivered = NO_VALUE
+            self._is_applying = False
+        if self._events:
+            self._turn(self._events.pop())  # It puts that event back, and begins with the oldest.
+
     def _apply_all(self, given: list[commands.AnyCommand]) -> None:
         for command in given:
             self._site = command.site
             if self._is_stopped():
                 return
             if type(command) is commands.Step:
-                self._call(command)
+                self._call(command, Operations.step)
                 continue
             self._effects.note(command)
             if isinstance(command, commands.Operation):
-                self._call(command)
+                self._call(command, Operations.call)
             # The next run's input is fixed already, so it must inherit the buffered signals (CN-6).
             elif type(command) is not commands.OnSignal or commands.Continue not in map(
                 type, given
@@ -544,13 +561,15 @@ class HostedRun:
                 except _REFUSALS as error:
                     self._hold(f"a call that is refused ({text_of(error)})")
 
-    def _call(self, command: commands.Operation) -> None:
+    def _call(
+        self, command: commands.Operation, call: Callable[[Operations, Any], Op[Any]]
+    ) -> None:
         assert self._operations is not None, "an evicted run takes no turn"
         if command.id in self._pending:
             self._pipe.refuse(f"two operations with the ID {command.id}")
         self._last_id = command.id
         try:
-            op = self._pending[command.id] = self._operations.call(command)
+            op = self._pending[command.id] = call(self._operations, command)
         except _REFUSALS as error:
             self._events.append(events.Result(command.id, error=error_of(error)))
         else:
@@ -562,6 +581,12 @@ class HostedRun:
         self._ids.pop(op.position, None)
         if self._pending.pop(operation, None) is None:
             return
+        offer = self._offer
+        if offer is not None and offer.counts and offer.operation == operation and error is None:
+            answer = offer.answer
+            if answer is not None and not (answer.hold or self._events):
+                self._apply_early(answer, op.result())
+                return
         event = events.Result(operation)
         if op.kind in BATCHED_KINDS and op.position != PARKED:
             self._batched_id = operation

@@ -199,7 +199,7 @@ class Session:
         self._clock = SkippingClock() if opening.skip_time else None
         self._progress = OpenProgress()
         self._progress.hang_cause = ProgramHangCause(
-            os.getppid(), lambda: not opening.step_threads and attempts.running_count > 0
+            os.getppid(), lambda: not opening.step_threads and bool(attempts.tokens)
         )
         self._engine = self._create_engine(opening, workflows)
         # The program has the key, so `web.decrypt` does not concern it.
@@ -208,6 +208,7 @@ class Session:
         self._close: asyncio.Future[incoming.Close] = pipe.loop.create_future()
         self._tasks: set[asyncio.Task[None]] = set()
         attempts.runtime_of = self._opened_runtime
+        attempts.keeps_inputs = "kept_values" in opening.features
         if "busy_poll" in opening.features and usable_cpus() > 1:  # The program needs a core too.
             pipe.poll_in_chains()
         if opening.loaded_max is not None:
@@ -253,7 +254,7 @@ class Session:
             await pending.opened()
 
     def _opened_runtime(self) -> Runtime:
-        runtime = self._runtime()
+        runtime = self._engine._state.runtime  # pyright: ignore[reportPrivateUsage]
         assert runtime is not None, "code runs only in an open engine"
         return runtime
 
@@ -303,9 +304,16 @@ class Session:
         task.add_done_callback(self._tasks.discard)
 
     def _on_message(self, message: incoming.AnyMessage) -> None:
+        if type(message) is not incoming.Finish:
+            self._route(message)
+        elif len(self._attempts.tokens) == 1 and (runtime := self._runtime()) is not None:
+            # No other end can share the flush, so a chain saves an iteration of the loop.
+            runtime.pump.run_after(self._attempts.finish, message)
+        else:
+            self._attempts.finish(message)
+
+    def _route(self, message: incoming.AnyMessage) -> None:
         match message:
-            case incoming.Finish():
-                self._finish(message)
             case incoming.Start() | incoming.AwaitResult() | incoming.Call() | incoming.Read():
                 self._calls.start(message)
             case incoming.Write():
@@ -333,14 +341,6 @@ class Session:
                 self._pipe.refuse(f"`{message.__struct_config__.tag}` outside a simulation")
             case _:
                 self._pipe.refuse("a second `open`")
-
-    def _finish(self, message: incoming.Finish) -> None:
-        runtime = self._runtime()
-        if runtime is not None and self._attempts.running_count == 1:
-            # No other end can share the flush, so a chain saves an iteration of the loop.
-            runtime.pump.run_after(self._attempts.finish, message)
-        else:
-            self._attempts.finish(message)
 
     async def _skip(self, message: incoming.Skip) -> None:
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -20,6 +21,11 @@ if TYPE_CHECKING:
     from msgspec import Raw
 
     from fusee.host.codecs import Codecs
+
+OWN_START: ContextVar[tuple[str, bytes, bool]] = ContextVar(
+    "fusee_own_start", default=("", b"", False)
+)
+"""The workflow, the checked and encoded arguments, and `fits` of the present message `start`."""
 
 
 class _RawSignature(CallSignature):
@@ -74,6 +80,7 @@ class WorkflowSignature(_RawSignature):
 
     def __init__(self, fn: Callable[..., Any], codecs: Codecs, name: str) -> None:
         super().__init__(fn, codecs, skip_first=True, name=name)
+        self._workflow = name
 
     def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
         """See `CallSignature.check`."""
@@ -81,6 +88,10 @@ class WorkflowSignature(_RawSignature):
 
     def check_json(self, data: bytes) -> bytes:
         """See `CallSignature.check_json`. Each start from outside a workflow comes through here."""
+        workflow, arguments, fits = OWN_START.get()
+        is_own = workflow == self._workflow and arguments == data and len(data) <= self._limit
+        if is_own and (fits or not self.check_input) and not self._codecs.value.has_tag_key(data):
+            return data
         try:
             members = read_members(data) if data else {}
         except msgspec.MsgspecError:

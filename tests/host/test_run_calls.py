@@ -19,6 +19,12 @@ async def waits(ctx):
     return await ctx.op("wait", name="end")
 
 
+async def long_lived(ctx):
+    for _ in range(20):
+        await ctx.step("work", lambda *_: None)
+    return await waits(ctx)
+
+
 async def writes(ctx, left):
     ctx.do("write", stream="out", value=await ctx.op("wait", name="item"))
     return Continue(left - 1) if left else None
@@ -114,3 +120,25 @@ def test_waiting_runs_above_the_limit_are_parked_and_go_on(open_host):
 
     assert ids[0] not in loaded
     assert [program.result(run_id) for run_id in ids] == ids
+
+
+def test_the_limit_drops_the_cached_code_of_a_parked_run_first(open_host, tmp_path):
+    program = open_host([waits, long_lived], dir=str(tmp_path), loaded_max=2)
+
+    def loaded():
+        return {run.begin["id"] for run in list(program.runs.values())}
+
+    program.start(long_lived, "cached")
+    wait_until(lambda: len(program.attempts) == 20)
+    # A short run keeps no code. After two of them are parked in turn, so is the older run.
+    for run_id in ("short-1", "short-2"):
+        program.start(waits, run_id)
+        wait_until(lambda: len(loaded()) == 2)
+        wait_until(lambda: loaded() == {"cached"})
+    for run_id in ("new-1", "new-2"):
+        program.start(waits, run_id)
+    wait_until(lambda: "cached" not in loaded())
+
+    assert loaded() == {"new-1", "new-2"}
+    program.call("POST", "/runs/cached/signals/end", "woken")
+    assert program.result("cached") == "woken"

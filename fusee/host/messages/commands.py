@@ -21,7 +21,7 @@ from fusee.host.messages.terms import (
 _Retry = Annotated[Any, checked_later(RetryFields | None)]
 
 
-class Command(msgspec.Struct, tag_field="type", kw_only=True):
+class Command(msgspec.Struct, tag_field="type", kw_only=True, gc=False):
     """Something that the code has done in a turn."""
 
     site: str = ""
@@ -45,6 +45,10 @@ class Step(Operation, tag="step"):
     read_only: bool | None = None
     on_cancel: Annotated[Any, checked_later(OnCancel | None)] = None
     pool: str | None = None
+    readable: bool = False
+    """The program has made sure that the engine can read `input`, so the host does not check it."""
+    passes_result: bool = False
+    """With the feature `kept_values`, in an early turn: the input is the value of that turn."""
 
 
 class Sleep(Operation, tag="sleep"):

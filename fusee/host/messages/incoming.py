@@ -22,7 +22,7 @@ from fusee.host.messages.terms import (
 )
 
 
-class Message(msgspec.Struct, tag_field="type"):
+class Message(msgspec.Struct, tag_field="type", gc=False):
     """One line from the program."""
 
 
@@ -123,6 +123,8 @@ class Finish(Message, tag="finish"):
     expired: bool = False
     clock: float | None = None
     unstorable: bool = False
+    readable: bool = False
+    """The program has made sure that the engine can read `value`, so the host does not check it."""
 
 
 class Call(Message, tag="call"):
@@ -147,6 +149,8 @@ class Start(Message, tag="start"):
     """The idempotency key."""
     trace: dict[str, str] = {}
     """The caller's trace context, as HTTP headers."""
+    fits: bool = False
+    """Each version of the workflow in this program would answer a `check` with this very input."""
 
 
 class AwaitResult(Message, tag="result"):

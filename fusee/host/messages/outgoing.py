@@ -9,7 +9,7 @@ from fusee.host.messages.events import AnyEvent, Result
 from fusee.host.messages.terms import NO_VALUE, Error, Time
 
 
-class Message(msgspec.Struct, tag_field="type", omit_defaults=True):
+class Message(msgspec.Struct, tag_field="type", omit_defaults=True, gc=False):
     """One line from the host."""
 
 
@@ -95,6 +95,8 @@ class Attempt(Message, tag="attempt"):
     """The time of the attempt's start, if the program may take the turn of its result early."""
     pool: str = ""
     """Set on a step worker, where `run` and `id` are 0, and for a simulation's remote step."""
+    kept: bool = False
+    """With the feature `kept_values`: `input` is left out, because it is that of the command."""
 
 
 class Stop(Message, tag="stop"):

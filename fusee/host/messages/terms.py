@@ -15,6 +15,7 @@ FEATURES = (
     "batches",
     "busy_poll",
     "diagnostics",
+    "kept_values",
     "loaded_max",
     "plain_values",
     "read",

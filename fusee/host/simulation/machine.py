@@ -76,7 +76,7 @@ class Machine:
         self._runs.numbers, self._runs.on_load = pipe.run_numbers, self._on_load
         # A turn that is taken ahead would have a time that the seed has not decided.
         self._runs.first_turns.workflows.clear()
-        proxies.offer_turn, proxies.runtime_of = lambda _run, _id, _task: None, self._runtime
+        proxies.early_runs, proxies.runtime_of = {}, self._runtime
         registry, key_file = registry_of(opening, self._workflows), config.encryption_key_file
         keys = tuple(read_key_file(key_file)) if key_file else ()
         self._watcher = _Watcher(faults.evict, seed)

@@ -42,6 +42,7 @@ type HostMessage struct {
 	Until          *float64          `json:"until,omitzero"`
 	Early          int64             `json:"early,omitzero"`
 	Pool           string            `json:"pool,omitzero"`
+	Kept           bool              `json:"kept,omitzero"`
 	Status         json.RawMessage   `json:"status,omitzero"`
 	Body           json.RawMessage   `json:"body,omitzero"`
 	More           bool              `json:"more,omitzero"`
@@ -197,6 +198,7 @@ type FinishMessage struct {
 	Expired      bool               `json:"expired,omitzero"`
 	Clock        float64            `json:"clock,omitzero"`
 	Unstorable   bool               `json:"unstorable,omitzero"`
+	Readable     bool               `json:"readable,omitzero"`
 }
 
 type tagOfFinishMessage struct{}
@@ -235,6 +237,7 @@ type StartMessage struct {
 	Input      json.RawMessage   `json:"input,omitzero"`
 	Key        string            `json:"key,omitzero"`
 	Trace      map[string]string `json:"trace,omitzero"`
+	Fits       bool              `json:"fits,omitzero"`
 }
 
 type tagOfStartMessage struct{}
@@ -526,18 +529,20 @@ type FaultFields struct {
 
 // Calls a step.
 type StepCommand struct {
-	Type      tagOfStepCommand `json:"type"`
-	Name      string           `json:"name"`
-	Input     json.RawMessage  `json:"input,omitzero"`
-	Retry     *RetryFields     `json:"retry,omitzero"`
-	Timeout   string           `json:"timeout,omitzero"`
-	Heartbeat string           `json:"heartbeat,omitzero"`
-	Limits    []LimitFields    `json:"limits,omitzero"`
-	ReadOnly  bool             `json:"read_only,omitzero"`
-	OnCancel  string           `json:"on_cancel,omitzero"`
-	Pool      string           `json:"pool,omitzero"`
-	Site      string           `json:"site,omitzero"`
-	ID        int              `json:"id"`
+	Type         tagOfStepCommand `json:"type"`
+	Name         string           `json:"name"`
+	Input        json.RawMessage  `json:"input,omitzero"`
+	Retry        *RetryFields     `json:"retry,omitzero"`
+	Timeout      string           `json:"timeout,omitzero"`
+	Heartbeat    string           `json:"heartbeat,omitzero"`
+	Limits       []LimitFields    `json:"limits,omitzero"`
+	ReadOnly     bool             `json:"read_only,omitzero"`
+	OnCancel     string           `json:"on_cancel,omitzero"`
+	Pool         string           `json:"pool,omitzero"`
+	Readable     bool             `json:"readable,omitzero"`
+	PassesResult bool             `json:"passes_result,omitzero"`
+	Site         string           `json:"site,omitzero"`
+	ID           int              `json:"id"`
 }
 
 type tagOfStepCommand struct{}

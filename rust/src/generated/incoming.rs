@@ -37,6 +37,7 @@ pub struct HostMessage {
     pub until: Option<f64>,
     pub early: Option<i64>,
     pub pool: String,
+    pub kept: bool,
     pub status: Json,
     pub body: Json,
     pub more: bool,

@@ -270,6 +270,7 @@ impl Fields {
     pub fn existing(self, value: impl Into<Field>) -> Self { self.with("existing", value) }
     pub fn expired(self, value: impl Into<Field>) -> Self { self.with("expired", value) }
     pub fn features(self, value: impl Into<Field>) -> Self { self.with("features", value) }
+    pub fn fits(self, value: impl Into<Field>) -> Self { self.with("fits", value) }
     pub fn headers(self, value: impl Into<Field>) -> Self { self.with("headers", value) }
     pub fn heartbeat(self, value: impl Into<Field>) -> Self { self.with("heartbeat", value) }
     pub fn hold(self, value: impl Into<Field>) -> Self { self.with("hold", value) }
@@ -287,10 +288,12 @@ impl Fields {
     pub fn options(self, value: impl Into<Field>) -> Self { self.with("options", value) }
     pub fn ordinal(self, value: impl Into<Field>) -> Self { self.with("ordinal", value) }
     pub fn partial(self, value: impl Into<Field>) -> Self { self.with("partial", value) }
+    pub fn passes_result(self, value: impl Into<Field>) -> Self { self.with("passes_result", value) }
     pub fn pool(self, value: impl Into<Field>) -> Self { self.with("pool", value) }
     pub fn program(self, value: impl Into<Field>) -> Self { self.with("program", value) }
     pub fn queues(self, value: impl Into<Field>) -> Self { self.with("queues", value) }
     pub fn read_only(self, value: impl Into<Field>) -> Self { self.with("read_only", value) }
+    pub fn readable(self, value: impl Into<Field>) -> Self { self.with("readable", value) }
     pub fn reason(self, value: impl Into<Field>) -> Self { self.with("reason", value) }
     pub fn replay(self, value: impl Into<Field>) -> Self { self.with("replay", value) }
     pub fn replays(self, value: impl Into<Field>) -> Self { self.with("replays", value) }

@@ -138,6 +138,8 @@ export interface AttemptMessage {
   early?: number;
   /** Set on a step worker, where `run` and `id` are 0, and for a simulation's remote step. */
   pool?: string;
+  /** With the feature `kept_values`: `input` is left out, because it is that of the command. */
+  kept?: boolean;
 }
 
 /** Asks the function of an attempt to stop. */
@@ -299,6 +301,8 @@ export interface FinishMessage {
   expired?: boolean;
   clock?: number;
   unstorable?: boolean;
+  /** The program has made sure that the engine can read `value`, so the host does not check it. */
+  readable?: boolean;
 }
 
 /** A request to the HTTP API. */
@@ -323,6 +327,8 @@ export interface StartMessage {
   key?: string;
   /** The caller's trace context, as HTTP headers. */
   trace?: Record<string, string>;
+  /** Each version of the workflow in this program would answer a `check` with this very input. */
+  fits?: boolean;
 }
 
 /** Waits for the end of a run. The `reply` is that of `GET /runs/{id}/result`. */
@@ -657,6 +663,10 @@ export interface StepCommand {
   read_only?: boolean;
   on_cancel?: "abandon" | "try" | "wait";
   pool?: string;
+  /** The program has made sure that the engine can read `input`, so the host does not check it. */
+  readable?: boolean;
+  /** With the feature `kept_values`, in an early turn: the input is the value of that turn. */
+  passes_result?: boolean;
   site?: string;
   id: number;
 }

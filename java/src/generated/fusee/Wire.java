@@ -45,6 +45,7 @@ final class Wire {
         @JsonProperty("until") Double until;
         @JsonProperty("early") long early;
         @JsonProperty("pool") String pool;
+        @JsonProperty("kept") boolean kept;
         @JsonProperty("status") String status;
         @JsonProperty("body") Json body;
         @JsonProperty("more") boolean more;
@@ -211,6 +212,7 @@ final class Wire {
         FinishMessage expired(boolean value) { put("expired", value); return this; }
         FinishMessage clock(double value) { put("clock", value); return this; }
         FinishMessage unstorable(boolean value) { put("unstorable", value); return this; }
+        FinishMessage readable(boolean value) { put("readable", value); return this; }
     }
 
     static final class CallMessage extends Message {
@@ -231,6 +233,7 @@ final class Wire {
         StartMessage input(Json value) { put("input", value); return this; }
         StartMessage key(String value) { put("key", value); return this; }
         StartMessage trace(Map<String, String> value) { put("trace", value); return this; }
+        StartMessage fits(boolean value) { put("fits", value); return this; }
     }
 
     static final class ResultMessage extends Message {
@@ -363,6 +366,8 @@ final class Wire {
         StepCommand readOnly(boolean value) { put("read_only", value); return this; }
         StepCommand onCancel(String value) { put("on_cancel", value); return this; }
         StepCommand pool(String value) { put("pool", value); return this; }
+        StepCommand readable(boolean value) { put("readable", value); return this; }
+        StepCommand passesResult(boolean value) { put("passes_result", value); return this; }
         StepCommand site(String value) { put("site", value); return this; }
         StepCommand id(long value) { put("id", value); return this; }
     }
