@@ -35,6 +35,9 @@ let isFormer = false;
 /** The errors for stored values that the present converters cannot read. */
 const converterErrors = new WeakSet<object>();
 
+/** Unlike `Object.hasOwn`, this costs nothing in a `for...in` loop. */
+const hasOwn = Object.prototype.hasOwnProperty;
+
 const tag = (...parts: Json[]): Json => ({ [TAG]: parts });
 
 /** Returns a copy of a value as JSON. Throws an `EncodeError` with the path of a refused field. */
@@ -53,6 +56,11 @@ export function encode(value: unknown, where = "value"): Json {
     if (!(error instanceof Refusal)) throw error;
     throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
   }
+}
+
+/** Returns a lower bound of the length of the JSON that the latest `encode` has returned. */
+export function encodedSize(): number {
+  return characters;
 }
 
 /** Calls a function in which `encode` refuses what release 0.4.0 refuses, in the same words. */
@@ -91,14 +99,18 @@ function count(length: number): void {
   if (characters > CHARACTERS_MAX) throw new TooLarge();
 }
 
+function checkedText(text: string): string {
+  count(text.length + 2);
+  if (text.isWellFormed()) return text;
+  throw new Refusal("the string has half of a surrogate pair; call toWellFormed() on it");
+}
+
 function lower(value: unknown, parents: object[], depth: number): Json {
-  count(typeof value === "string" ? value.length + 2 : 2);
+  if (typeof value === "string") return checkedText(value);
+  count(2);
   switch (typeof value) {
     case "boolean":
       return value;
-    case "string":
-      if (value.isWellFormed()) return value;
-      throw new Refusal("the string has half of a surrogate pair; call toWellFormed() on it");
     case "number":
       if (!Number.isFinite(value)) {
         if (isFormer) throw new Refusal(`it is ${value}; use null or a string`);
@@ -126,36 +138,82 @@ function lower(value: unknown, parents: object[], depth: number): Json {
   return lowered;
 }
 
+/** Adds a field to the path of a refusal. */
+function within(error: unknown, key: string | number, prefix = ""): unknown {
+  if (error instanceof Refusal) error.path = prefix + segment(key) + error.path;
+  return error;
+}
+
 function lowerObject(value: object, parents: object[], depth: number): Json {
-  const child = (item: unknown, key: string | number, levels: number, prefix = ""): Json => {
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Array.prototype && Array.isArray(value))
+    return lowerArray(value, parents, depth);
+  const builtin = prototype === Object.prototype ? "Object" : kindOf(prototype);
+  return builtin === "Object"
+    ? lowerFields(value, parents, depth)
+    : lowerInstance(value, builtin, parents, depth);
+}
+
+function lowerFields(value: object, parents: object[], depth: number): Json {
+  if (
+    "toJSON" in value &&
+    !isFormer &&
+    typeof value.toJSON === "function" &&
+    isEnumerable(value, "toJSON")
+  ) {
+    return lower(value.toJSON(), parents, depth + 1);
+  }
+  const symbols = Object.getOwnPropertySymbols(value);
+  for (const symbol of symbols) {
+    if (isData(value, symbol)) throw new Refusal("it has a symbol as a key; use a string");
+  }
+  const isReserved =
+    (TAG in value && Object.hasOwn(value, TAG)) ||
+    (PYTHON_TAG in value && Object.hasOwn(value, PYTHON_TAG));
+  const copy: Record<string, Json> =
+    symbols.length > 0 ? Object.fromEntries(Object.entries(value)) : { ...value };
+  for (const key in copy) {
+    if (!hasOwn.call(copy, key)) continue;
+    const item = copy[key];
+    try {
+      checkedText(key);
+      const lowered = lower(item, parents, depth + (isReserved ? 4 : 1));
+      if (!Object.is(lowered, item)) copy[key] = lowered;
+    } catch (error) {
+      throw within(error, key);
+    }
+  }
+  return isReserved ? tag("object", Object.entries(copy)) : copy;
+}
+
+function lowerArray(value: unknown[], parents: object[], depth: number): Json {
+  // `Object.keys` would make a string of each index.
+  if (Object.values(value).length > value.length) {
+    throw new Refusal("the array has named properties; copy its items with [...array]");
+  }
+  const items: Json[] = [];
+  try {
+    for (const item of value) items.push(lower(item, parents, depth + 1));
+  } catch (error) {
+    throw within(error, items.length);
+  }
+  return items;
+}
+
+function lowerInstance(
+  value: object,
+  builtin: string | undefined,
+  parents: object[],
+  depth: number,
+): Json {
+  const child = (item: unknown, at: number, levels: number, prefix: string): Json => {
     try {
       return lower(item, parents, depth + levels);
     } catch (error) {
-      if (error instanceof Refusal) error.path = prefix + segment(key) + error.path;
-      throw error;
+      throw within(error, at, prefix);
     }
   };
   const prototype = Object.getPrototypeOf(value);
-  const builtin = prototype === Object.prototype ? "Object" : kindOf(prototype);
-  if (builtin === "Object") {
-    if (
-      "toJSON" in value &&
-      !isFormer &&
-      typeof value.toJSON === "function" &&
-      isEnumerable(value, "toJSON")
-    ) {
-      return lower(value.toJSON(), parents, depth + 1);
-    }
-    if (Object.getOwnPropertySymbols(value).some((key) => isData(value, key))) {
-      throw new Refusal("it has a symbol as a key; use a string");
-    }
-    const isReserved = Object.hasOwn(value, TAG) || Object.hasOwn(value, PYTHON_TAG);
-    const entries = Object.entries(value).map(([key, item]): [string, Json] => [
-      child(key, key, 0) as string,
-      child(item, key, isReserved ? 4 : 1),
-    ]);
-    return isReserved ? tag("object", entries) : Object.fromEntries(entries);
-  }
   const converter = builtin === "Array" || isFormer ? undefined : writers.get(prototype);
   if (converter) {
     let stored: unknown;
@@ -168,10 +226,7 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
     return tag("class", converter.name, lower(stored, parents, depth + 2));
   }
   if (Array.isArray(value) && (builtin === "Array" || !isFormer)) {
-    if (Object.keys(value).length > value.length) {
-      throw new Refusal("the array has named properties; copy its items with [...array]");
-    }
-    return Array.from(value, (item, index) => child(item, index, 1));
+    return lowerArray(value, parents, depth);
   }
   if (isPlainDate(value)) {
     if (!Number.isNaN(value.getTime())) return tag("date", value.toISOString());
@@ -255,13 +310,20 @@ export function decode(json: unknown): unknown {
   if (typeof json !== "object" || json === null) return json;
   if (Array.isArray(json)) return json.map(decode);
   const fields = json as Record<string, unknown>;
-  if (Object.hasOwn(fields, TAG)) return decodeTag(fields[TAG]);
-  if (Object.hasOwn(fields, PYTHON_TAG)) return decodePythonTag(fields[PYTHON_TAG]);
+  if (TAG in fields && Object.hasOwn(fields, TAG)) return decodeTag(fields[TAG]);
+  if (PYTHON_TAG in fields && Object.hasOwn(fields, PYTHON_TAG)) {
+    return decodePythonTag(fields[PYTHON_TAG]);
+  }
   return decodeFields(fields);
 }
 
 function decodeFields(fields: object): object {
-  return Object.fromEntries(Object.entries(fields).map(([key, item]) => [key, decode(item)]));
+  const copy: Record<string, unknown> = { ...fields };
+  for (const key in copy) {
+    const item = copy[key];
+    if (typeof item === "object" && hasOwn.call(copy, key)) copy[key] = decode(item);
+  }
+  return copy;
 }
 
 function decodeTag(parts: unknown): unknown {

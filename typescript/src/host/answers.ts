@@ -1,5 +1,6 @@
 /** Sends the answers to turns. Several share a write, because each write wakes the host. */
 
+import type { Json } from "../values.js";
 import type { Answer } from "../workflow/execution.js";
 import type { HostProcess } from "./process.js";
 import type { CommandsMessage } from "./protocol.js";
@@ -25,6 +26,12 @@ const BATCHED_COMMANDS = new Set([
 /** Returns whether the program may take the next result of a batch after this answer. */
 export function allowsMore({ commands, hold }: Answer): boolean {
   return !hold && commands.every(({ type }) => BATCHED_COMMANDS.has(type));
+}
+
+/** Leaves out the input of an early turn's first step that passes on the turn's result. */
+export function omitResult({ commands }: Answer, result: Json): void {
+  const step = commands.find((one) => one.type === "step" && one.input === result);
+  if (step) Object.assign(step, { input: undefined, passes_result: true });
 }
 
 type Held = Answer & Pick<CommandsMessage, "run" | "early" | "more">;

@@ -3,6 +3,7 @@
 import { type Deferred, deferred } from "../deferred.js";
 import { errorOf, failureOf } from "../failures.js";
 import { durationOf } from "../options.js";
+import type { RepeatedValues } from "../repeated-values.js";
 import { Attempt, Expired, type Outcome } from "../steps/attempt.js";
 import { ThreadPool } from "../steps/threads/pool.js";
 import { verdictOf } from "../steps/verdict.js";
@@ -36,7 +37,12 @@ export class Attempts {
     this.#threads = new ThreadPool(threads);
   }
 
-  async run(message: AttemptMessage, code: StepCode | undefined, take: TakeEarly): Promise<void> {
+  async run(
+    message: AttemptMessage,
+    code: StepCode | undefined,
+    values: RepeatedValues | undefined,
+    take: TakeEarly,
+  ): Promise<void> {
     const { token, until, early } = message;
     const clock = now();
     // After `until`, another engine may own the run, so the function must not begin here.
@@ -73,6 +79,7 @@ export class Attempts {
     if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
     const partial = attempt.hasSeenClosing || undefined;
     const fields = fieldsOf(outcome, attempt);
+    if (values && fields.value) fields.value = values.share(fields.value);
     const finish = () => {
       try {
         this.#send({ type: "finish", token, partial, ...fields });
@@ -121,7 +128,7 @@ export class Attempts {
 
 function fieldsOf(outcome: Outcome, attempt: Attempt): { value?: Json; [field: string]: unknown } {
   try {
-    if ("value" in outcome) return { value: encode(outcome.value, "result") };
+    if ("value" in outcome) return { value: encode(outcome.value, "result"), readable: true };
     if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };
     const verdict = verdictOf(outcome.thrown);
     if (attempt.hasGivenUp(verdict)) return { stopped: true, partial: undefined };

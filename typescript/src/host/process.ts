@@ -3,10 +3,11 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { deferred } from "../deferred.js";
 import { EncodeError, EngineStopped, PayloadTooLarge } from "../errors.js";
+import { knownText } from "../repeated-values.js";
 import { setTimeout, whenSettled } from "../timers.js";
 import { parseJson } from "../values.js";
 import { cannotStart, hostCommand } from "./command.js";
-import { type Incoming, MESSAGE_BYTES_MAX, type ProgramMessage } from "./protocol.js";
+import { type Command, type Incoming, MESSAGE_BYTES_MAX, type ProgramMessage } from "./protocol.js";
 
 const LAST_WORDS_MAX = 2000;
 const UNSENT_CHARACTERS_MAX = 64 * 1024;
@@ -23,6 +24,23 @@ function wellFormed(line: string, message: ProgramMessage): string {
   throw new EncodeError(
     "a text of this call has half of a surrogate pair; call toWellFormed() on it",
   );
+}
+
+/** Returns the JSON of an object. If the text of one field is given, this does not write it again. */
+function withField(fields: object, name: string, text: string | undefined): string {
+  if (text === undefined) return JSON.stringify(fields);
+  return `${JSON.stringify({ ...fields, [name]: undefined }).slice(0, -1)},"${name}":${text}}`;
+}
+
+const knownInput = (one: Command) => (one.type === "step" ? knownText(one.input) : undefined);
+
+function textOf(message: ProgramMessage): string {
+  if (message.type === "finish") return withField(message, "value", knownText(message.value));
+  if (message.type !== "commands" || !message.commands?.some(knownInput)) {
+    return JSON.stringify(message);
+  }
+  const commands = message.commands.map((one) => withField(one, "input", knownInput(one)));
+  return withField(message, "commands", `[${commands.join()}]`);
 }
 
 export class HostProcess {
@@ -67,7 +85,7 @@ export class HostProcess {
 
   /** Queues a message, so that one write carries many. Throws a `PayloadError`. */
   send(message: ProgramMessage): void {
-    let line = `${JSON.stringify(message)}\n`;
+    let line = `${textOf(message)}\n`;
     if (line.includes("\\ud")) line = wellFormed(line, message);
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");

@@ -10,11 +10,11 @@ import { errorOfApi } from "../failures.js";
 import { wireOptions } from "../options.js";
 import { storable } from "../schema.js";
 import { now } from "../timers.js";
-import { decode, encode } from "../values.js";
+import { decode, encode, type Json } from "../values.js";
 import { capture, hasValues } from "../workflow/async-context.js";
 import { Context } from "../workflow/context.js";
 import { type Answer, answerOf, Execution, type StepCode } from "../workflow/execution.js";
-import { Answers, allowsMore } from "./answers.js";
+import { Answers, allowsMore, omitResult } from "./answers.js";
 import { Attempts } from "./attempts.js";
 import { Calls } from "./calls.js";
 import { HostProcess } from "./process.js";
@@ -39,6 +39,7 @@ export interface HostOptions {
 interface EarlyTurn {
   type: "early";
   turn: Turn;
+  value: Json;
   /** The run's newest turn when the attempt came. Any later one withdraws the host's offer. */
   after: Turn | undefined;
   finish(): void;
@@ -53,7 +54,7 @@ export interface Tester {
   rest(): Promise<void>;
 }
 
-const FEATURES = ["batches", "diagnostics", "run_calls", "simulation"];
+const FEATURES = ["batches", "diagnostics", "kept_values", "run_calls", "simulation"];
 
 const UNINHERITED_CONTEXT = {
   code: "uninherited-async-context",
@@ -247,22 +248,24 @@ export class Session {
     const execution = this.#executions.get(run);
     const after = execution?.turn;
     const own = execution?.codeOf(id);
+    if (message.kept) message.input = own?.input ?? null;
     const stub = this.tester?.stubOf(message);
     const code: StepCode | undefined =
       own && stub ? (input, s) => own(input, s, stub) : (stub ?? own);
-    void this.#attempts.run(message, code, (value, now, finish) => {
+    void this.#attempts.run(message, code, execution?.steps.values, (value, now, finish) => {
       const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
-      this.#receive([{ type: "early", turn, after, finish }]);
+      this.#receive([{ type: "early", turn, value, after, finish }]);
     });
   }
 
-  #earlyTurn({ turn, after, finish }: EarlyTurn): void {
+  #earlyTurn({ turn, value, after, finish }: EarlyTurn): void {
     const execution = this.#executions.get(turn.run);
     if (!execution || execution.turn !== after || this.#hasEnded) {
       this.host.sendNow(finish);
       return;
     }
     this.#openTurn = Promise.resolve(execution.takeTurn(turn)).then((answer) => {
+      if (this.calls.features.includes("kept_values")) omitResult(answer, value);
       this.host.sendNow(() => {
         this.#answers.add({ run: turn.run, early: true, ...answer });
         this.#answers.send();

@@ -222,6 +222,7 @@ export class Context<Input = never> {
     const name = nameOf(step, "step");
     let input = inputOf(this.#execution, given, name);
     if (step.schema) input = withDrawnDefaults(step.schema, input);
+    if (input) input = this.#execution.steps.values.share(input);
     const isForNodeWorker = step.code && (options.pool ?? step.options?.pool);
     if (
       input === undefined &&
@@ -235,8 +236,10 @@ export class Context<Input = never> {
       type: "step",
       name,
       input,
+      readable: true,
     };
     const code: StepCode = (value, s) => callStep(step, value, s);
+    code.input = input;
     if (step.schema) code.schema = step.schema;
     return this.#execution.operation(command, signal, code).promise;
   }

@@ -1,13 +1,17 @@
 /** The functions of a run's steps, and what `ctx` knows while one of them runs. */
 
+import { RepeatedValues } from "../repeated-values.js";
 import { check, type Schema } from "../schema.js";
 import type { Attempt, StepContext } from "../steps/attempt.js";
 import { inTrace } from "../tracing.js";
+import type { Json } from "../values.js";
 import { bound, type Place, places } from "./async-context.js";
 
 export interface StepCode {
   /** A test's `stub` takes the place of the function. */
   (input: unknown, s: StepContext, stub?: StepCode): unknown;
+  /** The encoded input of the call, which the host need not send back. */
+  input?: Json | undefined;
   /** The schema that the function applies to its input. */
   schema?: Schema<unknown> | undefined;
   /** Called if the function succeeds although it was asked to stop. */
@@ -33,6 +37,7 @@ class StepPlace implements Place {
 }
 
 export class StepCodes {
+  readonly values = new RepeatedValues();
   readonly #run = Symbol("run");
   readonly #codes = new Map<number, StepCode>();
   #lastSettled = 0;
@@ -47,7 +52,9 @@ export class StepCodes {
         Promise.resolve(stub ? stub(check(code.schema, input, "input"), s) : code(input, s)),
       );
     };
-    this.#codes.set(id, bound(call));
+    const kept: StepCode = bound(call);
+    kept.input = code.input;
+    this.#codes.set(id, kept);
   }
 
   get(id: number): StepCode | undefined {
