@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"fusee.invalid/fusee/internal/bridge"
+	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
 
@@ -58,7 +59,11 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 	s.turnLock.Lock()
 	a.run = s.runs[m.Run]
 	if a.run != nil {
-		code, a.turns = a.run.codeOf(m.ID), a.run.turns
+		call := a.run.callOf(m.ID)
+		code, a.turns = call.code, a.run.turns
+		if m.Kept {
+			m.Input = call.input
+		}
 	}
 	s.turnLock.Unlock()
 	ctx := context.WithValue(context.Background(), attemptKey{}, a)
@@ -134,7 +139,7 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 		a.writeLock.Unlock()
 	}
 	if err == nil {
-		return &wire.FinishMessage{Value: value}
+		return &wire.FinishMessage{Value: value, Readable: values.HasOrdinaryNumbers(value)}
 	}
 	if refusal, ok := err.(unstorable); ok {
 		return &wire.FinishMessage{Error: linkOf(refusal.error), NonRetryable: true, Unstorable: true}

@@ -79,6 +79,7 @@ func (c *hostCalls) send(ctx context.Context, r request) (json.RawMessage, error
 		r.direct = &wire.CallMessage{Method: r.method, Path: r.target(longWait), Headers: r.headers(), Body: r.body}
 	case *wire.StartMessage:
 		direct.Key, direct.Trace = r.key, r.trace
+		direct.Fits = c.session.fits(direct.Workflow, direct.Input)
 	}
 	return c.askForBody(ctx, r.direct)
 }

@@ -31,7 +31,7 @@ type execution struct {
 	mu          sync.Mutex
 	isInTurn    bool
 	held        string           // What the code has made that holds the run.
-	steps       map[int]stepCode // By operation.
+	steps       map[int]stepCall // By operation.
 	originals   map[int]error    // By operation, the error of a pending step's newest attempt.
 	lastSettled int
 
@@ -72,7 +72,7 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		codec:      s.config.Codec,
 		number:     number,
 		info:       Info{Ordinal: begin.Ordinal, Workflow: begin.Workflow, Version: begin.Version, Headers: begin.Headers},
-		steps:      map[int]stepCode{},
+		steps:      map[int]stepCall{},
 		originals:  map[int]error{},
 		operations: map[int]*promise{},
 		failed:     map[int]*promise{},
@@ -250,8 +250,12 @@ func (x *execution) begin(command operation, code stepCode) *promise {
 	command.SetID(p.id)
 	x.give(command)
 	if code != nil {
+		call := stepCall{code: code}
+		if step, ok := command.(*wire.StepCommand); ok {
+			call.input = step.Input
+		}
 		x.mu.Lock()
-		x.steps[p.id] = code
+		x.steps[p.id] = call
 		x.mu.Unlock()
 	}
 	return p
@@ -281,7 +285,7 @@ func (x *execution) newWait() *promise {
 	return p
 }
 
-func (x *execution) codeOf(operation int) stepCode {
+func (x *execution) callOf(operation int) stepCall {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.steps[operation]

@@ -1,8 +1,10 @@
 package fusee
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"os"
@@ -47,6 +49,7 @@ type session struct {
 	opened, done   chan struct{}
 	actions        map[string]string // The setting `diagnostics`, from opened on.
 	hasDiagnostics bool              // The host has that feature. One of 0.4.0 does not.
+	keepsValues    bool              // The host has the feature kept_values.
 	hasClosed      bool
 	err            error // Why the host has died. Others may read it after done.
 }
@@ -166,6 +169,9 @@ func (s *session) greet(hello *wire.HostMessage) {
 	if s.hasDiagnostics = !lacks("diagnostics"); s.hasDiagnostics {
 		s.open.Features = append(s.open.Features, "diagnostics")
 	}
+	if s.keepsValues = !lacks("kept_values"); s.keepsValues {
+		s.open.Features = append(s.open.Features, "kept_values")
+	}
 	if hello.Protocol != wire.Protocol || slices.ContainsFunc(s.open.Features, lacks) {
 		s.err = errorf(ErrConfig, "the host of Fusee %s has protocol %d with the features %v, but this SDK needs"+
 			" protocol %d with %v; use the host of the SDK's release", hello.Version, hello.Protocol, hello.Features,
@@ -246,4 +252,21 @@ func (s *session) definitionOf(info Info) Definition {
 	return s.config.Workflows[slices.IndexFunc(s.config.Workflows, func(d Definition) bool {
 		return d.fields.Name == info.Workflow && d.fields.Version == info.Version
 	})]
+}
+
+// checkStart answers the check of a workflow's input.
+func (s *session) checkStart(d Definition, input json.RawMessage) *wire.AnswerCommand {
+	return answerOf(func() (json.RawMessage, error) { return d.check(s.config.Codec, input) })
+}
+
+// fits reports whether each version of a workflow takes an input as it is. The host then need not ask.
+func (s *session) fits(workflow string, input json.RawMessage) bool {
+	for _, d := range s.config.Workflows {
+		if d.fields.Name == workflow && d.check != nil {
+			if answer := s.checkStart(d, input); answer.Error != nil || !bytes.Equal(answer.Value, input) {
+				return false
+			}
+		}
+	}
+	return true
 }

@@ -12,6 +12,12 @@ import (
 
 type stepCode = bridge.StepCode
 
+// A stepCall is what the attempts of an operation need. The host need not send the input back.
+type stepCall struct {
+	code  stepCode
+	input json.RawMessage
+}
+
 // Step calls a function outside the workflow, records its input and its outcome, and returns a copy
 // of that outcome. A replay returns the same without calling the function.
 //
@@ -43,6 +49,7 @@ func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode,
 	if command.Input, err = encodeCall(x, input, false); err != nil {
 		return &Future[O]{p: x.refused(err, command.Name)}
 	}
+	command.Readable = values.HasOrdinaryNumbers(command.Input)
 	return &Future[O]{p: x.begin(command, code), name: command.Name, takesNull: x.acceptsEdits && code != nil}
 }
 

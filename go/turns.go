@@ -1,6 +1,7 @@
 package fusee
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -21,10 +22,8 @@ const (
 func (s *session) takeTurns(turn *wire.HostMessage) {
 	event := &turn.Event
 	if turn.Run == 0 {
-		check := func() (json.RawMessage, error) {
-			return s.config.Workflows[event.Schema].check(s.config.Codec, event.Value)
-		}
-		s.answer(&wire.CommandsMessage{Commands: []wire.Command{answerOf(check)}})
+		answer := s.checkStart(s.config.Workflows[event.Schema], event.Value)
+		s.answer(&wire.CommandsMessage{Commands: []wire.Command{answer}})
 		return
 	}
 	s.turnLock.Lock()
@@ -112,9 +111,22 @@ func (s *session) takeEarly(a *attempt, finish *wire.FinishMessage, took time.Du
 		event := wire.Event{Type: "result", ID: strconv.AppendInt(nil, int64(m.ID), 10), Value: finish.Value}
 		answer := s.takeTurn(x, &wire.HostMessage{Now: m.Early + took.Microseconds()}, &event)
 		answer.Early = true
+		if s.keepsValues {
+			omitResult(answer.Commands, finish.Value)
+		}
 		s.answer(answer)
 	}
 	_ = s.host.Queue(finish) // Its value is small.
+}
+
+// omitResult leaves out the input of an early turn's first step that passes on the turn's result.
+func omitResult(commands []wire.Command, result json.RawMessage) {
+	for _, command := range commands {
+		if step, ok := command.(*wire.StepCommand); ok && bytes.Equal(step.Input, result) {
+			step.Input, step.PassesResult = nil, true
+			return
+		}
+	}
 }
 
 // evict drops the code of a run. The caller holds turnLock.

@@ -18,7 +18,11 @@ import (
 	"fusee.invalid/fusee/internal/wire"
 )
 
-const depthMax = 60
+const (
+	depthMax          = 60
+	digitsMax         = 100
+	exponentDigitsMax = 2
+)
 
 var (
 	errDepth = fmt.Errorf("the value has a cycle, or more than %d levels", depthMax)
@@ -284,4 +288,26 @@ func escapedAt(data []byte) rune {
 	}
 	code, _ := strconv.ParseUint(string(data[2:6]), 16, 16)
 	return rune(code)
+}
+
+// HasOrdinaryNumbers reports whether JSON surely has no number beyond the range of a float64. The
+// engine can then read it, because [Encode] has checked its depth and its strings.
+func HasOrdinaryNumbers(data []byte) bool {
+	digits, limit, inString := 0, digitsMax, false
+	for i := 0; i < len(data) && digits <= limit; i++ {
+		switch c := data[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case inString || c == '+':
+		case '0' <= c && c <= '9':
+			digits++
+		case c == 'e' || c == 'E':
+			digits, limit = 0, exponentDigitsMax
+		default:
+			digits, limit = 0, digitsMax
+		}
+	}
+	return digits <= limit
 }

@@ -138,3 +138,16 @@ func TestTheRefusalsOfTheLastReleaseAreKnown(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOnlyOrdinaryNumbersSkipTheCheckOfTheHost(t *testing.T) {
+	for text, want := range map[string]bool{
+		`[true,1234,1e+99,1e-400,"\"1e400"]`: true,
+		`1e400`:                              false,
+		`["\\",1E+400,1]`:                    false,
+		strings.Repeat("9", 400):             false,
+	} {
+		if got := values.HasOrdinaryNumbers([]byte(text)); got != want {
+			t.Errorf("%s: got %v", text, got)
+		}
+	}
+}
