@@ -30,6 +30,9 @@ final class Attempt implements Runnable {
         Json call(Codec codec, Json input) throws Exception;
     }
 
+    /** What the attempts of an operation need. The host need not send the input back. */
+    record Call(Code code, Json input) {}
+
     /** The function has returned, and the cause says why its result cannot be stored. */
     private static final class Unstorable extends Exception {
         Unstorable(PayloadException cause) {
@@ -67,7 +70,11 @@ final class Attempt implements Runnable {
         this.message = message;
         this.execution = execution;
         this.offeredAfter = execution == null ? null : execution.newestTurn;
-        this.code = named != null || execution == null ? named : execution.steps.get(message.id);
+        Call call = execution == null ? null : execution.steps.get(message.id);
+        this.code = named != null || call == null ? named : call.code();
+        if (message.kept && call != null) {
+            message.input = call.input();
+        }
     }
 
     static <I, O> Code codeOf(Signature types, Step.Function<I, O> function) {
@@ -147,7 +154,9 @@ final class Attempt implements Runnable {
         }
         double took = session.clock() - began;
         session.quickSteps.note(message.name, (long) (took * 1e6));
-        finish.value(value).partial(hasSeenClosing && !finish.fields.containsKey("stopped"));
+        finish.value(value)
+                .readable(Json.hasOrdinaryNumbers(value))
+                .partial(hasSeenClosing && !finish.fields.containsKey("stopped"));
         if (message.early != 0
                 && value != null
                 && value.text().length() < EARLY_LENGTH_MAX

@@ -288,12 +288,14 @@ final class Codec {
 
     /** Parses what Jackson has written, because a raw value or half of a surrogate pair would end the host. */
     private static Json validated(String text) throws IOException {
+        boolean mayHaveHalfPair = !Json.isUnicode(text) || text.contains("\\u");
         try (JsonParser in = DEFAULT.mapper.getFactory().createParser(text)) {
             for (JsonToken token = in.nextToken(); token != null; token = in.nextToken()) {
                 if (in.getParsingContext().getNestingDepth() > DEPTH_MAX) {
                     throw new IOException("it has more than " + DEPTH_MAX + " levels");
                 }
-                if ((token == JsonToken.VALUE_STRING || token == JsonToken.FIELD_NAME)
+                if (mayHaveHalfPair
+                        && (token == JsonToken.VALUE_STRING || token == JsonToken.FIELD_NAME)
                         && !Json.isUnicode(in.getText())) {
                     throw new IOException("a string has half of a surrogate pair, as after a cut through an emoji");
                 }

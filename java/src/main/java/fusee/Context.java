@@ -116,7 +116,7 @@ public final class Context {
         execution.act();
         execution.check(step.name(), step.input, step.output);
         Message command =
-                stepCommand(step.name(), options).pool(step.pool()).input(execution.encodeCall(input, step.input));
+                withInput(stepCommand(step.name(), options).pool(step.pool()), execution.encodeCall(input, step.input));
         return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
     }
 
@@ -135,9 +135,13 @@ public final class Context {
         execution.act();
         Signature types = execution.require("the step", name, () -> Signature.of(original));
         execution.check(name, types.input(), types.output());
-        Message command = stepCommand(name, options).input(execution.encodeCall(input, types.input()));
+        Message command = withInput(stepCommand(name, options), execution.encodeCall(input, types.input()));
         return execution.begin(
                 new Task<O>(execution, reader(types.output(), name)), command, Attempt.codeOf(types, function));
+    }
+
+    private static Message withInput(Wire.StepCommand command, Json input) {
+        return command.input(input).readable(Json.hasOrdinaryNumbers(input));
     }
 
     private static Wire.StepCommand stepCommand(String name, StepOption[] options) {

@@ -39,7 +39,7 @@ final class Execution {
     final Context context = new Context(this);
     final Scheduler scheduler = new Scheduler(this);
     final Inbox inbox = new Inbox(this);
-    final Map<Long, Attempt.Code> steps = new ConcurrentHashMap<>();
+    final Map<Long, Attempt.Call> steps = new ConcurrentHashMap<>();
     final Map<Long, Task<?>> operations = new LinkedHashMap<>();
 
     /** The tasks whose exception the code has not got. */
@@ -268,7 +268,7 @@ final class Execution {
             operations.put(task.id, task);
             give(command.put("id", task.id));
             if (code != null) {
-                steps.put(task.id, code);
+                steps.put(task.id, new Attempt.Call(code, (Json) command.fields.get("input")));
             }
         }
         return task;

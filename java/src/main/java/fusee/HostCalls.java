@@ -2,6 +2,7 @@ package fusee;
 
 import fusee.errors.EngineStoppedException;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -102,9 +103,27 @@ final class HostCalls implements Transport {
                     .headers(request.allHeaders())
                     .body(request.body);
         } else if (message instanceof Wire.StartMessage start) {
-            start.key(request.key).trace(request.headers);
+            start.key(request.key).trace(request.headers).fits(fits(start));
         }
         return ask(message, request.nanosLeft(), new CompletableFuture<>()).body;
+    }
+
+    /** Reports whether each version of a workflow takes the input of a start as it is. The host then need not ask. */
+    private boolean fits(Wire.StartMessage start) {
+        var input = (Json) start.fields.get("input");
+        try {
+            for (Definition<?, ?> definition : session.turns.workflows) {
+                Workflow<?, ?> workflow = definition.workflow();
+                if (workflow.name().equals(start.fields.get("workflow"))
+                        && !Codec.takesAnything(workflow.input)
+                        && !Objects.equals(input, definition.check(session.setup.codec(), input))) {
+                    return false;
+                }
+            }
+            return true;
+        } catch (RuntimeException | LinkageError | AssertionError | StackOverflowError e) {
+            return false; // The host asks for the check, and reports its error.
+        }
     }
 
     @Override

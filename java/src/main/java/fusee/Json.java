@@ -34,6 +34,9 @@ import java.util.function.Function;
 record Json(String text) {
     static final Json NULL = new Json("null");
 
+    private static final int DIGITS_MAX = 100;
+    private static final int EXPONENT_DIGITS_MAX = 2;
+
     /** The mapper for the protocol. The application's values go through a {@link Codec}. */
     private static final ObjectMapper MAPPER = JsonMapper.builder(newFactory()
                     .streamReadConstraints(StreamReadConstraints.builder()
@@ -83,6 +86,31 @@ record Json(String text) {
 
     static boolean isNull(Json value) {
         return value == null || value.equals(NULL);
+    }
+
+    /**
+     * Reports whether a value surely has no number beyond the range of a double. The engine can then read it, because
+     * {@link Codec} has checked its depth and its strings.
+     */
+    static boolean hasOrdinaryNumbers(Json value) {
+        String text = value == null ? "" : value.text;
+        int digits = 0;
+        int limit = DIGITS_MAX;
+        boolean isQuoted = false;
+        for (int i = 0; i < text.length() && digits <= limit; i++) {
+            char c = text.charAt(i);
+            if (c == '\\') {
+                i++;
+            } else if (c == '"') {
+                isQuoted = !isQuoted;
+            } else if (!isQuoted && c >= '0' && c <= '9') {
+                digits++;
+            } else if (!isQuoted && c != '+') {
+                digits = 0;
+                limit = c == 'e' || c == 'E' ? EXPONENT_DIGITS_MAX : DIGITS_MAX;
+            }
+        }
+        return digits <= limit;
     }
 
     /** Rounds up, and keeps a duration between zero and 292 years. */

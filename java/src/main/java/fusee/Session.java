@@ -40,6 +40,9 @@ final class Session {
     /** Whether the host is alive and has the feature {@code diagnostics}, which that of 0.4.0 lacks. */
     volatile boolean hasDiagnostics;
 
+    /** Whether the host has the feature {@code kept_values}. */
+    volatile boolean keepsValues;
+
     private final Wire.OpenMessage open;
     private final Consumer<String> hostLog;
     private final Function<Wire.HostMessage, Attempt.Code> stepsByName;
@@ -191,6 +194,10 @@ final class Session {
         hasDiagnostics = hello.features.contains("diagnostics");
         if (hasDiagnostics) {
             needed.add("diagnostics");
+        }
+        keepsValues = hello.features.contains("kept_values");
+        if (keepsValues) {
+            needed.add("kept_values");
         }
         host.send(open.protocol(Wire.PROTOCOL).clock(clock()).put("features", needed));
     }

@@ -160,6 +160,9 @@ final class Turns {
         if (turn.isSlow) {
             answer.slow(true);
         }
+        if (turn.finish != null && session.keepsValues) {
+            omitResult(commands, turn.event.value);
+        }
         boolean more = turn.index < next.size()
                 && execution.awaits(next.get(turn.index))
                 && commands.stream().allMatch(command -> IN_BATCH.contains(command.type()));
@@ -180,6 +183,16 @@ final class Turns {
             }
         }
         return true;
+    }
+
+    /** Leaves out the input of an early turn's first step that passes on the turn's result. */
+    private static void omitResult(List<Message> commands, Json result) {
+        for (Message command : commands) {
+            if (command instanceof Wire.StepCommand step && step.fields.remove("input", result)) {
+                step.passesResult(true);
+                return;
+            }
+        }
     }
 
     /** Gives up on a blocked turn. It counts ticks, so that a pause of the whole process counts as only one. */

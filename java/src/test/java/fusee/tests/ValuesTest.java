@@ -1,6 +1,7 @@
 package fusee.tests;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import com.fasterxml.jackson.annotation.JsonIgnore;
@@ -9,6 +10,7 @@ import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import fusee.Query;
 import fusee.RemoteStep;
 import fusee.Retry;
@@ -19,6 +21,7 @@ import fusee.TestEngine;
 import fusee.WorkflowOptions;
 import fusee.errors.DecodeException;
 import fusee.errors.EncodeException;
+import fusee.errors.WorkflowFailedException;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.nio.file.Path;
@@ -116,6 +119,13 @@ class ValuesTest extends Scripts {
             return "";
         });
         return run.query(Query.of("value", Void.class, type));
+    }
+
+    @Test
+    void theHostRefusesANumberBeyondADouble() {
+        JsonNode huge = JsonNodeFactory.instance.arrayNode().add("\\").add(new BigDecimal("1e400"));
+        var failure = assertThrows(WorkflowFailedException.class, echo(JsonNode.class, huge)::result);
+        assertInstanceOf(DecodeException.class, failure.getCause());
     }
 
     @Test
