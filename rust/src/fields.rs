@@ -125,6 +125,20 @@ impl Fields {
         self.entries.iter().find(|entry| entry.0 == name).map(|entry| &entry.1)
     }
 
+    /// Returns a copy of a user's value, which may be absent.
+    pub fn json_of(&self, name: &str) -> Json {
+        let Some(Field::Json(text)) = self.get(name) else { return Json::default() };
+        Json(text.clone())
+    }
+
+    /// Removes a field if it has a certain value, and reports that.
+    pub fn remove_equal(&mut self, name: &str, json: &Json) -> bool {
+        let count = self.entries.len();
+        self.entries
+            .retain(|(key, value)| !matches!(value, Field::Json(text) if key == name && *text == json.0));
+        self.entries.len() < count
+    }
+
     pub fn text_of(&self, name: &str) -> Option<String> {
         let Field::Json(json) = self.get(name)? else { return None };
         serde_json::from_str(json).ok()

@@ -347,7 +347,10 @@ impl Attempt {
                     start + i64::from(took.subsec_micros()),
                 ));
             }
-            (Ok(value), _) => finish.value(value).partial(has_seen_closing.then_some(true)),
+            (Ok(value), _) => finish
+                .readable(values::has_ordinary_numbers(&value))
+                .value(value)
+                .partial(has_seen_closing.then_some(true)),
             (Err(error), _) if has_given_up(&error) => finish.stopped(true),
             (Err(error), _) => {
                 self.failed(&error).unstorable(is_unstorable.then_some(true)).partial(has_seen_closing)

@@ -7,7 +7,7 @@ use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage};
 use crate::step::Attempt;
 use crate::workflow::Execution;
-use crate::{Failure, kind, outgoing};
+use crate::{Failure, kind, outgoing, values};
 use log::Level;
 use mio::{Events, Poll};
 use std::collections::BTreeMap;
@@ -31,12 +31,20 @@ pub(super) struct Driver<'a> {
     idle: Option<(Instant, u64)>,
     /// What the host has said about its end.
     end: Option<Result<(), Failure>>,
+    /// Whether the host has the feature `kept_values`.
+    keeps_values: bool,
 }
 
 impl<'a> Driver<'a> {
     pub fn run(session: &'a Arc<Session>, poll: Poll, output: Output) {
-        let mut driver =
-            Self { session, runs: BTreeMap::new(), timers: BTreeMap::new(), idle: None, end: None };
+        let mut driver = Self {
+            session,
+            runs: BTreeMap::new(),
+            timers: BTreeMap::new(),
+            idle: None,
+            end: None,
+            keeps_values: false,
+        };
         let read = catch(|| {
             driver
                 .read(poll, output)
@@ -85,7 +93,7 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    fn receive(&mut self, message: HostMessage) {
+    fn receive(&mut self, mut message: HostMessage) {
         let session = self.session;
         match &*message.r#type {
             "hello" => self.greet(&message).unwrap_or_else(|error| session.fail(error)),
@@ -98,7 +106,11 @@ impl<'a> Driver<'a> {
             "evict" => self.runs.remove(&message.run).iter().for_each(Execution::evict),
             "attempt" => {
                 let run = self.runs.get(&message.run);
-                let code = (session.setup.steps)(&message).or_else(|| run?.step_code(message.id));
+                let (own, input) = run.and_then(|run| run.step_call(message.id)).unzip();
+                if message.kept {
+                    message.input = input.unwrap_or_default();
+                }
+                let code = (session.setup.steps)(&message).or(own);
                 Attempt::begin(session, message, code, run.map_or(0, |run| run.turns()));
             }
             "stop" | "closing" | "written" => {
@@ -118,7 +130,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    fn greet(&self, hello: &HostMessage) -> Result<(), Failure> {
+    fn greet(&mut self, hello: &HostMessage) -> Result<(), Failure> {
         let (setup, protocol) = (&self.session.setup, outgoing::PROTOCOL);
         if hello.protocol != protocol
             || !setup.features.iter().all(|needed| hello.features.iter().any(|one| one == needed))
@@ -133,6 +145,8 @@ impl<'a> Driver<'a> {
         let mut open =
             outgoing::open_message(protocol, self.session.clock()).features(setup.features.clone());
         open.extend(setup.open.clone());
+        self.keeps_values = hello.features.iter().any(|one| one == "kept_values");
+        open = open.features(self.keeps_values.then(|| vec!["kept_values"]));
         let (code, text) =
             ("panic-abort", "with panic = \"abort\", a panic in one run ends the program at every start");
         if *self.session.diagnostics.get_or_init(|| hello.features.iter().any(|one| one == "diagnostics")) {
@@ -213,10 +227,17 @@ impl<'a> Driver<'a> {
                 value: value.clone(),
                 ..Event::default()
             };
-            let commands = run.play(&HostMessage { now, ..HostMessage::default() }, event);
+            let mut commands = run.play(&HostMessage { now, ..HostMessage::default() }, event);
+            for step in commands.iter_mut().flatten().filter(|one| self.keeps_values && one.tag == "step") {
+                if step.remove_equal("input", &value) {
+                    *step = take(step).passes_result(true);
+                    break;
+                }
+            }
             self.answer(run.head().early(true), commands);
         }
-        _ = self.session.host.queue(&outgoing::finish_message(token).value(value));
+        let finish = outgoing::finish_message(token).readable(values::has_ordinary_numbers(&value));
+        _ = self.session.host.queue(&finish.value(value));
     }
 
     /// Does what is due, and returns the time until the next timer.

@@ -8,7 +8,7 @@ mod host;
 mod watchdog;
 
 use crate::client::error_of_answer;
-use crate::diagnostics::{lock, log, note_panic_sites};
+use crate::diagnostics::{catch, lock, log, note_panic_sites};
 use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::HostMessage;
@@ -244,8 +244,17 @@ impl Session {
         self.setup.features.contains(&"simulation")
     }
 
+    /// Reports whether each version of a workflow takes the input of a start. The host then need not ask.
+    fn fits(&self, start: &Fields) -> bool {
+        let (name, input) = (start.text_of("workflow").unwrap_or_default(), start.json_of("input"));
+        let mut checks =
+            self.setup.workflows.iter().filter(|one| one.name == name).filter_map(|one| one.check);
+        checks.all(|check| catch(|| check(&input, false)).flatten().is_ok())
+    }
+
     /// Returns the host's answer to a question, or the engine's error. Dropping the future aborts the call.
     pub async fn ask(&self, question: Fields) -> Result<HostMessage, Failure> {
+        let fits = (question.tag == "start").then(|| self.fits(&question));
         let (sender, receiver) = oneshot::channel();
         let call = {
             let mut calls = lock(&self.calls);
@@ -254,7 +263,7 @@ impl Session {
             calls.open.extend((!self.is_stopped()).then_some((id, sender)));
             OpenCall { session: self, id }
         };
-        self.host.queue(&question.id(call.id))?;
+        self.host.queue(&question.id(call.id).fits(fits))?;
         self.host.flush();
         let answer = receiver.await.map_err(|_| self.stop_error())?;
         // The status of a page is a text, and no error.

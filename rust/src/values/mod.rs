@@ -22,6 +22,8 @@ use std::fmt::Debug;
 use std::mem::discriminant;
 
 const DEPTH_MAX: usize = 60;
+const DIGITS_MAX: usize = 100;
+const EXPONENT_DIGITS_MAX: usize = 2;
 /// An object with more new keys is a map whose keys have another spelling, and no struct.
 const GAINED_MAX: usize = 100;
 
@@ -137,6 +139,23 @@ fn is_too_deep(text: &str) -> bool {
         }
     }
     depth > DEPTH_MAX
+}
+
+/// Reports whether a value surely has no number beyond the range of an `f64`. The engine can then read it,
+/// because `encode` has checked its depth and its strings.
+pub(crate) fn has_ordinary_numbers(json: &Json) -> bool {
+    let (mut digits, mut limit, mut is_quoted, mut bytes) = (0, DIGITS_MAX, false, json.0.bytes());
+    while let Some(byte) = bytes.next().filter(|_| digits <= limit) {
+        match byte {
+            b'\\' => _ = bytes.next(),
+            b'"' => is_quoted = !is_quoted,
+            _ if is_quoted || byte == b'+' => {}
+            b'0'..=b'9' => digits += 1,
+            b'e' | b'E' => (digits, limit) = (0, EXPONENT_DIGITS_MAX),
+            _ => (digits, limit) = (0, DIGITS_MAX),
+        }
+    }
+    digits <= limit
 }
 
 /// Reads a value. An absent one counts as null, and `()` ignores any value.

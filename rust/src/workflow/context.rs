@@ -150,9 +150,9 @@ impl<S: 'static> Ctx<S> {
         function: impl Fn(Step<S>, I) -> F + Send + Sync + 'static,
         input: &I,
     ) -> StepCall<O> {
-        let command = self
-            .encode_call(input, values::encode_input)
-            .map(|input| outgoing::step_command(name).input(input));
+        let command = self.encode_call(input, values::encode_input).map(|input| {
+            outgoing::step_command(name).readable(values::has_ordinary_numbers(&input)).input(input)
+        });
         StepCall::new(self.plan(command, Some(step_code(function))))
     }
 
@@ -161,7 +161,11 @@ impl<S: 'static> Ctx<S> {
     pub fn remote<I: Payload, O: Payload>(&self, step: RemoteStep<I, O>, input: &I) -> StepCall<O> {
         let command = outgoing::step_command(step.name()).pool(&*step.pool);
         StepCall::new(
-            self.plan(self.encode_call(input, values::encode_input).map(|input| command.input(input)), None),
+            self.plan(
+                self.encode_call(input, values::encode_input)
+                    .map(|input| command.readable(values::has_ordinary_numbers(&input)).input(input)),
+                None,
+            ),
         )
     }
 

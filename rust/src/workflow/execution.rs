@@ -99,7 +99,8 @@ pub(super) struct State {
     pub last_operation: u64,
     /// By the host's ID, the promise of each pending operation.
     pub operations: BTreeMap<u64, Id>,
-    pub steps: BTreeMap<u64, StepCode>,
+    /// The function of each step, and its input, which the host need not send back.
+    pub steps: BTreeMap<u64, (StepCode, Json)>,
     last_delivered: u64,
 
     pub messages: Messages,
@@ -219,7 +220,7 @@ impl Execution {
         !state.is_dead && state.operations.contains_key(&operation)
     }
 
-    pub fn step_code(&self, operation: u64) -> Option<StepCode> {
+    pub fn step_call(&self, operation: u64) -> Option<(StepCode, Json)> {
         self.state().steps.get(&operation).cloned()
     }
 

@@ -149,8 +149,9 @@ impl Execution {
             Plan::Command(command, ref mut code) => {
                 state.pass_interruption(id);
                 if state.can_cancel(id) && !state.take_unclaimed_signal(id) {
+                    let call = code.take().map(|code| (code, command.json_of("input")));
                     let operation = state.begin(id, command);
-                    state.steps.extend(code.take().map(|code| (operation, code)));
+                    state.steps.extend(call.map(|call| (operation, call)));
                 }
             }
         }

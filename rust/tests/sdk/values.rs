@@ -9,6 +9,7 @@ cases!(
     numbers_and_maps_replay_exactly,
     generated_values_pass_through_each_operation,
     an_unstorable_result_says_that_its_step_has_run,
+    the_host_refuses_a_number_beyond_a_double,
     runs_are_found_by_exact_values
 );
 
@@ -145,6 +146,21 @@ async fn generated_values_pass_through_each_operation(engine: &TestEngine) -> Re
         _ => ctx.wait_for(VALUES).await? == from_serde_json(&values()),
     });
     assert_eq!(result_of(engine, script).await?, true);
+    Ok(())
+}
+
+async fn the_host_refuses_a_number_beyond_a_double(engine: &TestEngine) -> Result<()> {
+    fn huge() -> Box<RawValue> {
+        RawValue::from_string(r#"["\\",1E+400]"#.into()).unwrap()
+    }
+    let script = script!(|ctx| {
+        let errors = [
+            ctx.step("input", async |_, _| Ok(()), &huge()).await.err(),
+            ctx.step("result", async |_, ()| Ok(huge()), &()).await.err(),
+        ];
+        errors.map(|error| error.is_some_and(|error| error.is(kind::DECODE)))
+    });
+    assert_eq!(start(engine, script).await?.result().await?, json!([true, true]));
     Ok(())
 }
 
