@@ -75,7 +75,8 @@ async def hosted_step(input: Any = ABSENT) -> Any:
     elif input is not ABSENT:
         message.input = raw_of(input)
     hosted = attempts.early_runs.get(closures.run)
-    if offer := hosted and hosted.offer_turn(operation, task):
+    offer = None if hosted is None else hosted.offer_turn(operation, task)
+    if offer is not None:
         message.early = offer.now_us
     del hosted  # The attempt may outlive the run's code.
     end = CallbackTask(partial(attempts.tell, outgoing.Stop, message))
