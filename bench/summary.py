@@ -8,6 +8,7 @@ from typing import NamedTuple
 from bench.engines.results import Results
 from bench.engines.shapes import AHEAD, BEHIND
 from bench.rows import Row
+from bench.stats import p50
 from bench.tables import NOT_MEASURED, WORKLOADS, duration, markdown
 
 LANGUAGES = {"typescript": "TypeScript", "go": "Go", "java": "Java", "rust": "Rust"}
@@ -97,8 +98,8 @@ def _wins(found: Sequence[Comparison]) -> Iterator[str]:
             leads = _joined([one.what for one in wins[:LEADS_NAMED]])
             lead_in = ". The largest leads are for" if len(wins) > LEADS_NAMED else ":"
             yield (
-                f"- In {where}, Fusee is {_span([one.ratio for one in wins])} times as fast as "
-                f"Restate in {len(wins)} of {len(alike)} comparisons{lead_in} {leads}."
+                f"- In {where}, Fusee wins {len(wins)} of {len(alike)} comparisons with Restate, "
+                f"by a median factor of {p50([one.ratio for one in wins]):.1f}{lead_in} {leads}."
             )
 
 

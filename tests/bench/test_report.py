@@ -165,7 +165,7 @@ def test_the_page_opens_with_wins_and_losses_even_from_some_results(tmp_path: Pa
     pages = generate(tmp_path)
     opening = pages[PAGE].partition("## ")[0]
 
-    assert "3.0 times as fast as Restate in 1 of 2 comparisons: an update to an active" in opening
+    assert "1 of 2 comparisons with Restate, by a median factor of 3.0: an update" in opening
     assert "| a run of one step | 4.0 times as long (40 µs against 10 µs) | | Go |" in opening
     assert "loses 2 and ties 1" in opening
     assert "This count is incomplete" in opening
