@@ -91,16 +91,16 @@ class DeadlockFinder:
         same = {node: wait for node, wait in found.items() if before.get(node) == wait}
         confirmed = yield from find_blocked(list(same), lambda node: same.get(node, _FREE))
         self._blocked, self._earlier_facts, self._holders = found, {}, {}
-        loans = (yield from self._plan_loans(confirmed)) if may_lend and confirmed else []
+        planner = yield from self._plan_loans(confirmed if may_lend else {})
         left = confirmed
-        if loans:
-            for loan in loans:
-                del same[loan.waiter.run]
+        if planner.loans:
+            for run in planner.below_lenders:  # The other runs may borrow a slot after these.
+                del same[run]
             left = yield from find_blocked(list(same), lambda node: same.get(node, _FREE))
         self.deadlocks = [_text_of(cycle) for cycle in islice(cycles_in(left), CYCLES_MAX)]
-        return len(confirmed) < len(found), loans
+        return len(confirmed) < len(found), planner.loans
 
-    def _plan_loans(self, blocked: Mapping[Node, Wait[Node]]) -> Scan[list[Loan]]:
+    def _plan_loans(self, blocked: Mapping[Node, Wait[Node]]) -> Scan[LoanPlanner]:
         awaited: dict[RunKey, list[RunKey]] = {}
         waiting: dict[RunKey, Queued] = {}
         holders: dict[str, dict[RunKey, None]] = {}
@@ -117,7 +117,7 @@ class DeadlockFinder:
         for name, runs_of_queue in holders.items():
             if (queue := self._queues.get(name)) is not None:
                 yield from planner.plan(queue, runs_of_queue)
-        return planner.loans
+        return planner
 
     def is_unchanged(self, run: RunKey) -> bool:
         """Return whether a run is still as the last search has found it."""

@@ -43,7 +43,7 @@ class LoanPlanner:
         """Each blocked run either has `awaited` children, or is `waiting` for a slot."""
         self.loans: list[Loan] = []
         self._table, self._awaited, self._waiting = table, awaited, waiting
-        self._below_lenders: set[RunKey] = set()
+        self.below_lenders: set[RunKey] = set()
         """The lenders of this search, and all runs that they await."""
 
     def plan(self, queue: QueuePolicy, holders: Iterable[RunKey]) -> Scan[None]:
@@ -58,7 +58,7 @@ class LoanPlanner:
             if below and (run := self._borrower(queue, holder, below)) is not None:
                 record = self._waiting[run]
                 self.loans.append(Loan(holder, Waiter(run, record.order, holder[0]), record))
-                self._below_lenders.update(below)
+                self.below_lenders.update(below)
 
     def _lenders_of(self, queue: QueuePolicy) -> Scan[set[str] | None]:
         """Return the IDs whose slots are lent, or None if the run store cannot tell."""
@@ -79,7 +79,7 @@ class LoanPlanner:
         """Return a run and all that it awaits, or nothing if another loan may wake it."""
         runs, seen = [holder], {holder}
         for run in runs:
-            if run in self._below_lenders:
+            if run in self.below_lenders:
                 return []
             new = [one for one in dict.fromkeys(self._awaited.get(run, ())) if one not in seen]
             runs += new

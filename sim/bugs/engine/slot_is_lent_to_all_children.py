@@ -1,6 +1,6 @@
 DESCRIPTION = "A parent lends its slot to all its waiting children at once (QU-17)."
 MODULE = "fusee.engine.queues.loans"
-FRAGMENT = "self._below_lenders.update(below)"
+FRAGMENT = "self.below_lenders.update(below)"
 INSTEAD = (
     "self.loans += [Loan(holder, Waiter(x, r.order, holder[0]), r) for x in below"
     " if x != run and (r := self._waiting.get(x))]"

@@ -105,6 +105,23 @@ async def test_nothing_is_lent_while_another_slot_will_be_free():
 
 
 @in_loop
+async def test_a_loan_that_only_waits_for_another_one_is_no_deadlock():
+    @fusee.workflow
+    async def top(ctx: Context) -> None:
+        view = ctx.options(queue=PAIR)
+        await asyncio.gather(*(view.child(whole, name, "pair", 1) for name in "xy"))
+
+    async with opened(top, *WORKFLOWS) as world:
+        await world.engine.queues.set(PAIR, concurrency=3)
+        await world.engine.options(queue=PAIR).start(top, "top")
+        await release(world, "x", "y")
+        await world.engine.queues.set(PAIR, concurrency=1)
+
+        assert await admitted(world) == ["x0"]
+        assert world.core.queues.admitter.finder.deadlocks == []
+
+
+@in_loop
 async def test_the_deadlock_is_only_reported_until_level_7_is_finalized():
     async with opened(*WORKFLOWS) as world:
         world.node.format_level = 6
