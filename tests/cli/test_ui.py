@@ -12,7 +12,7 @@ from cluster.local.ports import free_ports
 from fusee import Engine
 from tests.support import talk
 from tests.support import ui_shop as shop
-from tests.support.clusters import replicas
+from tests.support.clusters import NAMES, replicas
 from tests.support.trimmed_directories import trim
 from tests.support.waiting import wait_until
 from tests.support.web import Client
@@ -105,6 +105,25 @@ def test_it_shows_a_group_from_one_seed(start_fusee, tmp_path):
             await group.engines[primary].run(shop.counting, "a", 1)
             await asyncio.to_thread(look, group.addresses[primary])
 
+    asyncio.run(main())
+
+
+def test_it_asks_the_replicas_of_a_directory_with_the_configured_certificate(
+    start_fusee, fusee, tmp_path
+):
+    def look(name, addresses):
+        members = ", ".join(f'{one} = "{address}"' for one, address in addresses.items())
+        settings = f'[cluster]\nme = "{name}"\ncertificates = "tls"\nreplicas = {{ {members} }}\n'
+        (tmp_path / "fusee.toml").write_text(settings)
+        listen = f"127.0.0.1:{free_ports(1)[0]}"
+        browser = browser_of(start_fusee("ui", "--listen", listen, "--dir", name, cwd=tmp_path))
+        wait_until(lambda: b"Healthy" in browser.get("cluster").data)
+
+    async def main():
+        async with replicas(tmp_path, *shop.WORKFLOWS) as group:
+            await asyncio.to_thread(look, await group.primary(), group.addresses)
+
+    assert fusee("cluster", "certs", tmp_path / "tls", *NAMES, "--cluster", "fusee").exit_code == 0
     asyncio.run(main())
 
 

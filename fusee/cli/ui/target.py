@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from fusee.admin.messages import OwnerInfo, RefusalKind
 from fusee.base import errors
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
+from fusee.cli.target.group import tls_of
 from fusee.cli.target.offline import OfflineCaller
 from fusee.client.actor import attributed
 from fusee.offline.directory import read_superblock
@@ -64,6 +66,9 @@ class CommandTarget:
         self._target = replace(target, translates=False, offline=self._files)
         self._reading_target = replace(self._target, cipher=cipher)
         self._threads = ThreadPoolExecutor(CALLS_MAX, "fusee-ui")
+        self._tls = None
+        with suppress(CommandFailed):  # Only the pages about the group need the certificate.
+            self._tls = tls_of(None, None, None)
         self.format_level = INITIAL_LEVEL
         """The level that the engine has last reported."""
 
@@ -79,7 +84,7 @@ class CommandTarget:
             return GroupAddress(group.seeds, group.tls, group.group_id)
         superblock = read_superblock(self._target.directory)
         seeds = tuple(member.address for member in superblock.members)
-        return GroupAddress(seeds, None, superblock.group_id) if seeds else None
+        return GroupAddress(seeds, self._tls, superblock.group_id) if seeds else None
 
     def server_url(self) -> None:
         """Return None: a command is no worker or client."""
