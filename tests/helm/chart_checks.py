@@ -183,6 +183,14 @@ def test_cert_manager_gets_a_common_name_and_trust_comes_from_the_bundle():
         assert [one for one in sources if "ca.crt" in str(one)] == [bundle]
 
 
+def test_the_certificate_and_the_api_have_each_name_of_the_service():
+    objects = render(tls={"issuerRef": {"name": "v"}}, api={"tokenSecret": "tokens"})
+    hosts = variables(pods(objects)["StatefulSet/shop"])["FUSEE_WEB_HOSTS"].split(",")
+
+    assert {"shop-api", "shop-api.default.svc.cluster.local"} < set(hosts)
+    assert set(hosts) < set(objects["Certificate/shop-replica"]["spec"]["dnsNames"])
+
+
 def test_the_alerts_and_dashboards_are_those_of_the_repository(everything):
     rules = yaml.safe_load((ROOT / "cluster/prometheus/fusee.rules.yml").read_text())
     files = (ROOT / "cluster/grafana/dashboards").iterdir()

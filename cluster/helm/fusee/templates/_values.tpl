@@ -25,6 +25,12 @@ app.kubernetes.io/component: {{ last . }}
 {{ if or .Values.api.tokenSecret .Values.pools }}{{ .Values.api.tokenSecret | default (print .Release.Name "-tokens") }}{{ end }}
 {{- end }}
 
+{{/* Each name under which a client in the cluster finds the API, with commas between them. */}}
+{{- define "fusee.apiHosts" -}}
+{{- $host := include "fusee.apiHost" . -}}
+{{ $host }},{{ $host }}.cluster.local,{{ trimSuffix ".svc" $host }},{{ .Release.Name }}-api
+{{- end }}
+
 {{- define "fusee.apiHost" -}}
 {{ .Release.Name }}-api.{{ .Release.Namespace }}.svc
 {{- end }}

@@ -2,7 +2,7 @@
 {{- $name := .Release.Name }}
 {{- $replicas := include "fusee.eachReplica" (list . "%[1]s-%[2]d.%[1]s.fusee.internal" 5) | splitList "," }}
 {{- $names := dict
-  "replica" (concat (list (printf "replica.%s.fusee.internal" $name) (include "fusee.apiHost" .)) $replicas)
+  "replica" (concat (list (printf "replica.%s.fusee.internal" $name)) (splitList "," (include "fusee.apiHosts" .)) $replicas)
   "worker" (list (printf "worker.%s.fusee-worker.internal" $name)) }}
 {{- if .Values.tls.issuerRef }}
 {{- range $role, $dnsNames := $names }}

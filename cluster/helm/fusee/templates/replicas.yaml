@@ -51,7 +51,7 @@ spec:
             {{- end }}
             {{- if $tokens }}
             - {name: FUSEE_API, value: "0.0.0.0:7118"}
-            - {name: FUSEE_WEB_HOSTS, value: {{ include "fusee.apiHost" . }}}
+            - {name: FUSEE_WEB_HOSTS, value: {{ include "fusee.apiHosts" . | quote }}}
             - {name: FUSEE_WEB_TOKEN_FILE, value: /etc/fusee/api/tokens}
             - {name: FUSEE_WEB_CERT_FILE, value: /etc/fusee/tls/tls.crt}
             - {name: FUSEE_WEB_KEY_FILE, value: /etc/fusee/tls/tls.key}
