@@ -215,7 +215,8 @@ class _Writer(threading.local):
     level = NEWEST_LEVEL
 
 
-_writer = _Writer()
+WRITER = _Writer()
+"""Has the result of `write_level`, for code that runs at every step."""
 
 
 def write_level() -> int:
@@ -229,16 +230,16 @@ def write_level() -> int:
     The result does not distinguish the levels from `NEWEST_CODEC_LEVEL` on. For a later addition,
     ask the log for its level.
     """
-    return _writer.level
+    return WRITER.level
 
 
 def call_at_level(level: int, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Call a synchronous function, during which `write_level()` returns `level`."""
-    before, _writer.level = _writer.level, level
+    before, WRITER.level = WRITER.level, level
     try:
         return function(*args, **kwargs)
     finally:
-        _writer.level = before
+        WRITER.level = before
 
 
 def with_exact_payloads(level: int) -> int:

@@ -160,8 +160,8 @@ STREAM_BYTES_MAX = 512 * MIB
 ITEM_BYTES_MAX = 1 * MIB
 STEP_INPUT_BYTES_WARN = PAYLOAD_BYTES_MAX // 2
 DELTA_INPUT_BYTES_MIN = 2 * KIB
-"""A smaller input of a step is always stored whole."""
-DELTA_RESULT_BYTES_MIN = KIB
+"""A smaller input of a step is not compared with earlier inputs."""
+DELTA_RESULT_BYTES_MIN = 512
 """A smaller result is never the base of a delta. This is a part of the stored format."""
 DELTA_BASES_MAX = 32
 DELTA_BASE_BYTES_MAX = 2 * PAYLOAD_BYTES_MAX

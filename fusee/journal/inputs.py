@@ -14,7 +14,6 @@ from fusee.base.limits import (
     DELTA_BASE_BYTES_MAX,
     DELTA_BASES_MAX,
     DELTA_INPUT_BYTES_MIN,
-    DELTA_RESULT_BYTES_MIN,
     KIB,
     MIB,
 )
@@ -28,7 +27,6 @@ from fusee.record.delta import (
     decode_delta,
     encode_delta,
     make_delta,
-    make_result_delta,
 )
 from fusee.record.kinds import SCHEDULED_INPUT_DELTA, OpKind, Scheduled
 
@@ -51,7 +49,7 @@ the cache holds, or this much. Workflows that pass unrelated documents then pay 
 class InputCache:
     """Whole inputs by position, oldest first, within `DELTA_BASES_MAX` and its byte limit."""
 
-    __slots__ = ("_inputs", "_misses", "_of_result", "_used_result", "size_bytes")
+    __slots__ = ("_inputs", "_misses", "_of_result", "size_bytes")
 
     def __init__(self) -> None:
         self._inputs: dict[int, bytes] = {}
@@ -59,8 +57,6 @@ class InputCache:
         """By step name: searches in a row that failed, and the bytes stored since the last one."""
         self._of_result = 0
         """The position of the last input whose base is a result."""
-        self._used_result = 0
-        """Its base. A result is a base only once, because listings show such inputs whole."""
         self.size_bytes = 0
 
     def compress(
@@ -69,20 +65,12 @@ class InputCache:
         name: str,
         data: bytes,
         checksum: Checksum = hash128,
-        result: Completed | None = None,
+        delta: Delta | None = None,
     ) -> bytes | None:
         """Remember a step's input. Return its encoded delta, or None if that would save little.
 
-        `result` is the value that this turn has delivered, if the format allows it as a base.
+        `delta` is one from a result, if there is any. It is used unless a smaller one is found.
         """
-        delta = None
-        size_min = max(DELTA_RESULT_BYTES_MIN, len(data) // 2)
-        if (
-            result is not None
-            and result.position != self._used_result
-            and size_min <= len(result.payload) <= len(data)
-        ):
-            delta = make_result_delta(result.position, result.payload, data, checksum)
         if delta is None or len(data) - delta.copied_bytes > _BESIDE_RESULT_BYTES_MAX:
             stored_bytes_max = len(data) - delta.copied_bytes if delta else len(data) * 3 // 4
             if stored := self._search(position, name, data, checksum, stored_bytes_max):
@@ -159,7 +147,7 @@ class InputCache:
         if delta is not None and delta.of_result:
             # A chain of steps passes each result on once, and would fill the cache with them.
             self.size_bytes -= len(inputs.pop(self._of_result, b""))
-            self._of_result, self._used_result = position, delta.base
+            self._of_result = position
         elif delta is not None and delta.copied_bytes >= len(inputs.get(delta.base, b"")) * 7 // 8:
             # The new input has nearly all of its base, so it serves in its place.
             self.size_bytes -= len(inputs.pop(delta.base, b""))

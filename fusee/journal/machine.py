@@ -24,6 +24,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import (
     DELTA_INPUT_BYTES_MIN,
+    DELTA_RESULT_BYTES_MIN,
     JOURNAL_BYTES_ENOUGH,
     JOURNAL_BYTES_MAX,
     JOURNAL_WARN_PERCENTS,
@@ -45,7 +46,7 @@ from fusee.journal.texts import (
     moved_input,
 )
 from fusee.journal.time_reads import TimeReads
-from fusee.record.delta import crc
+from fusee.record.delta import Checksum, crc, encode_delta, make_result_delta
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     SCHEDULED_READ_ONLY,
@@ -54,7 +55,6 @@ from fusee.record.kinds import (
     Completed,
     Immediate,
     OpKind,
-    Outcome,
     Scheduled,
 )
 
@@ -90,6 +90,7 @@ Mismatch = FuseeError | DamagedJournal | FullReplayNeeded | DiagnosticHold | Slo
 """Why the engine must discard a turn."""
 USUAL_LIMITS = JournalLimits()
 _STEP, _SKIPPED_INPUTS = OpKind.STEP, FormatLevel.SKIPPED_INPUTS
+_RESULT_DELTAS = FormatLevel.RESULT_DELTAS
 ImmediateT = TypeVar("ImmediateT", bound=Immediate)
 
 
@@ -103,6 +104,7 @@ class Machine:
         "_operations_max",
         "_operations_warn",
         "_time_reads",
+        "_used_result",
         "changed_inputs",
         "checks_inputs",
         "facts",
@@ -146,6 +148,7 @@ class Machine:
         """Whether a moved input holds the run."""
         self.skipped: SkippedInputs | None = None
         self._time_reads: TimeReads | None = None
+        self._used_result = 0
         self.refused_at = 0
         """The position that the last step whose arguments were refused would have had."""
         self.facts = facts
@@ -214,7 +217,7 @@ class Machine:
         ):
             if self.changed_inputs is not None and self._repeats_input(op, name, target, data):
                 return None
-            if len(data) >= DELTA_INPUT_BYTES_MIN and op == _STEP:
+            if len(data) >= DELTA_RESULT_BYTES_MIN and op == _STEP:
                 if self.skipped is not None and self._needs_full_replay(name, data):
                     return None
                 delta = self._compress(position, name, data, flags)
@@ -295,18 +298,23 @@ class Machine:
                 f" {PAYLOAD_BYTES_MAX:,} raises PayloadTooLarge; shorten or summarize a history"
                 " that grows, or store it elsewhere and pass a reference",
             )
-        if self.facts.format_level < FormatLevel.INPUT_DELTAS:
-            return None
+        checksum: Checksum = hash128
+        delta, level, out = None, self.facts.format_level, self.out
+        if level >= _RESULT_DELTAS:
+            # A read-only step may run although its call never commits. The next primary compares
+            # the stored inputs before it takes the outcome, so their checksums must not collide.
+            if not flags & SCHEDULED_READ_ONLY:
+                checksum = crc
+            # A result is a base only once, because listings show such inputs whole.
+            if out and type(result := out[0]) is Completed and result.position != self._used_result:
+                delta = make_result_delta(result.position, result.payload, data, checksum)
+                if delta is not None:
+                    self._used_result = result.position
+        if len(data) < DELTA_INPUT_BYTES_MIN or level < FormatLevel.INPUT_DELTAS:
+            return None if delta is None else encode_delta(delta)
         if self.inputs is None:
             self.inputs = InputCache()
-        if self.facts.format_level < FormatLevel.RESULT_DELTAS:
-            return self.inputs.compress(position, name, data)
-        # A read-only step may run although its call never commits. The next primary then compares
-        # the stored inputs before it takes the outcome, so they need a hash that cannot collide.
-        checksum = hash128 if flags & SCHEDULED_READ_ONLY else crc
-        first = self.out[0] if self.out else None
-        result = first if type(first) is Completed and first.outcome == Outcome.VALUE else None
-        return self.inputs.compress(position, name, data, checksum, result)
+        return self.inputs.compress(position, name, data, checksum, delta)
 
     def skipped_input(self, name: str) -> bytes | None:
         """Return the recorded input of the next step, if the replay skips its large arguments."""

@@ -17,6 +17,7 @@ import msgspec
 from msgspec.structs import astuple
 
 from fusee.base.checksum import hash128
+from fusee.base.limits import DELTA_RESULT_BYTES_MIN
 
 Count = Annotated[int, msgspec.Meta(ge=0)]
 Piece = bytes | tuple[Count, Count]
@@ -81,8 +82,10 @@ def make_delta(base_position: int, base: bytes, data: bytes, checksum: Checksum 
 def make_result_delta(
     position: int, result: bytes, data: bytes, checksum: Checksum
 ) -> Delta | None:
-    """Return the delta that rebuilds `data` from a result, None unless it contains all of that."""
+    """Return the delta that rebuilds `data` from a result that makes up half of it, or None."""
     size = len(result)
+    if not DELTA_RESULT_BYTES_MIN <= size <= len(data) <= 2 * size:
+        return None
     at = data.find(result[:_COPY_BYTES_MIN], 0, len(data) - size + _COPY_BYTES_MIN)
     if at < 0 or not data.startswith(result, at):
         return None

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 
-from fusee.base.format_levels import FormatLevel, call_at_level, write_level
+from fusee.base.format_levels import WRITER, FormatLevel, call_at_level, write_level
 from fusee.record.codec.plan import PlanError
 from fusee.record.encryption.turns import Unreadable
 
@@ -51,7 +51,7 @@ def escaped(value: Any, keys: tuple[str, ...] = (KEY,)) -> Any:
 
 def writes_exactly() -> bool:
     """Return whether the caller's format level stores details, and refuses to lose any."""
-    return write_level() >= _EXACT_LEVEL
+    return WRITER.level >= _EXACT_LEVEL
 
 
 def writes_ordinary_values() -> bool:
