@@ -4,6 +4,7 @@ mod fingerprint;
 mod level6;
 mod portable;
 mod sorted;
+mod verified;
 
 pub(crate) use level6::former_refusal;
 pub use portable::{Bytes, IsoDuration, Timestamp};
@@ -67,7 +68,10 @@ pub(crate) fn encode_result<T: Payload>(value: &T) -> Result<Json, Failure> {
 fn write<T: Payload>(value: &T) -> Result<Json, String> {
     let rewrite =
         |text: &str| serde_json::from_str::<T>(text).map(|copy| serde_json::to_string(&Sorted(&copy)).ok());
-    verify_written(serde_json::to_string(&Sorted(value)), rewrite)
+    let text = serde_json::to_string(&Sorted(value)).map_err(|error| error.to_string())?;
+    verified::once(TypeId::of::<T>(), &text, || verify_written(&text, rewrite))?;
+    // A `RawValue` may have a line break, which would end the message.
+    Ok(Json(if text.contains('\n') { text.replace('\n', " ") } else { text }))
 }
 
 fn refusal<T>(why: &str) -> Failure {
@@ -89,16 +93,12 @@ pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
 }
 
 /// `rewrite` reads a text as the value's type, and writes that copy if it can.
-fn verify_written(
-    written: serde_json::Result<String>,
-    rewrite: fn(&str) -> serde_json::Result<Option<String>>,
-) -> Result<Json, String> {
-    let text = written.map_err(|error| error.to_string())?;
-    if is_too_deep(&text) {
+fn verify_written(text: &str, rewrite: fn(&str) -> serde_json::Result<Option<String>>) -> Result<(), String> {
+    if is_too_deep(text) {
         return Err(format!("it has more than {DEPTH_MAX} levels"));
     }
     let rewritten =
-        rewrite(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
+        rewrite(text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
     if let Some(rewritten) = rewritten.filter(|rewritten| *rewritten != text)
         && let (Ok(original), Ok(copy)) = (text.parse(), rewritten.parse())
         && count_fields(&copy) < count_fields(&original)
@@ -109,11 +109,11 @@ fn verify_written(
                 .into(),
         );
     }
-    // A `RawValue` may have half a surrogate pair or a line break, and either would end the host.
+    // A `RawValue` may have half a surrogate pair, which would end the host.
     if text.contains("\\ud") || text.contains("\\uD") {
-        serde_json::from_str::<Value>(&text).map_err(|error| error.to_string())?;
+        serde_json::from_str::<Value>(text).map_err(|error| error.to_string())?;
     }
-    Ok(Json(if text.contains('\n') { text.replace('\n', " ") } else { text }))
+    Ok(())
 }
 
 /// Counts the fields that are not null, at any depth.
@@ -128,6 +128,9 @@ fn count_fields(value: &Value) -> usize {
 }
 
 fn is_too_deep(text: &str) -> bool {
+    if text.bytes().filter(|byte| matches!(byte, b'[' | b'{')).count() <= DEPTH_MAX {
+        return false;
+    }
     let (mut depth, mut is_quoted, mut bytes) = (0, false, text.bytes());
     while let Some(byte) = bytes.next().filter(|_| depth <= DEPTH_MAX) {
         match byte {
@@ -144,6 +147,14 @@ fn is_too_deep(text: &str) -> bool {
 /// Reports whether a value surely has no number beyond the range of an `f64`. The engine can then read it,
 /// because `encode` has checked its depth and its strings.
 pub(crate) fn has_ordinary_numbers(json: &Json) -> bool {
+    // The compiler turns this test into vector instructions, unlike the loop below.
+    let text = json.0.as_bytes();
+    let pairs = text.iter().zip(text.get(1..).unwrap_or_default());
+    let has_exponent =
+        pairs.fold(false, |has, (one, next)| has | (one.is_ascii_digit() & (next | 0x20 == b'e')));
+    if !has_exponent && !text.chunks_exact(DIGITS_MAX / 2).any(|chunk| chunk.iter().all(u8::is_ascii_digit)) {
+        return true;
+    }
     let (mut digits, mut limit, mut is_quoted, mut bytes) = (0, DIGITS_MAX, false, json.0.bytes());
     while let Some(byte) = bytes.next().filter(|_| digits <= limit) {
         match byte {
