@@ -39,7 +39,7 @@ _MANY_DIGITS = b"0" * _SMALL_BYTES
 _BRACKETS = bytes.maketrans(b"{}", b"[]")
 _NO_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
 _SHALLOW = 32
-_SPACED = re.compile(rb"[,:] ")
+_SPACED = re.compile(rb" (?<=[,:] )")  # A pattern that begins with one byte is found sooner.
 _SAMPLE_BYTES = 256
 """A program that writes white space does so from the start. Later spaces are stored."""
 _DOLLAR, _SPACE, _RETURN = b"$ \r"
