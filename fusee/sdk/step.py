@@ -12,7 +12,7 @@ import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from types import FunctionType, MethodType, ModuleType
-from typing import Any, Generic, TypeVar, cast, get_args, overload
+from typing import Any, Generic, TypeGuard, TypeVar, cast, get_args, overload
 
 import msgspec
 
@@ -22,6 +22,7 @@ from fusee.base.names import check_name
 from fusee.engine.permits import LimitUse
 from fusee.engine.step_task import OnCancel
 from fusee.record.codec.payload import Codec
+from fusee.record.codec.plan import class_of
 from fusee.record.codec.signature import (
     CallSignature,
     LegacySignature,
@@ -444,7 +445,7 @@ def _is_plain_object(fn: Any) -> bool:
 def _signature_of(fn: Callable[..., Any]) -> CallSignature:
     """Return a step's signature. Bound methods and callable objects share that of their class."""
     function: Any = None
-    if type(fn) is functools.partial and _is_plain_partial(fn):
+    if _is_plain_partial(fn):
         return _partial_signature(fn.func, len(fn.args))
     if isinstance(fn, MethodType):
         function = fn.__func__
@@ -461,9 +462,11 @@ def _signature_of(fn: Callable[..., Any]) -> CallSignature:
     return cached[1]
 
 
-def _is_plain_partial(fn: functools.partial[Any]) -> bool:
+def _is_plain_partial(fn: Any) -> TypeGuard[functools.partial[Any]]:
     """Return whether the signature of a partial depends only on the number of its arguments."""
-    if fn.keywords or vars(fn) or type(fn.func) is not FunctionType:
+    if class_of(fn) is not functools.partial:
+        return False
+    if fn.keywords or vars(fn) or class_of(fn.func) is not FunctionType:
         return False
     if fn.func.__closure__:  # The cache would keep the variables of a run alive.
         return False
