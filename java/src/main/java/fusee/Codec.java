@@ -8,6 +8,7 @@ import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.JsonToken;
+import com.fasterxml.jackson.core.StreamReadFeature;
 import com.fasterxml.jackson.core.json.JsonWriteFeature;
 import com.fasterxml.jackson.databind.BeanProperty;
 import com.fasterxml.jackson.databind.DeserializationContext;
@@ -62,6 +63,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -86,6 +88,7 @@ final class Codec {
     private final ObjectMapper withAllKeys;
     private final Differences differences;
     private final Map<Type, Binding> bindings = new ConcurrentHashMap<>();
+    private final RecentCopies copies = new RecentCopies();
     private final Consumer<ObjectMapper> customizer;
     private Codec former;
 
@@ -132,6 +135,7 @@ final class Codec {
             }
         };
         JsonMapper.Builder builder = JsonMapper.builder(Json.newFactory().build())
+                .enable(StreamReadFeature.USE_FAST_DOUBLE_PARSER)
                 .annotationIntrospector(annotations)
                 .addModules(new Jdk8Module(), new JavaTimeModule(), new Jackson3Trees())
                 .addModule(new SimpleModule("fusee")
@@ -249,11 +253,21 @@ final class Codec {
             return null;
         }
         Binding binding = bindings.computeIfAbsent(type, this::bind);
-        Json json = write(binding.writer, value);
+        if (EXACT.contains(type)) {
+            return write(binding.writer, value);
+        }
+        Json json = write(binding.writer, value, text -> copies.get(type, text) != null);
         String difference;
         try {
-            difference =
-                    EXACT.contains(type) ? null : differences.between(value, read(json, binding, new ArrayList<>(0)));
+            Object known = copies.get(type, json.text());
+            if (known != null && differences.between(value, known) == null) {
+                return json;
+            }
+            Object copy = read(json, binding, new ArrayList<>(0));
+            difference = differences.between(value, copy);
+            if (difference == null) {
+                copies.put(type, json.text(), copy);
+            }
         } catch (IOException | RuntimeException | StackOverflowError e) {
             difference = " cannot be read back: " + textOf(e);
         }
@@ -279,8 +293,13 @@ final class Codec {
     }
 
     private static Json write(ObjectWriter writer, Object value) {
+        return write(writer, value, text -> false);
+    }
+
+    private static Json write(ObjectWriter writer, Object value, Predicate<String> isValid) {
         try {
-            return validated(writer.writeValueAsString(value));
+            String text = writer.writeValueAsString(value);
+            return isValid.test(text) ? new Json(text) : validated(text);
         } catch (IOException | RuntimeException | StackOverflowError e) {
             throw new EncodeException("cannot store the value: " + textOf(e), null);
         }
@@ -339,7 +358,13 @@ final class Codec {
 
     /** Decodes a value again, and returns how the two differ, or null. A random default of a missing field does. */
     String differenceOnRereading(Object decoded, Json json, Type type) {
-        return EXACT.contains(type) || takesAnything(type) ? null : differences.between(decoded, decode(json, type));
+        if (EXACT.contains(type) || takesAnything(type)) {
+            return null;
+        }
+        Object known = json == null ? null : copies.get(type, json.text());
+        return known != null && differences.between(decoded, known) == null
+                ? null
+                : differences.between(decoded, decode(json, type));
     }
 
     private Object read(Json json, Binding binding, List<String> renames) throws IOException {

@@ -53,8 +53,8 @@ final class Differences {
         }
     };
 
-    /** How Jackson stores a class: as its fields or in a form of its own, and which fields it is told to leave out. */
-    private record Form(boolean isBean, Set<String> ignored) {}
+    /** How Jackson stores a class: as its fields or in a form of its own, and the fields that it is not told to leave out. */
+    private record Form(boolean isBean, List<Field> stored) {}
 
     /** A double keeps every decimal number of this many digits. */
     private static final int DOUBLE_DIGITS = 15;
@@ -86,10 +86,16 @@ final class Differences {
             if (isBean && !bean.findProperties().isEmpty()) {
                 ignored.addAll(bean.getIgnoredPropertyNames());
             }
-            return new Form(isBean, ignored);
+            return new Form(isBean, fieldsOf(type, ignored));
         } catch (JsonMappingException e) {
-            return new Form(false, ignored);
+            return new Form(false, fieldsOf(type, ignored));
         }
+    }
+
+    private static List<Field> fieldsOf(Class<?> type, Set<String> ignored) {
+        return FIELDS.get(type).stream()
+                .filter(field -> !isOfJdk(field.getDeclaringClass()) && !ignored.contains(field.getName()))
+                .toList();
     }
 
     /** Returns the path of the first difference and what it is, or null. The text has none of the data. */
@@ -98,6 +104,9 @@ final class Differences {
     }
 
     private String between(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
+        if (isScalar(value) && value.equals(copy)) { // Most values are, and a test for an interface is slow.
+            return null;
+        }
         if (value == copy || (copy instanceof JsonNode && (value == null || value instanceof JsonNode))) {
             return null;
         }
@@ -209,11 +218,7 @@ final class Differences {
         if (seen.put(value, copy) == copy) {
             return null;
         }
-        Set<String> ignored = forms.computeIfAbsent(value.getClass(), this::formOf).ignored;
-        for (Field field : FIELDS.get(value.getClass())) {
-            if (isOfJdk(field.getDeclaringClass()) || ignored.contains(field.getName())) {
-                continue;
-            }
+        for (Field field : forms.computeIfAbsent(value.getClass(), this::formOf).stored) {
             try {
                 String difference = between(field.get(value), field.get(copy), seen);
                 if (difference != null) {
@@ -224,6 +229,14 @@ final class Differences {
             }
         }
         return null;
+    }
+
+    private static boolean isScalar(Object value) {
+        return value instanceof String
+                || value instanceof Integer
+                || value instanceof Long
+                || value instanceof Double
+                || value instanceof Boolean;
     }
 
     private static boolean isOfJdk(Class<?> type) {
