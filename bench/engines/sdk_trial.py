@@ -49,7 +49,7 @@ from bench.engines.trial import run_trial, settle
 from bench.payloads import ORDER_LINES
 
 _LINE_BYTES_MAX = 2**24
-WARM_BURST_WINDOWS, WARM_CHAIN_WINDOWS, BURST_WINDOWS = 9, 2, 2
+WARM_BURST_WINDOWS, WARM_CHAIN_WINDOWS, BURST_WINDOWS = 15, 2, 2
 """The lengths of the phases, for every language. The JVM's compiler needs the long warm-up."""
 ORDERS_KB = (1, 10)
 

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 )
+
+var orderIDs atomic.Int64
 
 // An Order has about 1 KB of JSON for every ten lines. Left counts the steps that its run has left.
 type Order struct {
@@ -25,8 +28,9 @@ type Line struct {
 // A Size is the input of a run that passes an order from step to step.
 type Size struct{ Steps, Lines int }
 
-// Advance is the step function for orders.
+// Advance is the step function for orders. No two results are equal, so that no cache can serve them.
 func Advance(ctx context.Context, order Order) (_ Order, err error) {
+	order.ID = fmt.Sprint("order-", orderIDs.Add(1))
 	order.Left, err = CountDown(ctx, order.Left)
 	return order, err
 }

@@ -1,8 +1,11 @@
 /** The value that the runs of the request `orders` pass from step to step. */
 
-/** Returns the step function for orders. */
+let lastId = 0;
+
+/** Returns the step function for orders. No two results are equal. */
 export const advanceWith = (countDown) => async (order) => ({
   ...order,
+  id: `order-${++lastId}`,
   left: await countDown(order.left),
 });
 

@@ -1,6 +1,8 @@
 //! The value that the runs of the request `orders` pass from step to step.
 
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// An order has about 1 KB of JSON for every ten lines.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,9 +35,11 @@ impl Order {
         Self { id: "order-7".into(), note, left: steps, lines: (0..lines).map(line).collect() }
     }
 
-    /// The step function for orders.
+    /// The step function for orders. No two results are equal, so that no cache can serve them.
     pub fn advance(self) -> Self {
-        Self { left: crate::count_down(self.left), ..self }
+        static IDS: AtomicU64 = AtomicU64::new(1);
+        let id = format!("order-{}", IDS.fetch_add(1, Relaxed));
+        Self { id, left: crate::count_down(self.left), ..self }
     }
 
     /// Returns the result of a run: its number of steps, or 0 if lines were lost.
