@@ -12,11 +12,12 @@ from fusee.api import requests
 from fusee.api.code_types import CodeTypes
 from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
-from fusee.base.errors import RunNotFound
+from fusee.base.errors import EngineError, RunNotFound
 from fusee.base.names import check_id, check_name
 from fusee.client.stored_calls import StoringCaller
 from fusee.client.updates import with_message
 from fusee.engine.command_types import OnConflict, Reuse
+from fusee.engine.reports.describe import RunStatus
 from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
@@ -165,7 +166,10 @@ async def _start(
     outcome: ResultResponse | UnsetType = UNSET
     if call.parameters.wait_for_result:
         wanted = requests.ResultRequest(body.id, began.ordinal, wait_s, is_next=began.is_next)
-        outcome = await wait_for_result(call, wanted)
+        try:
+            outcome = await wait_for_result(call, wanted)
+        except EngineError:  # Its status would tell the caller that the start has failed.
+            outcome = ResultResponse(RunStatus.RUNNING, None, None)
     return StartResponse(
         body.id,
         began.ordinal,
