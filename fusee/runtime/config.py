@@ -355,7 +355,8 @@ class EngineConfig(_Table):
     )
     memory_bytes: int = _setting(
         types.size(1),
-        "Waiting runs leave memory when the estimated size of all runs exceeds this.",
+        "Waiting runs leave memory when the estimated size of all runs exceeds this."
+        " Parked runs may keep an eighth of it.",
         MEMORY_BYTES,
     )
     journal_operations: int = _setting(
