@@ -129,6 +129,12 @@ class ValuesTest extends Scripts {
     }
 
     @Test
+    void aValueThatLosesDataIsRefusedAfterAnotherWithTheSameJson() {
+        contains(echo(Box.class, new Box(Map.of())).result(), "{}");
+        contains(causeOf(echo(Box.class, new Box((Runnable) () -> {})), EncodeException.class), "would come back");
+    }
+
+    @Test
     void theUsualTypesComeBackEqual() {
         var zoned = ZonedDateTime.parse("2026-01-15T09:00:00.123456789+01:00[Europe/Berlin]");
         var value = new Mixed(
