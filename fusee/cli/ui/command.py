@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 
 import click
 
@@ -41,6 +41,7 @@ def ui(target: Target, listen: str, actions: bool, decrypt: bool) -> None:
     This needs none of your code. A directory that no process has open is read from its files.
     """
     require_installed()
+    from fusee.cli.target.group import tls_of
     from fusee.cli.ui.target import CommandTarget
     from fusee.web.frontend import WebFrontend
 
@@ -48,8 +49,11 @@ def ui(target: Target, listen: str, actions: bool, decrypt: bool) -> None:
         address = split_address(listen, WEB_PORT)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--listen") from None
+    tls = None
     if target.group is None:
         check_directory(target.directory)
+        with suppress(CommandFailed):  # Only the pages about the group need the certificate.
+            tls = tls_of(None, None, None)
     config = config_defaults()
     web = dataclasses.replace(
         config.web, actions=actions or config.web.actions, decrypt=decrypt or config.web.decrypt
@@ -70,5 +74,5 @@ def ui(target: Target, listen: str, actions: bool, decrypt: bool) -> None:
         finally:
             await frontend.close()
 
-    with closing(CommandTarget(target, decrypts=web.decrypt)) as web_target:
+    with closing(CommandTarget(target, decrypts=web.decrypt, tls=tls)) as web_target:
         asyncio.run(serve(WebFrontend(web_target, dataclasses.replace(config, web=web))))

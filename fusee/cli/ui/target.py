@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from msgspec.structs import replace
@@ -13,7 +12,6 @@ from fusee.admin.messages import OwnerInfo, RefusalKind
 from fusee.base import errors
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
-from fusee.cli.target.group import tls_of
 from fusee.cli.target.offline import OfflineCaller
 from fusee.client.actor import attributed
 from fusee.offline.directory import read_superblock
@@ -24,6 +22,7 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Request
     from fusee.cli.target.caller import Target
+    from fusee.io.net.tls import Tls
     from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
@@ -58,7 +57,8 @@ class _ReadOnlyFiles(OfflineCaller):
 class CommandTarget:
     """Implements `WebTarget` with the blocking calls of a command's `Target`."""
 
-    def __init__(self, target: Target, *, decrypts: bool) -> None:
+    def __init__(self, target: Target, *, decrypts: bool, tls: Tls | None = None) -> None:
+        """`tls` is for the replicas that the target's directory lists."""
         # An engine leaves the encrypted data out of its answers to a caller that has no key.
         cipher = target.cipher if decrypts else None
         self._files = _ReadOnlyFiles(target.directory, cipher)
@@ -66,9 +66,7 @@ class CommandTarget:
         self._target = replace(target, translates=False, offline=self._files)
         self._reading_target = replace(self._target, cipher=cipher)
         self._threads = ThreadPoolExecutor(CALLS_MAX, "fusee-ui")
-        self._tls = None
-        with suppress(CommandFailed):  # Only the pages about the group need the certificate.
-            self._tls = tls_of(None, None, None)
+        self._tls = tls
         self.format_level = INITIAL_LEVEL
         """The level that the engine has last reported."""
 
