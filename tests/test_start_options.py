@@ -96,7 +96,7 @@ SURFACES = {
     "HTTP": lambda: Surface(
         fields(StartBody, StartParameters),
         indirect="request_id",  # The header Idempotency-Key.
-        others="workflow id input signal update wait",
+        others="workflow id input signal update wait wait_for_result",
     ),
     "command": lambda: Surface(
         own_flags("runs", "start"),
