@@ -2,14 +2,6 @@
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster demo-server demo-agent demo-typescript demo-go demo-java demo-rust demo-languages soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-core-floors test-agent-floors test-newest-agents test-loops test-loops-engine test-loops-system \
-	test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels bundle release test-bundle docs protocol fuzz-host test-ansible demo-ansible demo-kubernetes test-helm test-linearizable test-typescript test-typescript-frameworks test-go \
-	test-rust test-rust-slow rust-lint rust-conformance rust-tests rust-feature-tests rust-modes rust-checks \
-	test-go-slow go-vet go-lint go-race go-checks \
-	test-sdk-examples test-sdk-demos java-examples rust-examples java-example-checks rust-example-checks \
-	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -27,16 +19,6 @@ AGENT := .venv/.agent-$(KEY)
 BENCH := .venv/.bench-$(KEY)
 ANSIBLE := .venv-ansible/.tools-$(KEY)
 DOCS := .venv-docs/.tools-$(KEY)
-NODE_MODULES := typescript/node_modules/.package-lock.json
-SHOP := examples/typescript_shop
-NODE_WORKER := examples/five_languages/typescript
-# The examples use the options of the Java SDK's JVM, and the target folder of the Rust SDK.
-EXAMPLES_MVN := MAVEN_OPTS="$$MAVEN_OPTS $$(xargs < java/.mvn/jvm.config)" mvn -B -q -f examples -Dmaven.test.skip
-EXAMPLES_CARGO := -q --manifest-path examples/Cargo.toml --target-dir rust/target
-STATICCHECK_VERSION := v0.8.2
-STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
-# This leaves out go/bench/rivals and the modules of test-go-libraries, whose dependencies are large.
-GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) examples/go_shop/ examples/five_languages/go/
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -68,9 +50,29 @@ run_engine = $(FAST_PYTEST) -m '$(1)' $(ENGINE_TESTS) $(addprefix --ignore ,$(CO
 run_system = $(PYTEST) -m '$(1)' $(addprefix --ignore ,$(PURE_TESTS) $(ENGINE_TESTS) $(SEPARATE_TESTS))
 run_io = $(run_engine); code=$$?; $(run_system) && exit $$code
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
+# Takes the name of an SDK's folder.
+test_libraries = .ci/postgresql $(BIN)/python -q 'tests/integrations/sdk_checks.py::test_libraries[$(1)]'
 
+include typescript/targets.mk go/targets.mk java/targets.mk rust/targets.mk
+
+# Every target with a plain name is a command, not a file.
+.PHONY: $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))
+
+# The help lists these first. Each other target with a description follows under its "##@" heading.
+MAIN_TARGETS := demo demo-cluster check-quick test test-all sim docs bench release clean
+
+help:
+	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
+		/^##@ / { rest = rest "\n" substr($$0, 5) "\n" } \
+		/^[a-z0-9-]+:.*## / { \
+			row[$$1] = sprintf("  make %-26s %s\n", $$1, $$2); \
+			if (!index(" " main " ", " " $$1 " ")) rest = rest row[$$1] } \
+		END { \
+			print "Main targets"; count = split(main, names, " "); \
+			for (i = 1; i <= count; i++) printf "%s", row[names[i]]; \
+			printf "%s", rest }' $(MAKEFILE_LIST)
+
+##@ More demos
 demo: $(PROJECT) ## kill an engine several times while it processes orders, and check the result
 	@$(BIN)/python -m examples.checkout
 
@@ -83,37 +85,10 @@ demo-server: $(CLUSTER) ## kill and pause workers and their server while they pr
 demo-agent: $(AGENT) ## serve a chat with an agent, and kill its server in the middle of an answer; needs no API key
 	@$(BIN)/python -m examples.agent $(ARGS)
 
-demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its host under load, alone and in a group; needs Node 20 or later
-	@$(BIN)/python -m cluster.local.shop_demo typescript $(ARGS)
-
-demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and in a group; needs Go 1.24 or later
-	@command -v go > /dev/null || { echo "the Go shop needs Go 1.24 or later"; exit 1; }
-	@go -C examples/go_shop build -o ../../build/go_shop
-	@$(BIN)/python -m cluster.local.shop_demo go $(ARGS)
-
-demo-java: $(CLUSTER) java-examples ## kill a Spring Boot shop and its host under load, alone and in a group; needs Maven and JDK 17 or later
-	@$(BIN)/python -m cluster.local.shop_demo java $(ARGS)
-
-demo-rust: $(CLUSTER) rust-examples ## kill an axum shop and its host under load, alone and in a group; needs Rust 1.95 or later
-	@$(BIN)/python -m cluster.local.shop_demo rust $(ARGS)
-
 demo-languages: $(CLUSTER) $(NODE_WORKER)/dist/worker.js java-examples rust-examples ## call steps in five languages from one workflow; needs Node, Go, Maven and Rust
 	@command -v go > /dev/null || { echo "the step in Go needs Go 1.24 or later"; exit 1; }
 	@go -C examples/five_languages/go build -o ../../../build/go_worker
 	@$(BIN)/python -m examples.five_languages
-
-java-examples:
-	@command -v mvn > /dev/null || { echo "the examples in Java need Maven and JDK 17 or later"; exit 1; }
-	@echo "building the examples in Java"
-	@$(EXAMPLES_MVN) package
-
-rust-examples:
-	@command -v cargo > /dev/null || { echo "the examples in Rust need Rust 1.95 or later"; exit 1; }
-	@echo "building the examples in Rust"
-	@cargo build $(EXAMPLES_CARGO)
-
-soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
-	@$(BIN)/python -m cluster.local.soak $(ARGS)
 
 demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-away systemd hosts; needs root
 	@.venv-ansible/bin/python -m cluster.lab $(ARGS)
@@ -121,14 +96,7 @@ demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-aw
 demo-kubernetes: $(PROJECT) ## install, upgrade and repair a group with the Helm chart under load, in a throw-away Kubernetes; needs root, or ARGS="--context C --registry R"
 	@$(BIN)/python -m cluster.kubernetes_lab.demo $(ARGS)
 
-test-linearizable: $(DEV) $(STATICCHECK) ## run real groups and servers through faults, and check their history with Porcupine; needs root and Go
-	@! gofmt -l cluster/linearizable/checker | sed 's/$$/ needs gofmt/' | grep .
-	@cd cluster/linearizable/checker && go vet . && "$(CURDIR)/$(STATICCHECK)" . && go test .
-	@$(BIN)/python -m cluster.linearizable $(ARGS)
-
-test-helm: $(DEV) ## lint and render the Helm chart, without a cluster
-	@.ci/helm
-
+##@ Python tests
 test: lint ## run lint, type checks, and the quick tests
 	@$(MAKE) --no-print-directory -j 2 types unit-pure
 	@$(MAKE) --no-print-directory unit-io
@@ -168,7 +136,6 @@ test-compat: $(DEV) ## test what each release stored and offered, and the upgrad
 	@$(PYTEST) $(COMPAT_TESTS)
 
 # CI runs the two halves of test-compat: the first always, and the slow tests of older releases in rotation.
-.PHONY: test-compat-quick test-compat-slow
 QUICK_COMPAT := not slow or dbf1cead
 
 test-compat-quick: $(DEV)
@@ -268,11 +235,6 @@ test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it i
 test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, which it installs unless Debian's is there
 	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS) tests/integrations
 
-LIBRARY_TESTS := $(patsubst %,test-%-libraries,typescript go java rust)
-.PHONY: $(LIBRARY_TESTS)
-$(LIBRARY_TESTS): test-%-libraries: $(DEV)
-	@.ci/postgresql $(BIN)/python -q 'tests/integrations/sdk_checks.py::test_libraries[$*]'
-
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
 
@@ -289,6 +251,7 @@ check-quick: $(DEV) ## run ruff and the fast in-process tests; stop at the first
 	@$(BIN)/ruff format --check .
 	@$(PYTEST) -x -m 'not slow and not real'
 
+##@ Simulation and models
 sim: sim-fresh sim-fixed ## simulate new seeds of one node, fixed seeds of groups, the scenarios, and one deliberate bug
 	@$(BIN)/python -m sim.scenarios
 	@$(BIN)/python -m sim.bugs --canary payload_hash_not_checked
@@ -370,6 +333,18 @@ tla-nightly: $(TLC) # Like `make tla`, with larger bounds and many traces. Takes
 	@$(BIN)/python -m tla.traces --seeds 0:2000
 	@$(BIN)/python -m tla.check --nightly $(MODELS)
 
+##@ Deployments
+soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
+	@$(BIN)/python -m cluster.local.soak $(ARGS)
+
+test-linearizable: $(DEV) $(STATICCHECK) ## run real groups and servers through faults, and check their history with Porcupine; needs root and Go
+	@! gofmt -l cluster/linearizable/checker | sed 's/$$/ needs gofmt/' | grep .
+	@cd cluster/linearizable/checker && go vet . && "$(CURDIR)/$(STATICCHECK)" . && go test .
+	@$(BIN)/python -m cluster.linearizable $(ARGS)
+
+test-helm: $(DEV) ## lint and render the Helm chart, without a cluster
+	@.ci/helm
+
 PROMTOOL ?= promtool
 alerts: $(DEV) ## test the alert rules and lint a replica's metrics; needs Prometheus's promtool
 	@$(PROMTOOL) check rules --lint-fatal cluster/prometheus/fusee.rules.yml
@@ -383,119 +358,15 @@ dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrape
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
 
-test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
-	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
-	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
-
-test-typescript-slow: $(DEV) $(SHOP)/dist/main.js ## run the TypeScript SDK's conformance in every mode, with generated programs and planted bugs, and test the demo and the upgrades
-	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:slow
-	@$(BIN)/python -m pytest -q -n 2 tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
-
-.PHONY: test-typescript-slow test-released-sdks
+##@ The host and all SDKs
 test-released-sdks: $(DEV) $(NODE_MODULES) ## run the conformance suite with the four SDKs of the last release on this host; needs Node, Go, Maven and Rust
 	@$(BIN)/python -m pytest -q -n 2 tests/compat/sdk_checks.py
-
-test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.package-lock.json ## run the manual's programs for Fastify, NestJS and Next.js on the packed SDK
-	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks
-
-# The linters compute while the tests mostly wait for their hosts.
-test-go: ## vet and test the Go SDK against the real host, with the written conformance scenarios; needs Go 1.26 and a C compiler
-	@$(MAKE) --no-print-directory -j 2 go-vet go-race
-
-test-go-slow: ## run staticcheck, generated programs and planted bugs on the Go SDK, and test fuseevet, the demo and the benchmark
-	@$(MAKE) --no-print-directory -j 2 go-lint go-checks
-
-go-vet:
-	@! gofmt -l go examples/go_shop examples/five_languages/go | sed 's/$$/ needs gofmt/' | grep .
-	@for module in $(filter-out go/fuseevet/,$(GO_MODULES)); do go -C $$module vet ./... || exit; done
-
-go-lint: $(STATICCHECK)
-	@go -C go/fuseevet vet ./...
-	@for module in $(GO_MODULES) go/fuseeproto; do (cd $$module && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
-
-# Go's cache of results does not know the host's code, hence -count=1. go-vet runs vet.
-GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
-GO_SLOW_TESTS := 'TestGeneratedPrograms|TestTheSuiteCatchesPlantedBugs'
-
-go-race: $(DEV)
-	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do \
-		(cd $$module && $(GO_TEST) -race -skip $(GO_SLOW_TESTS) ./...) || exit; done
-
-# fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
-go-checks: $(DEV)
-	@cd go/internal/conformance && $(GO_TEST)
-	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
-	@cd go/fuseevet && $(GO_TEST)
-
-.PHONY: test-java test-java-slow
-MAVEN := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" mvn --batch-mode --file java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
-
-# Error Prone runs in the compiler, so it would skip the classes that another build has left.
-test-java: $(DEV) ## lint and test the Java SDK against the real host, with the conformance suite; needs JDK 17 and Maven
-	@rm -rf java/target/classes java/target/test-classes
-	@$(MAVEN) -Plint spotless:check test
-
-test-java-slow: $(DEV) build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
-	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=none
-	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
-	@$(BIN)/python -m pytest -q tests/bench/java_checks.py
-
-build/jdk-%/bin/java:
-	@echo "environment: Java $*"
-	@micromamba create --quiet --yes --prefix "$(CURDIR)/build/jdk-$*" --channel conda-forge openjdk=$*
-
-RUST_HOST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee"
-# Cargo warns of a job server that make does not pass on.
-IN_RUST := cd rust && MAKEFLAGS= $(RUST_HOST)
-RUST_CHECK := $(RUST_HOST) $(BIN)/python -m conformance check
-RUST_INTERPRETER := rust/target/debug/examples/conformance
-RUST_FEATURES := --features native-tls,opentelemetry
-
-test-rust: $(DEV) ## lint and test the Rust SDK against the real host, with the conformance scenarios; needs Rust 1.95
-	@$(IN_RUST) cargo fmt --check
-	@$(IN_RUST) cargo test -q --locked --no-run
-	@$(MAKE) --no-print-directory -j 3 rust-tests rust-conformance rust-lint
-
-rust-tests:
-	@$(IN_RUST) cargo test -q --locked -- --test-threads 4
-
-rust-conformance:
-	@$(RUST_CHECK) --mode standalone -- $(RUST_INTERPRETER)
-
-rust-lint:
-	@$(IN_RUST) cargo clippy -q --locked --all-targets -- -D warnings
-	@$(BIN)/python -m pytest -q tests/rust/quick_checks.py
-
-test-rust-slow: $(DEV) ## test the Rust SDK's features, and its conformance in the other modes and on generated programs; also needs OpenSSL
-	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --no-run
-	@$(MAKE) --no-print-directory -j 3 rust-feature-tests rust-modes rust-checks
-
-rust-feature-tests:
-	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: traces:: frozen --test-threads 4
-
-rust-modes:
-	@$(RUST_CHECK) -- $(RUST_INTERPRETER)
-	@$(RUST_CHECK) --seeds 0:20 -- $(RUST_INTERPRETER)
-
-rust-checks:
-	@$(IN_RUST) cargo clippy -q --locked --all-targets $(RUST_FEATURES) -- -D warnings
-	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py tests/bench/rust_checks.py
 
 test-sdk-examples: $(CLUSTER) ## lint and test the shops in Java and Rust, and the example in five languages
 	@$(MAKE) --no-print-directory -j 2 java-example-checks rust-example-checks
 	@$(MAKE) --no-print-directory --assume-old java-examples demo-languages
 	@cd $(NODE_WORKER) && ../../../typescript/node_modules/.bin/biome check .
 	@cd examples/five_languages/go && ! gofmt -d . | grep . && go vet
-
-# Error Prone sees only what Maven compiles, so this first removes the classes of an earlier build.
-java-example-checks: $(CLUSTER)
-	@rm -rf examples/java_shop/target examples/five_languages/java/target
-	@FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" $(EXAMPLES_MVN) -P check-examples verify
-
-rust-example-checks: $(CLUSTER)
-	@cd examples && MAKEFLAGS= cargo fmt --check -- --config-path ../rust/rustfmt.toml
-	@MAKEFLAGS= cargo clippy $(EXAMPLES_CARGO) --locked --all-targets --no-deps -- -D warnings
-	@FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" MAKEFLAGS= cargo test $(EXAMPLES_CARGO)
 
 test-sdk-demos: $(DEV) demo-java demo-rust ## run the demos in Java and Rust, and check that they fail for shops with deliberate bugs
 	@$(BIN)/python -m pytest -q tests/cluster/java_demo_checks.py tests/cluster/rust_demo_checks.py
@@ -506,6 +377,7 @@ protocol: $(DEV) ## write the schemas in protocol/, and the generated files of t
 fuzz-host: $(DEV) ## send bad lines to real hosts: fresh seeds, and each extreme value in each field
 	@$(BIN)/python -m tests.protocol.fuzz seeds $(ARGS) && $(BIN)/python -m tests.protocol.fuzz sweep
 
+##@ Packages
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
@@ -530,6 +402,7 @@ WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
 	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
 
+##@ Benchmarks
 bench: $(BENCH) ## compare the working tree's speed, tail latency and memory with a commit's: ARGS="--against COMMIT"
 	@$(BIN)/python -m bench $(ARGS)
 
@@ -545,12 +418,9 @@ bench-server: $(CLUSTER) $(BENCH) ## measure server mode: latency, scaling, reco
 bench-engines: $(BENCH) ## compare with other engines, which it installs and starts on loopback
 	@$(BIN)/python -m bench.engines $(ARGS)
 
-clean: ## remove everything that the other targets created
+clean: typescript-clean java-clean rust-clean ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
-	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
-	rm -rf java/target rust/target
-	rm -rf $(NODE_WORKER)/node_modules $(NODE_WORKER)/dist examples/target examples/java_shop/target examples/five_languages/java/target
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -583,31 +453,6 @@ $(BENCH): $(PROJECT)
 $(TLC): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group tla
 	@rm -f .venv/.tlc-* && touch $@
-
-$(STATICCHECK):
-	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
-	@echo "environment: staticcheck"
-	@GOBIN="$(CURDIR)/$(@D)" go install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
-
-$(NODE_MODULES): typescript/package-lock.json
-	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 20 or later, with npm"; exit 1; }
-	@echo "environment: typescript/node_modules"
-	@cd typescript && npm ci --loglevel=error
-
-examples/%/node_modules/.package-lock.json: examples/%/package-lock.json | $(NODE_MODULES)
-	@echo "environment: examples/$*/node_modules"
-	@cd examples/$* && npm ci --loglevel=error
-
-typescript/tools/%/node_modules/.package-lock.json: typescript/tools/%/package-lock.json | $(NODE_MODULES)
-	@echo "environment: typescript/tools/$*/node_modules"
-	@cd typescript/tools/$* && npm ci --loglevel=error
-
-# The examples import the compiled SDK. The compiler also checks the types of all three.
-$(SHOP)/dist/main.js: $(SHOP)/node_modules/.package-lock.json $(wildcard $(SHOP)/src/*.ts)
-$(NODE_WORKER)/dist/worker.js: $(NODE_WORKER)/node_modules/.package-lock.json $(NODE_WORKER)/src/worker.ts
-$(SHOP)/dist/main.js $(NODE_WORKER)/dist/worker.js: $(NODE_MODULES) $(wildcard typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
-	@cd typescript && npm run --silent build
-	@cd $(dir $(@D)) && npm run --silent build
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml

@@ -1,0 +1,49 @@
+# The targets of the Go SDK. The root Makefile includes this file, so run make in the root.
+
+##@ Go
+STATICCHECK_VERSION := v0.8.2
+STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
+# This leaves out go/bench/rivals and the modules of test-go-libraries, whose dependencies are large.
+GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) examples/go_shop/ examples/five_languages/go/
+
+demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and in a group; needs Go 1.24 or later
+	@command -v go > /dev/null || { echo "the Go shop needs Go 1.24 or later"; exit 1; }
+	@go -C examples/go_shop build -o ../../build/go_shop
+	@$(BIN)/python -m cluster.local.shop_demo go $(ARGS)
+
+# The linters compute while the tests mostly wait for their hosts.
+test-go: ## vet and test the Go SDK against the real host, with the written conformance scenarios; needs Go 1.26 and a C compiler
+	@$(MAKE) --no-print-directory -j 2 go-vet go-race
+
+test-go-slow: ## run staticcheck, generated programs and planted bugs on the Go SDK, and test fuseevet, the demo and the benchmark
+	@$(MAKE) --no-print-directory -j 2 go-lint go-checks
+
+go-vet:
+	@! gofmt -l go examples/go_shop examples/five_languages/go | sed 's/$$/ needs gofmt/' | grep .
+	@for module in $(filter-out go/fuseevet/,$(GO_MODULES)); do go -C $$module vet ./... || exit; done
+
+go-lint: $(STATICCHECK)
+	@go -C go/fuseevet vet ./...
+	@for module in $(GO_MODULES) go/fuseeproto; do (cd $$module && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
+
+# Go's cache of results does not know the host's code, hence -count=1. go-vet runs vet.
+GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
+GO_SLOW_TESTS := 'TestGeneratedPrograms|TestTheSuiteCatchesPlantedBugs'
+
+go-race: $(DEV)
+	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do \
+		(cd $$module && $(GO_TEST) -race -skip $(GO_SLOW_TESTS) ./...) || exit; done
+
+# fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
+go-checks: $(DEV)
+	@cd go/internal/conformance && $(GO_TEST)
+	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
+	@cd go/fuseevet && $(GO_TEST)
+
+test-go-libraries: $(DEV) ## test how the SDK stores the values of real libraries
+	@$(call test_libraries,go)
+
+$(STATICCHECK):
+	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
+	@echo "environment: staticcheck"
+	@GOBIN="$(CURDIR)/$(@D)" go install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
