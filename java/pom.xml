@@ -6,10 +6,19 @@
   <version>0.5.0</version>
   <name>Fusee</name>
   <description>Durable workflows in Java.</description>
+  <url>https://fusee.invalid/repository</url>
   <licenses>
-    <license><name>MIT</name></license>
-    <license><name>Apache-2.0</name></license>
+    <license><name>MIT</name><url>https://opensource.org/license/mit</url></license>
+    <license><name>Apache-2.0</name><url>https://www.apache.org/licenses/LICENSE-2.0</url></license>
   </licenses>
+  <developers>
+    <developer><name>The Fusee authors</name><url>https://fusee.invalid/repository</url></developer>
+  </developers>
+  <scm>
+    <connection>scm:git:https://fusee.invalid/repository</connection>
+    <developerConnection>scm:git:https://fusee.invalid/repository</developerConnection>
+    <url>https://fusee.invalid/repository</url>
+  </scm>
 
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
@@ -45,6 +54,12 @@
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
       <version>5.14.5</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-jdk14</artifactId>
+      <version>2.0.17</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -99,6 +114,7 @@
         <version>3.12.0</version>
         <configuration>
           <doclint>all,-missing</doclint>
+          <failOnWarnings>true</failOnWarnings>
           <detectJavaApiLink>false</detectJavaApiLink>
         </configuration>
       </plugin>

@@ -2,7 +2,6 @@ package fusee;
 
 import fusee.errors.TimedOutException;
 import java.time.Duration;
-import java.time.temporal.ChronoUnit;
 import java.util.function.Function;
 
 /**
@@ -12,10 +11,12 @@ import java.util.function.Function;
  */
 public final class AcceptedUpdate<R> {
     private final String id;
-    private final Function<Duration, R> result;
+    private final Duration clientTimeout;
+    final Function<Deadline, R> result;
 
-    AcceptedUpdate(String id, Function<Duration, R> result) {
+    AcceptedUpdate(String id, Duration clientTimeout, Function<Deadline, R> result) {
         this.id = id;
+        this.clientTimeout = clientTimeout;
         this.result = result;
     }
 
@@ -26,11 +27,11 @@ public final class AcceptedUpdate<R> {
 
     /** Waits for the end of the handler. */
     public R result() {
-        return result(ChronoUnit.FOREVER.getDuration());
+        return result(clientTimeout);
     }
 
     /** Waits for a limited time, and then throws a {@link TimedOutException}. The handler goes on. */
     public R result(Duration timeout) {
-        return result.apply(timeout);
+        return result.apply(Deadline.after(timeout));
     }
 }

@@ -196,8 +196,11 @@ final class Attempt implements Runnable {
         }
         Json value;
         Propagator propagator = session.setup.propagator();
-        Step.CURRENT.set(new Step(this, message, session.setup.codec()));
-        try (AutoCloseable trace = propagator == null ? null : propagator.extract(message.trace)) {
+        Propagator contextPropagator = session.setup.contextPropagator();
+        var step = new Step(this, message, session.setup.codec());
+        Step.CURRENT.set(step);
+        try (AutoCloseable trace = propagator == null ? null : propagator.extract(message.trace);
+                AutoCloseable context = contextPropagator == null ? null : contextPropagator.extract(step.headers())) {
             if (message.until != null && session.clock() >= message.until) { // Another engine may own the run by now.
                 finish.expired(true).clock(session.clock());
                 return null;

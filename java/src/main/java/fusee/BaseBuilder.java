@@ -25,6 +25,7 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
     private Consumer<ObjectMapper> customizers = mapper -> {};
     private System.Logger logger = System.getLogger("fusee");
     private Propagator propagator;
+    private Propagator contextPropagator;
 
     BaseBuilder() {}
 
@@ -55,9 +56,21 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
         return self();
     }
 
-    /** Has traces continue from callers into steps. */
+    /** Has traces continue from callers into steps. For any other context, use {@link #contextPropagator}. */
     public B propagator(Propagator propagator) {
         this.propagator = propagator;
+        return self();
+    }
+
+    /**
+     * Carries context, such as a tenant or SLF4J's MDC, from each start into the run's steps.
+     *
+     * <p>The entries of {@link Propagator#inject} become the run's headers, and {@link StartOptions#withHeaders} overrides
+     * them by name. If it throws, no run starts. {@link Propagator#extract} gets those headers before each attempt. If it
+     * throws, the attempt fails.
+     */
+    public B contextPropagator(Propagator propagator) {
+        this.contextPropagator = propagator;
         return self();
     }
 
@@ -69,7 +82,8 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
                 new Failures(codec, errors, loaders, diagnostics, throwsChecked),
                 guarded,
                 diagnostics,
-                propagator);
+                propagator,
+                contextPropagator);
     }
 
     @SuppressWarnings("unchecked")

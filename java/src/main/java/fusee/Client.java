@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import fusee.errors.CompletionFailedException;
 import fusee.errors.EngineException;
 import fusee.errors.OutcomeUnknownException;
+import fusee.errors.TimedOutException;
 import fusee.report.RunSummary;
 import java.net.http.HttpClient;
 import java.time.Duration;
@@ -15,26 +16,32 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.Supplier;
+import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
  * Starts, finds and completes runs from outside a workflow. It is safe for concurrent use.
  *
- * <p>Its calls block. An interruption ends only the caller's wait, with a {@link CancellationException}; the call may
- * still take effect. The engine's errors are in {@link fusee.errors}.
+ * <p>Its calls block, and {@link #withCallTimeout} limits for how long. An interruption ends only the caller's wait, with a
+ * {@link CancellationException}; the call may still take effect. The engine's errors are in {@link fusee.errors}.
  */
 public class Client {
     static final int REPEAT_MILLIS = 100;
 
     private static final int TRACE_LENGTH_MAX = 4096; // The engine stores no more.
 
-    final Supplier<Transport> transport;
+    final Function<Deadline, Transport> transport; // It waits while an engine opens.
     final Setup setup;
+    final Duration timeout;
 
-    Client(Supplier<Transport> transport, Setup setup) {
+    Client(Function<Deadline, Transport> transport, Setup setup) {
+        this(transport, setup, Deadline.FOREVER);
+    }
+
+    private Client(Function<Deadline, Transport> transport, Setup setup, Duration timeout) {
         this.transport = transport;
         this.setup = setup;
+        this.timeout = timeout;
     }
 
     /**
@@ -49,17 +56,44 @@ public class Client {
         return new Builder(List.of(urls));
     }
 
-    /** Starts a run, and returns once the start is durable. */
-    public <I, O> Run<O> start(Workflow<I, O> workflow, String id, I input, StartOptions... options) {
-        return new Run<>(this, workflow.output, start(workflow, id, input, new Message().putAll(options)));
+    /**
+     * Returns a client of the same engine whose calls throw a {@link TimedOutException} after some real time. So do the
+     * calls of each handle that it returns. For a list or a stream, the time applies to the wait for each item.
+     *
+     * <p>A timeout ends only the wait. <b>The call may have taken effect, or may still do so</b>, and a run or an update goes
+     * on. Give a start, a signal or an update an ID, so that you can repeat it safely.
+     *
+     * <pre>{@code
+     * Client limited = client.withCallTimeout(Duration.ofSeconds(5));
+     * limited.start(CHECKOUT, "order-7", order, new StartOptions().withRequestId("order-7"));
+     * }</pre>
+     *
+     * <p>{@link Run#result(Duration)} and {@link AcceptedUpdate#result(Duration)} use their own timeout instead.
+     */
+    public Client withCallTimeout(Duration timeout) {
+        if (timeout.isNegative() || timeout.isZero()) {
+            throw new IllegalArgumentException("the timeout of a call must be positive, not " + timeout);
+        }
+        return new Client(transport, setup, timeout);
     }
 
-    private Answer start(Workflow<?, ?> workflow, String id, Object input, Message body) {
-        var request = new Request("POST", "runs");
+    /** Returns the deadline of a call that begins now. */
+    Deadline deadline() {
+        return Deadline.after(timeout);
+    }
+
+    /** Starts a run, and returns once the start is durable. */
+    public <I, O> Run<O> start(Workflow<I, O> workflow, String id, I input, StartOptions... options) {
+        return new Run<>(this, workflow.output, start(workflow, id, input, new Message(), options));
+    }
+
+    private Answer start(Workflow<?, ?> workflow, String id, Object input, Message body, StartOptions[] options) {
+        putContext(body).putAll(options);
+        var request = new Request("POST", "runs").deadline(deadline());
         boolean isPlain = Set.of("request_id", "version").containsAll(body.fields.keySet());
         request.takeDelivery(body).waits = body.fields.containsKey("update");
         Json json = putInput(body.put("id", Json.name(id)), workflow, input);
-        if (isPlain && transport.get() instanceof HostCalls) {
+        if (isPlain && transport.apply(request.deadline) instanceof HostCalls) {
             request.direct = new Wire.StartMessage()
                     .workflow(workflow.name())
                     .workflowId(id)
@@ -75,6 +109,14 @@ public class Client {
         return answer;
     }
 
+    /** Adds the caller's context as the headers of a start. Without any, the start can take the host's cheaper route. */
+    private Message putContext(Message body) {
+        Map<String, String> headers = setup.contextPropagator() == null
+                ? null
+                : setup.contextPropagator().inject();
+        return headers == null || headers.isEmpty() ? body : body.putAll(new StartOptions().withHeaders(headers));
+    }
+
     /** Adds an input to a body as the API takes it: the workflow's arguments by name. */
     Json putInput(Message body, Workflow<?, ?> workflow, Object input) {
         setup.codec().check(workflow.output);
@@ -87,9 +129,8 @@ public class Client {
     /** Sends a signal to the open run of an ID, and starts a run with it if there is none. */
     public <I, O, T> Run<O> signalWithStart(
             Workflow<I, O> workflow, String id, I input, Signal<T> signal, T value, StartOptions... options) {
-        Message body = withMessage("signal", signal.name(), signal.encode(setup.codec(), value))
-                .putAll(options);
-        return new Run<>(this, workflow.output, start(workflow, id, input, body));
+        Message body = withMessage("signal", signal.name(), signal.encode(setup.codec(), value));
+        return new Run<>(this, workflow.output, start(workflow, id, input, body, options));
     }
 
     /**
@@ -99,9 +140,8 @@ public class Client {
     public <I, T, R> R updateWithStart(
             Workflow<I, ?> workflow, String id, I input, Update<T, R> update, T value, StartOptions... options) {
         setup.codec().check(update.output);
-        Message body = withMessage("update", update.name(), setup.codec().encode(value, update.input))
-                .putAll(options);
-        Answer answer = start(workflow, id, input, body);
+        Message body = withMessage("update", update.name(), setup.codec().encode(value, update.input));
+        Answer answer = start(workflow, id, input, body, options);
         Run.requireSameInput(answer.updateDiffers, update.name());
         return setup.codec().decode(answer.result, update.output);
     }
@@ -135,11 +175,11 @@ public class Client {
         record Page(List<RunSummary> runs, String cursor) {}
         var request = search("runs", Objects.requireNonNull(query), match);
         var isOver = new AtomicBoolean();
-        return Transport.paged(() -> {
+        return Transport.paged(timeout, deadline -> {
             if (isOver.get()) {
                 return null;
             }
-            Page page = call(request, Page.class);
+            Page page = call(request.deadline(deadline), Page.class);
             request.query("cursor", page.cursor);
             isOver.set(page.cursor == null || page.cursor.isEmpty());
             return page.runs;
@@ -204,13 +244,16 @@ public class Client {
         if (Thread.currentThread().isInterrupted()) {
             throw Threads.interrupted(new InterruptedException());
         }
+        if (request.deadline == null) {
+            request.deadline(deadline());
+        }
         if (request.method.equals("POST")) {
             request.key = request.key == null ? "generated-" + UUID.randomUUID() : request.key;
             putTrace(request.headers);
         }
         while (true) {
             try {
-                return transport.get().send(request).as(type);
+                return transport.apply(request.deadline).send(request).as(type);
             } catch (OutcomeUnknownException e) {
                 if (!request.isEndOfWait(e)) {
                     throw e;
@@ -268,7 +311,7 @@ public class Client {
         public Client build() {
             Setup setup = setup();
             var transport = new HttpTransport(httpClient, urls, token, retryFor, setup.failures());
-            return new Client(() -> transport, setup);
+            return new Client(deadline -> transport, setup);
         }
     }
 }

@@ -13,6 +13,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 
@@ -36,9 +37,12 @@ public final class Engine extends Client implements AutoCloseable {
         final AtomicBoolean hasBegun = new AtomicBoolean();
         final CompletableFuture<Session> done = new CompletableFuture<>();
 
-        Session session() {
+        Session session(Deadline deadline) {
             if (!hasBegun.get()) {
                 throw new IllegalStateException("the engine is not open yet; call its open()");
+            }
+            if (!done.isDone() && !Threads.endsWithin(done, TimeUnit.NANOSECONDS.toMillis(deadline.nanosLeft()))) {
+                throw Deadline.timedOut();
             }
             try {
                 return done.join();
@@ -50,7 +54,7 @@ public final class Engine extends Client implements AutoCloseable {
     }
 
     private Engine(Builder builder, Opening opening) {
-        super(() -> opening.session().calls, builder.setup());
+        super(deadline -> opening.session(deadline).calls, builder.setup());
         this.builder = builder;
         this.opening = opening;
     }
@@ -99,7 +103,7 @@ public final class Engine extends Client implements AutoCloseable {
 
     /** Returns the ID of the host's process. */
     public long hostPid() {
-        return opening.session().host.process.pid();
+        return opening.session(Deadline.NONE).host.process.pid();
     }
 
     /** The options of an engine. */
@@ -245,7 +249,7 @@ public final class Engine extends Client implements AutoCloseable {
 
         /**
          * Returns an engine that does nothing until its {@link Engine#open}. A framework can inject it first, and open it once
-         * everything that the steps use is ready. Leave the builder unchanged until then.
+         * everything that the steps use is ready. Until then, you may add workflows to the builder, but change nothing else.
          */
         public Engine build() {
             return new Engine(this, new Opening());

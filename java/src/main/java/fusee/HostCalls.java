@@ -1,6 +1,7 @@
 package fusee;
 
 import fusee.errors.EngineStoppedException;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -29,12 +30,13 @@ final class HostCalls implements Transport {
     }
 
     Wire.HostMessage ask(Message question) {
-        return ask(question, Long.MAX_VALUE, new CompletableFuture<>());
+        return ask(question, Deadline.NONE, new CompletableFuture<>());
     }
 
     /** Returns the answer, or null if another thread completes the future with that. */
-    private Wire.HostMessage ask(Message question, long nanos, CompletableFuture<Wire.HostMessage> future) {
+    private Wire.HostMessage ask(Message question, Deadline deadline, CompletableFuture<Wire.HostMessage> future) {
         Execution.refuseClientCall();
+        long nanos = deadline.nanosLeft();
         long id = activity.incrementAndGet();
 
         open.put(id, future);
@@ -42,10 +44,10 @@ final class HostCalls implements Transport {
             if (hasEnded) {
                 throw session.stopped();
             }
-            session.host.send(question.put("id", id));
+            write(question.put("id", id), deadline);
             Wire.HostMessage answer = future.get(nanos, TimeUnit.NANOSECONDS);
             if (answer == null) {
-                session.host.send(new Wire.AbortMessage().id(id));
+                write(new Wire.AbortMessage().id(id), deadline);
                 return null;
             }
             if (answer.type.equals("page") || Integer.parseInt(answer.status) < 300) {
@@ -60,15 +62,25 @@ final class HostCalls implements Transport {
             }
             throw error;
         } catch (InterruptedException | TimeoutException e) {
-            session.host.send(new Wire.AbortMessage().id(id));
+            write(new Wire.AbortMessage().id(id), deadline);
             throw e instanceof InterruptedException interruption
                     ? Threads.interrupted(interruption)
-                    : Request.timedOut();
+                    : Deadline.timedOut();
         } catch (ExecutionException e) {
             throw session.stopped();
         } finally {
             open.remove(id);
             activity.incrementAndGet();
+        }
+    }
+
+    /** A write blocks if the host hangs and its pipe is full, so a caller with a deadline leaves it to another thread. */
+    private void write(Message message, Deadline deadline) {
+        session.host.queue(message);
+        if (deadline.isFinite()) {
+            session.threads.pool.execute(session.host::flush);
+        } else {
+            session.host.flush();
         }
     }
 
@@ -105,7 +117,7 @@ final class HostCalls implements Transport {
         } else if (message instanceof Wire.StartMessage start) {
             start.key(request.key).trace(request.headers).fits(fits(start));
         }
-        return ask(message, request.nanosLeft(), new CompletableFuture<>()).body;
+        return ask(message, request.deadline, new CompletableFuture<>()).body;
     }
 
     /** Reports whether each version of a workflow takes the input of a start as it is. The host then need not ask. */
@@ -127,15 +139,15 @@ final class HostCalls implements Transport {
     }
 
     @Override
-    public Stream<Wire.StreamEntry> read(Run<?> run, String stream, long after) {
+    public Stream<Wire.StreamEntry> read(Run<?> run, String stream, long after, Duration timeout) {
         var from = new Wire.ReadMessage()
                 .workflowId(run.id()).stream(stream).after(after).allRestarts(true);
         from.put("ordinal", run.ordinalOrNull());
         var isOver = new AtomicBoolean();
         var next = new AtomicReference<>(new CompletableFuture<Wire.HostMessage>());
-        Stream<Wire.StreamEntry> entries = Transport.paged(() -> {
+        Stream<Wire.StreamEntry> entries = Transport.paged(timeout, deadline -> {
             next.set(new CompletableFuture<>());
-            Wire.HostMessage page = isOver.get() ? null : ask(from, Long.MAX_VALUE, next.get());
+            Wire.HostMessage page = isOver.get() ? null : ask(from, deadline, next.get());
             if (page == null) {
                 return null;
             }

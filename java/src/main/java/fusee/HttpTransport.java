@@ -118,7 +118,7 @@ final class HttpTransport implements Transport {
                         || error instanceof HttpConnectTimeoutException
                         || error instanceof SSLHandshakeException;
             }
-            long millisLeft = TimeUnit.NANOSECONDS.toMillis(request.nanosLeft());
+            long millisLeft = TimeUnit.NANOSECONDS.toMillis(request.deadline.nanosLeft());
             current.compareAndSet(index, (index + 1) % bases.size());
             if (error instanceof RuntimeException answer && request.isEndOfWait(answer)) {
                 throw answer;
@@ -159,7 +159,7 @@ final class HttpTransport implements Transport {
         if (!token.isEmpty()) {
             builder.header("authorization", "Bearer " + token);
         }
-        long nanos = Math.min(SILENCE_MAX.toNanos(), request.nanosLeft());
+        long nanos = Math.min(SILENCE_MAX.toNanos(), request.deadline.nanosLeft());
         var response = client.sendAsync(builder.build(), handler);
         try {
             return response.get(nanos, TimeUnit.NANOSECONDS);
@@ -173,7 +173,7 @@ final class HttpTransport implements Transport {
     }
 
     @Override
-    public Stream<Wire.StreamEntry> read(Run<?> run, String stream, long after) {
+    public Stream<Wire.StreamEntry> read(Run<?> run, String stream, long after, Duration timeout) {
         Request request = run.request("GET", "streams", stream)
                 .waiting()
                 .query("all_restarts", true)
@@ -184,14 +184,14 @@ final class HttpTransport implements Transport {
             isOver.set(true);
             Optional.ofNullable(open.get()).ifPresent(ServerEvents::close);
         };
-        return Transport.<Wire.StreamEntry>paged(() -> {
+        return Transport.<Wire.StreamEntry>paged(timeout, deadline -> {
                     if (isOver.get()) {
                         return null;
                     }
                     if (open.get() == null) {
-                        open.set(connect(request));
+                        open.set(connect(request.deadline(deadline)));
                     }
-                    Map<String, String> event = open.get().next();
+                    Map<String, String> event = open.get().next(deadline);
                     if (event.isEmpty()) { // After a broken response, the next request reports a lasting error.
                         open.set(null);
                         Threads.pause(Client.REPEAT_MILLIS);

@@ -3,14 +3,11 @@ package fusee;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import fusee.errors.OutcomeUnknownException;
-import fusee.errors.TimedOutException;
 import java.net.URLEncoder;
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.StringJoiner;
-import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -24,11 +21,10 @@ final class Request {
     String key; // It makes a POST safe to repeat.
     boolean waits; // The route waits for something, and a longer wait is a series of requests.
     Message direct; // The same request as a message that costs a host less.
+    Deadline deadline; // If it is null, the client's timeout begins when the client first sends the request.
 
     private final String path;
     private final Map<String, Object> query = new LinkedHashMap<>();
-    private final long began = System.nanoTime();
-    private long timeoutNanos = Long.MAX_VALUE;
 
     Request(String method, String... path) {
         this.method = method;
@@ -69,22 +65,9 @@ final class Request {
                 .query("wait_for_worker", options.fields.remove("wait_for_worker"));
     }
 
-    Request timeout(Duration timeout) {
-        timeoutNanos = Math.max(0, TimeUnit.NANOSECONDS.convert(timeout));
+    Request deadline(Deadline deadline) {
+        this.deadline = deadline;
         return this;
-    }
-
-    /** Returns the time that the caller still wants to wait, or throws if there is none. */
-    long nanosLeft() {
-        long left = timeoutNanos - (System.nanoTime() - began);
-        if (left <= 0) {
-            throw timedOut();
-        }
-        return left;
-    }
-
-    static TimedOutException timedOut() {
-        return new TimedOutException("the wait has timed out, and the run goes on", null);
     }
 
     /** Returns the path below /api/v1, with the query. */

@@ -13,7 +13,6 @@ import fusee.report.RunInfo;
 import fusee.report.RunTree;
 import java.lang.reflect.Type;
 import java.time.Duration;
-import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.stream.Stream;
 
@@ -82,7 +81,7 @@ public final class Run<O> {
      * @throws WorkflowException if the run was cancelled or terminated, has timed out, or does not exist
      */
     public O result() {
-        return result(ChronoUnit.FOREVER.getDuration());
+        return result(client.timeout);
     }
 
     /**
@@ -91,11 +90,11 @@ public final class Run<O> {
      * @throws TimedOutException if no answer has come by then; the run goes on
      */
     public O result(Duration timeout) {
-        Request request = request("GET", "result").waiting().timeout(timeout);
+        Request request = request("GET", "result").waiting().deadline(Deadline.after(timeout));
         request.direct = new Wire.ResultMessage().workflowId(id).put("ordinal", ordinalOrNull());
         // A short wait could end before the answer about a run that has long ended.
         Answer answer = timeout.compareTo(LOOK_MAX) < 0
-                ? client.call(request("GET", "result").query("wait", "0s").timeout(LOOK_MAX))
+                ? client.call(request("GET", "result").query("wait", "0s").deadline(Deadline.after(LOOK_MAX)))
                 : client.call(request);
         while ("running".equals(answer.status)) {
             answer = client.call(request);
@@ -160,7 +159,8 @@ public final class Run<O> {
      * @throws UpdateFailedException if the handler has thrown; the cause is a copy of its exception
      */
     public <I, R> R update(Update<I, R> update, I input) {
-        return startUpdate(update, input, null).result();
+        Deadline deadline = client.deadline();
+        return startUpdate(update, input, null).result.apply(deadline);
     }
 
     /**
@@ -179,10 +179,10 @@ public final class Run<O> {
 
     /** Returns the handle of an update that was sent earlier. It sends nothing. */
     public <R> AcceptedUpdate<R> getUpdate(Update<?, R> update, String updateId) {
-        return new AcceptedUpdate<>(updateId, timeout -> {
+        return new AcceptedUpdate<>(updateId, client.timeout, deadline -> {
             Request request = request("GET", "updates", update.name(), "results", updateId)
                     .waiting()
-                    .timeout(timeout);
+                    .deadline(deadline);
             return codec.decode(client.call(request).result, update.output);
         });
     }
@@ -196,17 +196,17 @@ public final class Run<O> {
     public <T> Stream<RunStream.Entry<T>> read(RunStream<T> stream, long after) {
         Execution.refuseClientCall();
         return client.transport
-                .get()
-                .read(this, stream.name(), after)
+                .apply(client.deadline())
+                .read(this, stream.name(), after, client.timeout)
                 .map(entry ->
                         new RunStream.Entry<>(entry, entry.restart ? null : codec.<T>decode(entry.value, stream.type)));
     }
 
     /** Returns the newest item of a stream that no restart has taken back, and waits if there is none. */
     public <T> T latest(RunStream<T> stream) {
+        Request request = request("GET", "streams", stream.name(), "latest").waiting();
         while (true) {
-            Answer answer = client.call(
-                    request("GET", "streams", stream.name(), "latest").waiting());
+            Answer answer = client.call(request);
             if (answer.item != null) {
                 return codec.decode(answer.item.value, stream.type);
             }
@@ -262,9 +262,11 @@ public final class Run<O> {
 
     /** Deletes a run that has ended. */
     public void delete(String reason) {
+        Deadline deadline = client.deadline();
         // With the ordinal, a repeated request cannot delete the run before this one.
         client.send(withOrdinal(ordinal == 0 ? describe().ordinal() : ordinal)
                 .request("DELETE")
+                .deadline(deadline)
                 .reason(reason));
     }
 

@@ -32,11 +32,15 @@ final class ServerEvents implements HttpResponse.BodySubscriber<Object> {
     private Flow.Subscription subscription;
 
     /** Returns the fields of the next complete event, or none at the end of the response. */
-    Map<String, String> next() {
+    Map<String, String> next(Deadline deadline) {
         try {
             while (unread.isEmpty()) {
                 subscription.request(1);
-                unread.addAll(arrived.take());
+                var events = arrived.poll(deadline.nanosLeft(), TimeUnit.NANOSECONDS);
+                if (events == null) {
+                    throw Deadline.timedOut();
+                }
+                unread.addAll(events);
             }
             return unread.remove();
         } catch (InterruptedException e) {

@@ -47,7 +47,7 @@ public final class TestEngine extends Client implements AutoCloseable {
     private boolean isClosed;
 
     private TestEngine(Session session, Map<String, Attempt.Code> stubs, Set<String> misuses) {
-        super(() -> session.calls, session.setup);
+        super(deadline -> session.calls, session.setup);
         this.session = session;
         this.stubs = stubs;
         this.misuses = misuses;

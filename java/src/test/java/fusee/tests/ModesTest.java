@@ -9,7 +9,6 @@ import fusee.ResetOptions;
 import fusee.Run;
 import fusee.StepWorker;
 import java.math.BigDecimal;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
@@ -24,14 +23,11 @@ class ModesTest extends Scripts {
     void aWorkerAClientAndAStepWorkerEncrypt() throws Exception {
         Path keys = folder.resolve("keys");
         fusee("keys", "add", keys);
-        String url = "fusee+unix://" + folder + "/d/server.sock";
+        String url = serverUrl(folder);
         String address = freeAddress();
         var echo = RemoteStep.of("java", "echo", String.class, String.class);
         var fail = RemoteStep.of("java", "fail", Void.class, Void.class);
-        Process server = new ProcessBuilder(FUSEE, "server", "--dir", folder + "/d")
-                .redirectErrorStream(true)
-                .redirectOutput(ProcessBuilder.Redirect.DISCARD)
-                .start();
+        Process server = startServer(folder);
         Run<String> run;
         try (Engine worker = builder()
                         .server(url)
@@ -62,13 +58,8 @@ class ModesTest extends Scripts {
         } finally {
             server.destroyForcibly().waitFor();
         }
-        var stored = new StringBuilder();
-        try (var paths = Files.walk(folder)) {
-            for (Path path : paths.filter(Files::isRegularFile).toList()) {
-                stored.append(Files.readString(path, java.nio.charset.StandardCharsets.ISO_8859_1));
-            }
-        }
-        assertTrue(stored.indexOf(run.id()) >= 0 && stored.indexOf("classified") < 0);
+        String stored = storedText(folder);
+        assertTrue(stored.contains(run.id()) && !stored.contains("classified"));
     }
 
     @Test

@@ -178,6 +178,28 @@ abstract class Scripts {
                                 .toList()));
     }
 
+    static Process startServer(Path folder) throws IOException {
+        return new ProcessBuilder(FUSEE, "server", "--dir", folder + "/d")
+                .redirectErrorStream(true)
+                .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+                .start();
+    }
+
+    static String serverUrl(Path folder) {
+        return "fusee+unix://" + folder + "/d/server.sock";
+    }
+
+    /** Returns the bytes of all files in a folder, one in each character. */
+    static String storedText(Path folder) throws IOException {
+        var stored = new StringBuilder();
+        try (var paths = Files.walk(folder)) {
+            for (Path path : paths.filter(Files::isRegularFile).toList()) {
+                stored.append(Files.readString(path, java.nio.charset.StandardCharsets.ISO_8859_1));
+            }
+        }
+        return stored.toString();
+    }
+
     static void compile(Path file, String source) throws IOException {
         var messages = new ByteArrayOutputStream();
         Files.writeString(file, source);
