@@ -1,0 +1,1 @@
+"""The programs from which the manual takes its code."""

@@ -1,0 +1,1 @@
+"""The manual's programs in Python, with one module for each page."""
