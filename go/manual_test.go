@@ -21,9 +21,8 @@ func TestTheGuidesCodeWorksInANewModule(t *testing.T) {
 		equal(t, match[1], string(must(format.Source([]byte(match[1])))))
 		blocks = append(blocks, match[1])
 	}
-	rest := strings.Join(blocks[1:], "\n")
-	for library := range strings.FieldsSeq("context errors fmt os os/signal syscall testing time" +
-		" fusee.invalid/fusee fusee.invalid/fusee/fuseetest") {
+	rest := "import \"fusee.invalid/fusee\"\n" + strings.Join(blocks[1:], "\n")
+	for library := range strings.FieldsSeq("context errors fmt os os/signal syscall testing time fusee.invalid/fusee/fuseetest") {
 		if strings.Contains(rest, path.Base(library)+".") {
 			rest = fmt.Sprintf("import %q\n%s", library, rest)
 		}

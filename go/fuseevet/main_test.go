@@ -62,12 +62,12 @@ func TestTheShopPasses(t *testing.T) {
 // The first block of the guide is a program, and the others are declarations that add to it.
 func TestTheGuidesCodePasses(t *testing.T) {
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(must(os.ReadFile("../../docs/go.md")), -1)
-	var rest string
+	rest := "import \"fusee.invalid/fusee\"\n"
 	for _, block := range blocks[1:] {
 		rest += string(block[1])
 	}
 	for library := range strings.FieldsSeq("context errors fmt log/slog maps net/http os os/signal slices" +
-		" strings syscall testing time fusee.invalid/fusee fusee.invalid/fusee/fuseetest") {
+		" strings syscall testing time fusee.invalid/fusee/fuseetest") {
 		if must(regexp.MatchString(`\b`+path.Base(library)+`\.[A-Z]`, rest)) {
 			rest = fmt.Sprintf("import %q\n%s", library, rest)
 		}

@@ -41,8 +41,7 @@ def copy(tmp_path_factory):
         planted = f"if {condition} {{ {wrong} }} else {{ {right} }}"
         replace(crate / "src/workflow" / name, right, planted)
     # With these names, the copy shares only the dependencies in the crate's build folder.
-    replace(crate / "Cargo.toml", 'name = "fusee"', 'name = "planted"')
-    replace(crate / "Cargo.toml", "[lib]", '[lib]\nname = "fusee"')
+    replace(crate / "Cargo.toml", '[package]\nname = "', '[package]\nname = "planted-')
     replace(crate / "Cargo.toml", 'name = "conformance"', 'name = "planted"')
     options = ["-q", "--offline", "--example", "planted", "--target-dir", CRATE / "target"]
     subprocess.run(["cargo", "build", *FEATURES, *options], cwd=crate, check=True)
