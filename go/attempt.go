@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os/exec"
 	"reflect"
 	"runtime"
@@ -119,6 +120,9 @@ func (a *attempt) call(code stepCode) {
 	case m.Until != nil && clock >= *m.Until: // Another engine may own the run by now.
 		finish = &wire.FinishMessage{Expired: true, Clock: clock}
 	default:
+		if p := s.config.ContextPropagator; p != nil {
+			ctx = p.Extract(ctx, maps.Clone(m.Headers))
+		}
 		finish = a.outcomeOf(code(ctx, m.Input))
 	}
 }

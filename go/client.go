@@ -13,9 +13,10 @@ import (
 //
 // The context of a call only ends the caller's wait. The call may then still take effect.
 type Client struct {
-	transport  transport
-	propagator Propagator
-	codec      Codec
+	transport         transport
+	propagator        Propagator
+	contextPropagator Propagator
+	codec             Codec
 }
 
 // AnyClient is a [Client], an [Engine], or anything that embeds one.
@@ -23,12 +24,16 @@ type AnyClient interface{ client() *Client }
 
 func (c *Client) client() *Client { return c }
 
-// A Propagator carries a trace from the caller of a start into the run's steps. The module
-// fusee.invalid/fusee/fuseeotel has one for OpenTelemetry.
+// A Propagator carries values from the context of a start into the contexts of the run's steps. It
+// must be safe for concurrent use. A configuration takes two, which work together:
+//
+//   - ContextPropagator carries your own values, such as a tenant, in the run's headers.
+//   - Propagator carries a trace in HTTP headers, such as traceparent. The module
+//     fusee.invalid/fusee/fuseeotel has one for OpenTelemetry.
 type Propagator interface {
-	// Inject returns the trace of a context as HTTP headers, such as traceparent.
+	// Inject returns the values of the caller's context as headers. If it panics, no run starts.
 	Inject(ctx context.Context) map[string]string
-	// Extract returns a context that continues the trace of some headers.
+	// Extract derives the context of an attempt from ctx. If it panics, the attempt fails.
 	Extract(ctx context.Context, headers map[string]string) context.Context
 }
 

@@ -45,7 +45,13 @@ type Config struct {
 	HostLog io.Writer
 	// Logger gets the lines of [Context.Logger] and of the SDK, and the warnings and errors of the
 	// host, whose attribute "code" names their diagnostic. The default is [slog.Default].
-	Logger     *slog.Logger
+	Logger *slog.Logger
+
+	// ContextPropagator carries values such as a tenant from each start into the run's steps. The
+	// entries of Inject become the run's headers, unless [StartOptions.Headers] has the same name.
+	// Extract gets those headers before each attempt, even if there are none.
+	ContextPropagator Propagator
+	// Propagator carries a trace. For any other value, use ContextPropagator.
 	Propagator Propagator
 
 	// TurnTimeout is how long workflow code may run without waiting for its context, while all other
@@ -120,7 +126,7 @@ func Open(ctx context.Context, config Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Engine{&Client{&s.calls, config.Propagator, config.Codec}, s}, nil
+	return &Engine{&Client{&s.calls, config.Propagator, config.ContextPropagator, config.Codec}, s}, nil
 }
 
 // Close waits for running steps, up to the setting "drain" (10 seconds), and ends the host. Open runs

@@ -33,8 +33,10 @@ type ClientConfig struct {
 	Token      string        // If the API needs one.
 	RetryFor   time.Duration // For how long of each outage a call is repeated. The default is 30 seconds.
 	HTTPClient *http.Client  // For certificates or a proxy. Give it no Timeout, because calls may wait.
-	Propagator Propagator
-	Codec      Codec // As in [Config].
+
+	ContextPropagator Propagator // As in [Config].
+	Propagator        Propagator // It carries a trace. For any other value, use ContextPropagator.
+	Codec             Codec      // As in [Config].
 }
 
 // Connect returns a client of an engine's HTTP API. It starts no host, and has nothing to close.
@@ -61,7 +63,7 @@ func Connect(config ClientConfig) (*Client, error) {
 	}
 	// A redirect would turn a POST into a GET, whose success means nothing.
 	t.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{t, config.Propagator, config.Codec}, nil
+	return &Client{t, config.Propagator, config.ContextPropagator, config.Codec}, nil
 }
 
 var sharedConnections = &http.Transport{

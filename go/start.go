@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"reflect"
 
 	"fusee.invalid/fusee/internal/values"
@@ -84,6 +85,19 @@ func argumentsOf(input json.RawMessage, areNamed bool) any {
 	return map[string]json.RawMessage{"input": input}
 }
 
+// headersOf returns the headers of a new run: those of the caller's context, and the start's own.
+func (c *Client) headersOf(ctx context.Context, own map[string]string) map[string]string {
+	if c.contextPropagator == nil {
+		return own
+	}
+	headers := maps.Clone(c.contextPropagator.Inject(ctx))
+	if len(headers) == 0 {
+		return own
+	}
+	maps.Copy(headers, own)
+	return headers
+}
+
 // start returns the run, and the result of the body's update.
 func (w Workflow[I, O]) start(
 	ctx context.Context, c *Client, body startBody, input I, o StartOptions,
@@ -91,6 +105,7 @@ func (w Workflow[I, O]) start(
 	if body.Signal != nil || body.Update != nil {
 		o.OnConflict = cmp.Or(o.OnConflict, OnConflictUseExisting)
 	}
+	o.Headers = c.headersOf(ctx, o.Headers)
 	data, err := encoded(values.EncodeInput(c.codec, input))
 	if err := cmp.Or(err, checkID(body.ID), toWire(&body.StartOptions, o)); err != nil {
 		return nil, nil, err

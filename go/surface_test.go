@@ -125,7 +125,7 @@ func TestTheOptionsAreThoseOfTheEngine(t *testing.T) {
 		{fusee.ScheduleOptions{}, wire.ScheduleOptions{}, "NamedArguments"},
 		{fusee.TriggerOptions{}, wire.TriggerOptions{}, ""},
 		{fusee.TriggerOptions{}, wire.BackfillOptions{}, "Start End"},
-		{fusee.WorkerConfig{}, wire.WorkFields{}, "Drain Command HostLog Logger Propagator Codec"},
+		{fusee.WorkerConfig{}, wire.WorkFields{}, "Drain Command HostLog Logger ContextPropagator Propagator Codec"},
 	} {
 		got := strings.Join(append(fieldsOnlyIn(c.public, c.generated), fieldsOnlyIn(c.generated, c.public)...), " ")
 		if got != c.differences {

@@ -41,11 +41,12 @@ type WorkerConfig struct {
 	// only a restart of the program frees that slot. The default is a minute.
 	KillAfter time.Duration
 
-	Command    []string
-	HostLog    io.Writer
-	Logger     *slog.Logger
-	Propagator Propagator
-	Codec      Codec
+	Command           []string
+	HostLog           io.Writer
+	Logger            *slog.Logger
+	ContextPropagator Propagator
+	Propagator        Propagator
+	Codec             Codec
 }
 
 // Work runs remote steps until ctx ends, drains, and returns nil. It starts a host, which polls the
@@ -76,7 +77,8 @@ func Work(ctx context.Context, config WorkerConfig) error {
 		return errorf(ErrConfig, "%v", err)
 	}
 	shared := Config{
-		Command: config.Command, HostLog: config.HostLog, Logger: config.Logger, Propagator: config.Propagator, Codec: config.Codec,
+		Command: config.Command, HostLog: config.HostLog, Logger: config.Logger, Codec: config.Codec,
+		ContextPropagator: config.ContextPropagator, Propagator: config.Propagator,
 	}
 	s, err := openSession(ctx, shared, &wire.OpenMessage{Work: fields, Features: []string{"plain_values", "work"}}, codes)
 	if err != nil {
