@@ -25,7 +25,8 @@ _CHECK_CLIENT = """
     CASE WHEN current_setting('client_connection_check_interval', true) IS NOT NULL
         AND strpos(version(), 'linux') > 0
     THEN set_config('client_connection_check_interval', '{}', true) END"""
-"""PostgreSQL has this setting from version 14 on, and refuses it on some other systems."""
+"""PostgreSQL has this setting from version 14 on. It may also accept it on macOS, illumos and BSD,
+but a refusal would fail every transaction, so Fusee sets it only on the system that it tests."""
 _DURABLE = """
     CASE WHEN current_setting('synchronous_commit') = 'off'
     THEN set_config('synchronous_commit', 'on', true) END"""
