@@ -6,6 +6,7 @@ readme: README.md
 authors:
   - The Fusee project
 description: Deploy, upgrade and monitor an application that embeds a group of Fusee replicas
+repository: https://fusee.invalid/repository
 license:
   - MIT
   - Apache-2.0
