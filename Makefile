@@ -389,14 +389,28 @@ bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, and the p
 	@if command -v mvn > /dev/null; then $(BIN)/python -m bundle.java; \
 		else echo "left out dist/maven: the Java SDK needs Maven and JDK 17 or later"; fi
 
+BUNDLE_CHECKS := $(patsubst %,tests/bundle/%_checks.py,folder command npm go java rust)
+
 test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and the package of each SDK in a new project; also needs Go and Maven
-	@$(BIN)/python -m pytest -q $(patsubst %,tests/bundle/%_checks.py,folder command npm go java rust)
+	@$(BIN)/python -m pytest -q $(BUNDLE_CHECKS)
 
 release: ## build every package into dist with checksums, and run each quickstart from them; publishes nothing
 	@changes=$$(git status --short) && test -z "$$changes" || { echo "$$changes"; echo "a release must equal a commit: commit or remove these changes"; exit 1; }
-	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) bundle docs
+	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) .venv-conda-helm-3.19.0/bin/helm bundle docs docs-typescript docs-go docs-java docs-rust
 	@$(BIN)/python -m bundle.release
-	@$(BIN)/python -m pytest -q tests/bundle/*_checks.py
+	@$(BIN)/python -m pytest -q $(BUNDLE_CHECKS) tests/bundle/release_checks.py
+
+rename: $(DEV) $(NODE_MODULES) ## replace the placeholder names of the packages with yours: ARGS=--help
+	@$(BIN)/python -m bundle.rename $(ARGS)
+
+test-rename: $(DEV) ## rename a clone of the last commit, release and tag it, and run each quickstart from the result
+	@$(BIN)/python -m pytest -q tests/bundle/rename_checks.py
+
+lock-bundle: $(PROJECT) ## pin the newest libraries that the bundle may use
+	@$(BIN)/python -m bundle.lock
+
+tag: $(PROJECT) ## give the present commit the tags of the release and of each Go module; pushes nothing
+	@$(BIN)/python -m bundle.tag
 
 WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
@@ -453,6 +467,9 @@ $(BENCH): $(PROJECT)
 $(TLC): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group tla
 	@rm -f .venv/.tlc-* && touch $@
+
+.venv-conda-helm-%/bin/helm:
+	@micromamba create --quiet --yes --prefix "$(CURDIR)/.venv-conda-helm-$*" --override-channels --channel conda-forge kubernetes-helm=$*
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml

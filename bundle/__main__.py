@@ -9,7 +9,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from bundle import archives, crates, licenses, npm, target, wheels
+from bundle import archives, crates, licenses, linked, npm, target, wheels
 from bundle.conda import Environment
 from bundle.tools import ROOT, BuildFailed, require_tools, run
 
@@ -32,21 +32,24 @@ def build(output: Path) -> list[Path]:
         version = run(folder / "bin/fusee", "--version").split()[-1]
         archive = scratch / f"fusee-{version}-{target.OS}-{target.CPU}.tar.gz"
         archives.write(archive, "fusee", files)
-        platform_package = npm.pack_platform(files, version, scratch)
-        results = (folder, archive, platform_package, npm.pack_sdk(platform_package, scratch))
+        results = (folder, archive, npm.pack_platform(files, scratch), npm.pack_sdk(scratch))
         if (earlier := output / folder.name).exists():
             earlier.rename(scratch / "earlier")
         return [path.replace(output / path.name) for path in results]
 
 
 def _assemble(folder: Path, scratch: Path) -> None:
-    conda = Environment(scratch / "conda")
+    conda = Environment.from_lock(scratch / "conda")
     conda.copy_python(folder)
     installed = wheels.install(conda.python, folder, scratch)
     conda.copy_libraries(folder)
     shutil.copy(HERE / "sitecustomize.py", folder / target.SITE_PACKAGES)
-    inside = crates.components(folder / target.SITE_PACKAGES, scratch)
-    components = {"conda-forge": conda.components(), "wheels": installed, "crates": inside}
+    components = {
+        "conda-forge": conda.components(),
+        "wheels": installed,
+        "crates": crates.components(folder / target.SITE_PACKAGES, scratch),
+        "linked": linked.components(conda.texts, scratch),
+    }
     licenses.write(folder / "licenses", components)
     # npm changes the times of files, which would invalidate bytecode of the usual kind.
     run(

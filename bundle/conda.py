@@ -8,9 +8,18 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from bundle import target
+from bundle import linked, target
 from bundle.licenses import Component
 from bundle.tools import BuildFailed, run
+
+LOCK = Path(__file__).with_name("conda.lock")
+REQUIREMENTS = [
+    f"python={target.PYTHON}",
+    f"python_abi={target.PYTHON}.*=*_cp{target.PYTHON.replace('.', '')}",  # with a GIL
+    "pip",
+    "libstdcxx",  # for the wheel of protobuf
+    *linked.PACKAGES,
+]
 
 NO_PREFIX = b"/nonexistent"
 """Replaces the builder's path. Only root can create it, so nobody else can plant an OpenSSL
@@ -27,13 +36,10 @@ _UNUSED = shutil.ignore_patterns(
 class Environment:
     """A conda environment, which remembers the packages that files were copied from."""
 
-    def __init__(self, prefix: Path) -> None:
-        """Create the environment. The wheel of protobuf needs the C++ library."""
+    def __init__(self, prefix: Path, requirements: list[str]) -> None:
         run(
             *("micromamba", "create", "--quiet", "--yes", "--no-pyc", "--prefix", prefix),
-            *("--override-channels", "--channel", "conda-forge", "pip", "libstdcxx"),
-            f"python={target.PYTHON}",
-            f"python_abi={target.PYTHON}.*=*_cp{target.PYTHON.replace('.', '')}",  # with a GIL
+            *("--override-channels", "--channel", "conda-forge", *requirements),
             CONDA_OVERRIDE_GLIBC=target.GLIBC,
         )
         self.prefix = prefix
@@ -46,6 +52,21 @@ class Environment:
             for file in record["files"]
         }
         self._used: set[str] = set()
+
+    @classmethod
+    def from_lock(cls, prefix: Path) -> Environment:
+        """Create an environment with exactly the packages of `LOCK`."""
+        pins = {line for line in LOCK.read_text().splitlines() if not line.startswith("#")}
+        environment = cls(prefix, [*linked.PACKAGES, *(pin.split()[0] for pin in sorted(pins))])
+        if others := sorted(environment.pins() - pins):
+            raise BuildFailed(f"{LOCK.name} lacks {', '.join(others)}; run `make lock-bundle`")
+        return environment
+
+    def pins(self) -> set[str]:
+        """Return the line of `LOCK` for each package."""
+        return {
+            "{name}={version}={build} {sha256}".format(**one) for one in self._packages.values()
+        }
 
     def copy_python(self, folder: Path) -> None:
         """Copy the interpreter, the standard library and the CA certificates."""
@@ -78,13 +99,15 @@ class Environment:
 
     def components(self) -> list[Component]:
         """Return the packages of the files that were copied."""
-        records = (self._packages[name] for name in self._used)
         return [
-            Component(record["name"], record["version"], record["license"], self._texts(record))
-            for record in records
+            Component(name, record["version"], record["license"], self.texts(name))
+            for name, record in self._packages.items()
+            if name in self._used
         ]
 
-    def _texts(self, record: Any) -> list[Path]:
+    def texts(self, package: str) -> list[Path]:
+        """Return the files and folders that state a package's licence."""
+        record = self._packages[package]
         texts = [Path(record["extracted_package_dir"], "info/licenses")]
         if "GCC-exception" in record["license"]:
             # These packages have the exception, but not the licence that it is an exception to.

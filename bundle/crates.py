@@ -25,6 +25,8 @@ edition = "2021"
 path = "lib.rs"
 [dependencies]
 """
+_LOCK = "version = 3\n"
+_SPDX_VERSION = "0.13.8"
 
 Crate = dict[str, Any]
 
@@ -52,9 +54,18 @@ def components(site: Path, scratch: Path) -> list[Component]:
     return [*found.values(), library]
 
 
+def standard_texts() -> dict[str, str]:
+    """Return the text of each licence by its SPDX name. The crate spdx has them as raw strings."""
+    folder = _unpack(f'{_MANIFEST}spdx = "={_SPDX_VERSION}"', _LOCK)["spdx", _SPDX_VERSION]
+    return {
+        path.name: path.read_text(encoding="utf-8").partition('"')[2].rpartition('"')[0]
+        for path in folder.glob("src/text/licenses/*")
+    }
+
+
 def _download(crates: list[Crate]) -> dict[tuple[str, str], Path]:
     """Return the folder of each crate in Cargo's cache, by name and version."""
-    manifest, lock = _MANIFEST, "version = 3\n"
+    manifest, lock = _MANIFEST, _LOCK
     for index, crate in enumerate(crates):
         name, version, source = crate["name"], crate["version"], crate["bom-ref"].partition("#")[0]
         pin = f'package = "{name}", version = "={version}", default-features = false'
@@ -62,6 +73,10 @@ def _download(crates: list[Crate]) -> dict[tuple[str, str], Path]:
         # Cargo accepts a version that was withdrawn since only if a lock file names it.
         lock += f'[[package]]\nname = "{name}"\nversion = "{version}"\nsource = "{source}"\n'
         lock += f'checksum = "{crate["hashes"][0]["content"]}"\n'
+    return _unpack(manifest, lock)
+
+
+def _unpack(manifest: str, lock: str) -> dict[tuple[str, str], Path]:
     with tempfile.TemporaryDirectory() as project:
         Path(project, "Cargo.toml").write_text(manifest)
         Path(project, "Cargo.lock").write_text(lock)

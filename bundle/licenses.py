@@ -20,7 +20,10 @@ This folder has the licence files of each component, as its package ships them. 
 *.cyclonedx.json lists a package's Rust libraries, with their authors and licences. The folder
 crates has the licence files of those libraries. If a crate offers the Apache License 2.0, and has
 no such file or is not from Rust's registry, its folder has the standard text of that licence. The
-same holds for Rust's standard library.
+same holds for Rust's standard library and the crates inside it.
+
+The folder linked has the notices of other code that is compiled into a component. Each is that
+code's own licence file, or else its copyright line with the standard text of its licence.
 
 The binaries are stripped of symbols, and the path of their installation is replaced. Otherwise the
 components are unchanged. conda-forge's recipe of a package names its source code, and PyPI has the
@@ -46,9 +49,10 @@ def write(folder: Path, components: dict[str, list[Component]]) -> None:
     for origin, group in components.items():
         lines += [f"{origin}:"]
         for component in sorted(group, key=lambda one: (one.name.lower(), one.version)):
-            # One wheel may have several versions of a crate.
+            # The bundle may have several copies of a library that is inside other components.
+            is_inside = origin in ("crates", "linked")
             versioned = f"{origin}/{component.name}-{component.version}"
-            _copy_texts(component, folder / (versioned if origin == "crates" else component.name))
+            _copy_texts(component, folder / (versioned if is_inside else component.name))
             lines += [f"  {component.name} {component.version}: {component.license}"]
         lines += [""]
     (folder / "README.txt").write_text("\n".join(lines))

@@ -1,4 +1,4 @@
-"""`python -m bundle.release` completes dist/ after `make bundle docs`. See docs/releasing.md."""
+"""`python -m bundle.release` completes dist/ for `make release`. See docs/releasing.md."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bundle import archives, go, target
+from bundle import archives, go, npm, target
+from bundle.names import NAMES
 from bundle.tools import ROOT, BuildFailed, run
 from fusee import __version__
 
@@ -17,19 +18,21 @@ if TYPE_CHECKING:
 
 DIST = ROOT / "dist"
 CHECKSUMS = "SHA256SUMS"
-WHEEL = f"fusee-{__version__}-py3-none-any.whl"
-SOURCE = f"fusee-{__version__}.tar.gz"
-COLLECTION = f"fusee-cluster-{__version__}.tar.gz"
+WHEEL = f"{NAMES.wheel}-{__version__}-py3-none-any.whl"
+SOURCE = f"{NAMES.wheel}-{__version__}.tar.gz"
+CRATE = f"{NAMES.crate}-{__version__}.crate"
+COLLECTION = f"{NAMES.galaxy}-cluster-{__version__}.tar.gz"
+CHART = f"helm/{NAMES.chart}-{__version__}.tgz"
 MANUAL = f"fusee-manual-{__version__}.tar.gz"
-_PLATFORM = f"{target.OS}-{target.CPU}"
+SDKS = ("typescript", "go", "java", "rust")
+HELM = ROOT / ".venv-conda-helm-3.19.0/bin/helm"
 PATTERNS = (
-    *(WHEEL, SOURCE, COLLECTION, MANUAL),
-    f"fusee-{__version__}-{_PLATFORM}.tar.gz",
-    f"fusee-{__version__}.tgz",
-    f"fusee-{_PLATFORM}-{__version__}.tgz",
-    f"fusee-{__version__}.crate",
-    f"maven/**/{__version__}/*",
-    f"go/**/v{__version__}.*",
+    *(WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL, npm.SDK_FILE, npm.PLATFORM_FILE),
+    *([] if NAMES.are_placeholders else [f"npm/{npm.SDK_FILE}"]),
+    f"fusee-{__version__}-{target.OS}-{target.CPU}.tar.gz",
+    f"maven/**/fusee/{__version__}/*",
+    f"maven/**/fusee-spring-boot-starter/{__version__}/*",
+    f"go/**/{go.VERSION}.*",
 )
 """The files of a release. Each tool takes the version in a name from its own manifest."""
 
@@ -58,13 +61,20 @@ def build() -> list[Path]:
     with tempfile.TemporaryDirectory() as tree:
         run("git", "checkout-index", "--all", f"--prefix={tree}/", cwd=ROOT)
         run(sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", DIST, cwd=Path(tree))
+        go.pack(go.read_modules(Path(tree)), go.VERSION, DIST / "go")
     # The wheel comes from the source package, so its checks show that both are complete.
     pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
     run(*pip_wheel, "--no-cache-dir", "--wheel-dir", DIST, DIST / SOURCE)
     galaxy = ROOT / ".venv-ansible/bin/ansible-galaxy"
     run(galaxy, "collection", "build", "--force", "--output-path", DIST, ROOT / "ansible")
-    archives.write(DIST / MANUAL, "fusee-manual", archives.read_folder(ROOT / "build/site"))
-    go.pack_release(DIST / "go")
+    run(HELM, "package", "--destination", DIST / "helm", ROOT / "cluster/helm/fusee")
+    if not NAMES.are_placeholders:  # Anyone could publish the placeholder of the platform package.
+        npm.pack_for_registry(DIST / npm.SDK_FILE, DIST / "npm")
+    manual = archives.read_folder(ROOT / "build/site")
+    for sdk in SDKS:
+        reference = archives.read_folder(ROOT / "build/api" / sdk)
+        manual |= {f"api/{sdk}/{name}": file for name, file in reference.items()}
+    archives.write(DIST / MANUAL, "fusee-manual", manual)
     files = files_of_release(DIST)
     write_checksums(DIST, files)
     return files

@@ -1,4 +1,4 @@
-"""`python -m bundle.rust` packs the Rust SDK with the licences into dist/fusee-VERSION.crate."""
+"""`python -m bundle.rust` packs the Rust SDK as a crate in dist/."""
 
 from __future__ import annotations
 
@@ -12,15 +12,10 @@ from bundle.tools import ROOT, BuildFailed, run
 
 def pack(folder: Path) -> Path:
     """Write the crate into a folder, and return its path. tests/bundle compiles it."""
-    with tempfile.TemporaryDirectory() as temporary:
-        # Cargo packs only files below the manifest, so it gets a copy that has the licences.
-        source, target = Path(temporary, "fusee"), Path(temporary, "target")
-        shutil.copytree(ROOT / "rust", source, ignore=shutil.ignore_patterns("target"))
-        for path in ROOT.glob("LICENSE-*"):
-            shutil.copy(path, source)
-        options = ("--package", "fusee", "--no-verify", "--target-dir", target)
-        run("cargo", "package", *options, cwd=source)
-        (crate,) = target.glob("package/*.crate")
+    with tempfile.TemporaryDirectory() as target:
+        options = ("--allow-dirty", "--no-verify", "--target-dir", target)
+        run("cargo", "package", *options, cwd=ROOT / "rust")
+        (crate,) = Path(target).glob("package/*.crate")
         folder.mkdir(parents=True, exist_ok=True)
         return shutil.copyfile(crate, folder / crate.name)
 

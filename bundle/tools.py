@@ -6,6 +6,10 @@ import os
 import shutil
 import subprocess
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 ROOT = Path(__file__).resolve().parent.parent
 REQUIRED = ("micromamba", "cc", "strip", "readelf", "npm", "cargo")
@@ -15,10 +19,16 @@ class BuildFailed(Exception):
     """The bundle cannot be built. The message says why."""
 
 
-def require_tools() -> None:
+def require_tools(names: Iterable[str] = REQUIRED) -> None:
     """Raise `BuildFailed` if a program is missing, before the build has spent any time."""
-    if missing := [name for name in REQUIRED if shutil.which(name) is None]:
+    if missing := [name for name in names if shutil.which(name) is None]:
         raise BuildFailed(f"install {', '.join(missing)}; the build looks on the PATH")
+
+
+def require_commit() -> None:
+    """Raise `BuildFailed` if the clone differs from its commit."""
+    if changes := run("git", "status", "--short", cwd=ROOT):
+        raise BuildFailed(f"commit or remove these changes:\n{changes.rstrip()}")
 
 
 def run(*command: str | Path, cwd: Path | None = None, **variables: str) -> str:

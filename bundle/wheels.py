@@ -2,34 +2,59 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import shutil
+import tempfile
 import tomllib
 from importlib.metadata import PathDistribution
-from typing import TYPE_CHECKING
+from pathlib import Path
 
-from bundle import target
+from bundle import linked, target
 from bundle.licenses import LICENSE_FILE, Component
 from bundle.tools import ROOT, run
 
-if TYPE_CHECKING:
-    from pathlib import Path
-
+LOCK = Path(__file__).with_name("wheels.lock")
 EXTRAS = "web,encryption,backup,server,otel"
 _TESTED_GROUPS = ("test", "cluster")
+_PIP = ("-s", "-m", "pip")
+_INSTALL = (*_PIP, "install", "--only-binary", ":all:", "--platform", target.WHEEL_PLATFORM)
+
+
+def resolve(python: Path) -> set[str]:
+    """Return the lines of `LOCK`: the tested version of each wheel, or else the newest.
+
+    `zoneinfo` falls back on the package tzdata, because the bundle's search path does not exist.
+    """
+    with tempfile.TemporaryDirectory() as scratch:
+        (constraints := Path(scratch, "constraints.txt")).write_text("\n".join(tested_versions()))
+        report = run(
+            *(python, *_INSTALL, "--dry-run", "--quiet", "--report", "-", "--target", scratch),
+            *("--constraint", constraints, f".[{EXTRAS}]", "tzdata"),
+            cwd=ROOT,
+        )
+    return {
+        f"{one['metadata']['name'].lower().replace('_', '-')}=={one['metadata']['version']}"
+        f" --hash=sha256:{one['download_info']['archive_info']['hashes']['sha256']}"
+        for one in json.loads(report)["install"]
+        if not one["is_direct"]
+    }
 
 
 def install(python: Path, folder: Path, scratch: Path) -> list[Component]:
     """Install the wheels with the pip of `python`, and return what was installed.
 
-    `zoneinfo` falls back on the package tzdata, because the bundle's search path does not exist.
+    Fusee's wheel gets a hash too, so pip refuses any requirement of it that `LOCK` does not meet.
     """
-    site, constraints = folder / target.SITE_PACKAGES, scratch / "constraints.txt"
-    constraints.write_text("\n".join(_tested_versions()))
-    run(
-        *(python, "-s", "-m", "pip", "install", "--no-compile", "--target", site),
-        *("--only-binary", ":all:", "--platform", target.WHEEL_PLATFORM),
-        *("--constraint", constraints, f".[{EXTRAS}]", "tzdata"),
-        cwd=ROOT,
+    site, own = folder / target.SITE_PACKAGES, scratch / "requirements.txt"
+    run(python, *_PIP, "wheel", "--no-deps", "--wheel-dir", scratch, ROOT)
+    (wheel,) = scratch.glob("*.whl")
+    digest = hashlib.sha256(wheel.read_bytes()).hexdigest()
+    own.write_text(f"./{wheel.name}[{EXTRAS}] --hash=sha256:{digest}")
+    run(python, *_INSTALL, "--no-compile", "--target", site, "-r", LOCK, "-r", own, cwd=scratch)
+    installed = map(PathDistribution, site.glob("*.dist-info"))
+    linked.require_tables(
+        one.name for one in installed if any(".so" in file.suffixes for file in one.files or [])
     )
     shutil.rmtree(site / "bin")  # These scripts name the builder's Python.
     # The first has the builder's path, and the second has checksums that stripping will change.
@@ -38,7 +63,8 @@ def install(python: Path, folder: Path, scratch: Path) -> list[Component]:
     return [_component(info) for info in site.glob("*.dist-info")]
 
 
-def _tested_versions() -> list[str]:
+def tested_versions() -> list[str]:
+    """Return the requirements that the tests run with."""
     groups = tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"]
     return [line for name in _TESTED_GROUPS for line in groups[name] if isinstance(line, str)]
 

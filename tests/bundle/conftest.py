@@ -1,4 +1,4 @@
-"""Tests of what `make bundle` has built. Their names keep them out of `make test`."""
+"""The files *_checks.py test what `make bundle` has built, so `make test` leaves them out."""
 
 import subprocess
 

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from bundle import licenses, target
+from bundle import conda, licenses, target, wheels
 from bundle.conda import without_prefix
+from bundle.names import NAMES
 from bundle.tools import BuildFailed, require_tools
 from fusee import __version__
 from tests.bundle.empty_root import BUNDLE
@@ -46,14 +47,39 @@ def test_each_component_is_listed_with_its_licence(unpacked):
     index = (unpacked / "licenses/README.txt").read_text().partition("\ncrates:")[0]
     listed = {name.lower() for name in re.findall(r"^  (\S+) \S+: \S", index, re.MULTILINE)}
     with_files = {path.parent.name.lower() for path in unpacked.glob("licenses/*/*")}
-    wheels = (unpacked / target.SITE_PACKAGES).glob("*.dist-info")
+    infos = (unpacked / target.SITE_PACKAGES).glob("*.dist-info")
 
     assert listed - with_files == {"libsqlite"}, "which is in the public domain"
     assert {"python", "openssl", "ca-certificates", "libgcc", "libstdcxx", "libzlib"} <= listed
-    for wheel in (path.name.partition("-")[0] for path in wheels):
+    for wheel in (path.name.partition("-")[0] for path in infos):
         assert {wheel, wheel.replace("_", "-")} & listed
     assert "GENERAL PUBLIC LICENSE" in (unpacked / "licenses/libgcc/COPYING").read_text()
     assert not list(unpacked.rglob("*readline*.so*"))
+
+
+@pytest.mark.parametrize(
+    ("component", "holder", "terms"),
+    [
+        ("libuv-in-uvloop", "libuv project contributors", "Permission is hereby granted"),
+        ("mimalloc-in-python", "Daan Leijen", "Permission is hereby granted"),
+        ("mersenne-twister-in-python", "Matsumoto", "Redistributions in binary form"),
+        ("dtoa-in-python", "Lucent", "Permission to use"),
+    ],
+)
+def test_statically_linked_code_has_its_notice(unpacked, component, holder, terms):
+    (notice,) = (path.read_text() for path in unpacked.glob(f"licenses/linked/{component}/*"))
+
+    assert holder in notice
+    assert terms in notice
+    assert not re.search('<year>|r#"|"#', notice)
+
+
+def test_each_library_has_the_version_in_its_lock_file(unpacked):
+    index = (unpacked / "licenses/README.txt").read_text().partition("\ncrates:")[0]
+    listed = re.findall(r"(?m)^  (\S+) (\S+):", index.lower().replace("_", "-"))
+    pins = re.findall(r"(?m)^([\w.-]+)=+([\w.]+)", conda.LOCK.read_text() + wheels.LOCK.read_text())
+
+    assert set(listed) - set(pins) == {(NAMES.pypi, __version__)}
 
 
 def test_each_rust_library_inside_a_wheel_has_its_licence(unpacked):

@@ -1,44 +1,30 @@
 """The quickstart of docs/go.md works from the packed module, with only `go` on the PATH."""
 
-import subprocess
+from pathlib import Path
 
 import pytest
 
-from bundle.go import MODULE, pack, read_module
-from tests.bundle.project import Project, Quickstart
+from bundle.go import pack, read_modules, version_of_build
+from bundle.names import NAMES
+from tests.bundle.project import GoProject, Quickstart
 from tests.support.children import ROOT
 
 pytestmark = pytest.mark.real
 PAGE = Quickstart("docs/go.md")
+MODULE = NAMES.go
+PROXY = (ROOT / "dist/go").as_uri()
 
 
-class GoProject(Project):
-    """A new module with the quickstart's program. It has no source of modules but dist/go."""
-
-    def __init__(self, home):
-        super().__init__(
-            home,
-            ["go"],
-            HOME=str(home),
-            XDG_CONFIG_HOME=str(home),
-            GOCACHE=subprocess.check_output(["go", "env", "GOCACHE"], text=True).strip(),
-            GOMODCACHE=str(home / "modules"),
-            GOFLAGS="-modcacherw",  # Otherwise pytest cannot remove the downloaded module.
-            GOPROXY="off",
-            GOTOOLCHAIN="local",
-        )
-        self.run("go", "telemetry", "off")
-        self.run("go", "mod", "init", "shop")
-        self.get(ROOT / "dist/go")
-        self.write("main.go", PAGE.block("go"))
-
-    def get(self, proxy):
-        self.run("go", "get", f"{MODULE}@latest", GOPROXY=proxy.as_uri(), GONOSUMDB="fusee.invalid")
+def with_quickstart(home):
+    project = GoProject(home)
+    project.run("go", "get", f"{MODULE}@latest", GOPROXY=PROXY)
+    project.write("main.go", PAGE.block("go"))
+    return project
 
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
-    return GoProject(tmp_path_factory.mktemp("home"))
+    return with_quickstart(tmp_path_factory.mktemp("home"))
 
 
 def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project, unpacked):
@@ -67,9 +53,20 @@ def test_the_module_has_its_other_packages_and_no_dependency(project):
 
 
 def test_a_project_gets_a_changed_module_despite_its_cache(tmp_path):
-    project = GoProject(tmp_path)
-    pack(read_module(ROOT / "go") | {"added.go": b"package fusee\n"}, tmp_path / "proxy")
+    project, modules = with_quickstart(tmp_path), read_modules(ROOT)
+    modules[MODULE]["added.go"] = b"package fusee\n"
+    pack(modules, version_of_build(modules), tmp_path / "proxy")
 
-    project.get(tmp_path / "proxy")
+    project.run("go", "get", f"{MODULE}@latest", GOPROXY=(tmp_path / "proxy").as_uri())
 
     assert "added.go" in project.run("go", "list", "-f", "{{.GoFiles}}", MODULE)
+
+
+def test_an_optional_module_requires_the_sdk_of_its_own_build(project):
+    def latest(module, field):
+        return project.run("go", "list", "-m", "-f", field, f"{module}@latest", GOPROXY=PROXY)
+
+    project.run("go", "mod", "download", f"{MODULE}/fuseeotel@latest", GOPROXY=PROXY)
+
+    manifest = Path(latest(f"{MODULE}/fuseeotel", "{{.GoMod}}").strip())
+    assert latest(MODULE, "{{.Path}} {{.Version}}") in manifest.read_text()

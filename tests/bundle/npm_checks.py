@@ -9,13 +9,14 @@ from pathlib import Path
 
 import pytest
 
+from bundle import npm
 from fusee import __version__
 from tests.archive.stand_in import serving
 from tests.support.children import ROOT
 from tests.support.waiting import HANG_S
 
 pytestmark = pytest.mark.real
-SDK, PLATFORM = f"fusee-{__version__}.tgz", f"fusee-linux-x64-{__version__}.tgz"
+SDK, PLATFORM = npm.SDK_FILE, npm.PLATFORM_FILE
 ESBUILD = "esbuild@0.25.12"
 
 IMPORTS = {

@@ -56,3 +56,23 @@ class Project:
         )
         assert done.returncode == code, done.stdout + done.stderr
         return done.stdout + done.stderr if code else done.stdout
+
+
+class GoProject(Project):
+    """A new module with an empty cache. Each command must name its source of other modules."""
+
+    def __init__(self, home, *tools):
+        super().__init__(
+            home,
+            ["go", *tools],
+            HOME=str(home),
+            XDG_CONFIG_HOME=str(home),
+            GOCACHE=subprocess.check_output(["go", "env", "GOCACHE"], text=True).strip(),
+            GOMODCACHE=str(home / "modules"),
+            GOFLAGS="-modcacherw",  # Otherwise pytest cannot remove the downloaded module.
+            GOPROXY="off",
+            GOSUMDB="off",
+            GOTOOLCHAIN="local",
+        )
+        self.run("go", "telemetry", "off")
+        self.run("go", "mod", "init", "shop")

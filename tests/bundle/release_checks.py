@@ -11,14 +11,15 @@ import zipfile
 
 import pytest
 
-from bundle import archives, release
-from bundle.go import MODULE
+from bundle import archives, npm, release
+from bundle.names import NAMES
 from bundle.release import DIST
 from bundle.tools import BuildFailed, run
 from fusee import __version__
 from tests.support.children import ROOT
 
 pytestmark = pytest.mark.real
+MODULE = NAMES.go
 
 
 def test_the_checksums_cover_the_release():
@@ -65,19 +66,47 @@ def test_ansible_finds_the_playbooks_of_the_installed_collection(tmp_path):
         return run(program, *arguments, cwd=tmp_path, ANSIBLE_HOME=str(tmp_path))
 
     ansible("galaxy", "collection", "install", "--offline", DIST / release.COLLECTION)
-    inventory = tmp_path / "collections/ansible_collections/fusee/cluster/inventories/example"
+    (inventory,) = tmp_path.glob("collections/*/*/cluster/inventories/example")
+    playbook = f"{NAMES.galaxy}.cluster.deploy"
 
-    printed = ansible("playbook", "--syntax-check", "-i", inventory, "fusee.cluster.deploy")
+    printed = ansible("playbook", "--syntax-check", "-i", inventory, playbook)
 
     assert f"playbook: {tmp_path}" in printed
 
 
-def test_the_manual_has_every_page():
+def test_the_manual_has_every_page_and_the_reference_of_each_sdk():
     with tarfile.open(DIST / release.MANUAL) as archive:
         names = {name.removeprefix("fusee-manual/") for name in archive.getnames()}
     pages = {str(path.relative_to(ROOT).with_suffix(".html")) for path in ROOT.glob("docs/**/*.md")}
 
-    assert {"index.html", *pages} <= names
+    assert {"index.html", *pages, *(f"api/{sdk}/index.html" for sdk in release.SDKS)} <= names
+
+
+def test_the_description_for_pypi_has_no_relative_link():
+    with zipfile.ZipFile(DIST / release.WHEEL) as wheel:
+        metadata = wheel.read(f"{NAMES.wheel}-{__version__}.dist-info/METADATA").decode()
+    prose = re.sub(r"(?s)```.*?```", "", metadata)
+
+    assert f"]({NAMES.repository}/blob/v{__version__}/docs/" in prose
+    assert re.findall(r'(?:\]\(|src="|href=")(?!https?://|#).*', prose) == []
+
+
+def test_the_chart_has_the_files_behind_its_links_and_renders(tmp_path):
+    rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_bytes()
+    arguments = ("shop", DIST / release.CHART, "--set", "image=shop:1", "--kube-version", "1.30.0")
+
+    assert rules in [file.data for file in archives.read(DIST / release.CHART).values()]
+    assert "kind: StatefulSet" in run(release.HELM, "template", *arguments, cwd=tmp_path)
+
+
+def test_the_package_for_the_npm_registry_accepts_the_platform_package_by_its_version(tmp_path):
+    npm.pack_for_registry(DIST / npm.SDK_FILE, tmp_path)
+    (tmp_path / "package.json").write_text("{}")
+
+    run("npm", "install", "--offline", npm.SDK_FILE, DIST / npm.PLATFORM_FILE, cwd=tmp_path)
+
+    sdk = json.loads(run("npm", "ls", "--all", "--json", cwd=tmp_path))["dependencies"][NAMES.npm]
+    assert sdk["dependencies"][npm.PLATFORM_PACKAGE]["version"] == __version__
 
 
 def test_the_optional_go_modules_work_without_a_clone(tmp_path):
@@ -90,7 +119,7 @@ def test_the_optional_go_modules_work_without_a_clone(tmp_path):
             *("go", *arguments),
             cwd=project,
             GOPROXY=f"{(DIST / 'go').as_uri()},{proxy}",
-            GONOSUMDB="fusee.invalid",
+            GONOSUMDB=MODULE,
             GOMODCACHE=str(tmp_path / "modules"),
             GOFLAGS="-modcacherw",
             GOBIN=str(tmp_path),

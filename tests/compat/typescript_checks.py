@@ -4,6 +4,7 @@ The programs are the release's own tests in both cases, because they use only wh
 Only `make test-typescript-slow` runs this file, because it needs Node and the SDK's compiler.
 """
 
+import json
 import re
 import shlex
 import shutil
@@ -58,6 +59,9 @@ def install(folder, sdk, programs, environment):
     shutil.copytree(sdk / "src", folder / "src")
     shutil.copytree(programs, folder / "test", ignore=lambda _, names: set(names) - PROGRAMS)
     shutil.copy(sdk / "package.json", folder)
+    name = json.loads((sdk / "package.json").read_text())["name"]  # `make rename` changes it.
+    for program in (folder / "test").iterdir():
+        program.write_text(program.read_text().replace('from "fusee', f'from "{name}'))
     for project in ("tsconfig.build.json", "tsconfig.json"):
         output_of([modules / ".bin" / "tsc", "-p", shutil.copy(sdk / project, folder)])
     host = folder / "fusee-command"
