@@ -17,7 +17,12 @@
     <module>../java</module>
     <module>five_languages/java</module>
     <module>java_shop</module>
+    <module>manual/java</module>
   </modules>
+
+  <properties>
+    <format.style>PALANTIR</format.style>
+  </properties>
 
   <profiles>
     <!-- The formatter and the linter of ../java/pom.xml. With -Dmaven.test.skip, only the examples' tests run. -->
@@ -31,7 +36,7 @@
             <version>3.10.4</version>
             <configuration>
               <java>
-                <palantirJavaFormat><version>2.97.0</version></palantirJavaFormat>
+                <palantirJavaFormat><version>2.97.0</version><style>${format.style}</style></palantirJavaFormat>
               </java>
             </configuration>
             <executions>
