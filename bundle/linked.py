@@ -40,6 +40,7 @@ def components(texts_of_package: Callable[[str], list[Path]], scratch: Path) -> 
                 texts = texts_of_package(entry["package"])
             else:
                 terms = re.sub(r"(?m)^Copyright .*<year>.*\n+", "", standard[entry["license"]])
+                terms = re.sub("<(copyright holder|related entities)>", r"the \1", terms)
                 holders = [f"Copyright (c) {holder}" for holder in entry.get("copyright", [])]
                 texts = [scratch / f"LICENSE-{container}-{name}"]
                 texts[0].write_text("\n\n".join([*holders, terms]), encoding="utf-8")

@@ -24,7 +24,7 @@ KEPT = (
 """The files that keep their text. Each is a pattern for the start of a path."""
 
 _VERSION = r"-(?:linux-x64-)?(?:[\d.]+|\*|VERSION|\{\w+\})"
-_IMPORT = r"""((?:from |import |(?:import|require|resolve|load|urlOf|\))\()["'])"""
+_IMPORT = r"""((?:from |import |(?:import|require|meta\.resolve|load|urlOf|meta\.url\))\()["'])"""
 _COLLECTION = "ansible/* cluster/lab/* *.md"
 
 
@@ -57,6 +57,7 @@ def rules(names: Names) -> list[Rule]:
         Rule("*/package*.json */tsconfig*.json", '(")fusee(?=(?:/testing)?")', names.npm),
         Rule("*", r"(node_modules/|npm uninstall |npm package `)fusee(?![\w-])", names.npm),
         Rule("typescript/* docs/typescript* docs/guide/*", "(`)fusee(?=/testing`)", names.npm),
+        Rule("docs/typescript*", "(from `|leave `)fusee(?=`)", names.npm),
         Rule("*", rf"fusee(?={_VERSION}\.tgz)", names.tarball),
         Rule("rust/Cargo.toml", r'(\[package\]\nname = ")fusee', names.crate),
         Rule("*/Cargo.lock", '(")fusee(?=")', names.crate),

@@ -76,5 +76,7 @@ def test_no_placeholder_remains_and_the_engine_keeps_its_code():
 
     assert [path for path, text in (before | changes).items() if placeholder.search(text)] == []
     assert [path for path in changes if path.startswith(("protocol/", "conformance/"))] == []
+    with_npm = [path for path, text in changes.items() if OWNER.npm in text]
+    assert [path for path in with_npm if path.endswith((".go", ".java", ".rs"))] == []
     for path in (path for path in changes if path.startswith("fusee/")):
         assert code(changes[path]) == code(before[path]), path
