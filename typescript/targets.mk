@@ -11,8 +11,12 @@ demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its 
 test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
+	@cd examples/manual/typescript && ../../../typescript/node_modules/.bin/biome check .
 
-test-typescript-slow: $(DEV) $(SHOP)/dist/main.js ## run the TypeScript SDK's conformance in every mode, with generated programs and planted bugs, and test the demo and the upgrades
+docs-typescript: $(NODE_MODULES) ## build the API reference in build/api/typescript
+	@cd typescript && node_modules/.bin/typedoc
+
+test-typescript-slow: $(DEV) docs-typescript $(SHOP)/dist/main.js ## run the TypeScript SDK's conformance in every mode, with generated programs and planted bugs, and test the demo and the upgrades
 	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:slow
 	@$(BIN)/python -m pytest -q -n 2 tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
 

@@ -101,7 +101,16 @@ function schemaOf(kind: string, options: Checked<unknown>): Schema<unknown> | un
   return options.schema;
 }
 
-/** Defines a workflow. Its code must be deterministic, and await only what `ctx` returns. */
+/**
+ * Defines a workflow. Its code must be deterministic, and await only what `ctx` returns.
+ *
+ * @example
+ * ```ts
+ * const checkout = workflow("checkout", (ctx, cents: number) => ctx.step(charge, cents), {
+ *   stopOnCancel: true,
+ * });
+ * ```
+ */
 export function workflow<Input = void, Output = void>(
   name: string,
   code: (ctx: Context<Input>, input: Input) => Promise<Output>,
@@ -131,7 +140,18 @@ export function pythonWorkflow<Input extends object | void = void, Output = void
   return { ...named("workflow", name), schema, hasNamedArguments: true };
 }
 
-/** Defines a step: a function with side effects, whose input and outcome the engine records. */
+/**
+ * Defines a step: a function with side effects, whose input and outcome the engine records.
+ *
+ * @example
+ * ```ts
+ * const download = step(
+ *   "download",
+ *   async (url: string, s) => (await fetch(url, { signal: s.signal })).text(),
+ *   { retry: { attempts: 5 }, timeout: "30s" },
+ * );
+ * ```
+ */
 export function step<Input = void, Output = void>(
   name: string,
   code: (input: Input, s: StepContext) => Output | Promise<Output>,
@@ -150,12 +170,30 @@ export function remoteStep<Input = void, Output = void>(
   return { ...named("step", name), options };
 }
 
-/** Defines a signal: a message to a run. */
+/**
+ * Defines a signal: a message to a run.
+ *
+ * @example
+ * ```ts
+ * const approved = signal<boolean>("approved");
+ * const answer = await ctx.waitFor(approved, { timeout: "3d" }); // in the workflow
+ * await engine.get("order-1").signal(approved, true); // in the caller
+ * ```
+ */
 export function signal<Value = void>(name: string, options: Checked<Value> = {}): Signal<Value> {
   return declared({ ...named("signal", name), schema: schemaOf("signal", options) });
 }
 
-/** Defines a query, which reads the state of a run. */
+/**
+ * Defines a query, which reads the state of a run.
+ *
+ * @example
+ * ```ts
+ * const stage = query<void, string>("stage");
+ * ctx.onQuery(stage, () => "packing"); // in the workflow
+ * console.log(await engine.get("order-1").query(stage)); // in the caller
+ * ```
+ */
 export function query<Input, Output>(
   name: string,
   options: Checked<Input> = {},
@@ -163,7 +201,16 @@ export function query<Input, Output>(
   return declared({ ...named("query", name), schema: schemaOf("query", options) });
 }
 
-/** Defines an update, which changes a run and returns a result. */
+/**
+ * Defines an update, which changes a run and returns a result.
+ *
+ * @example
+ * ```ts
+ * const tip = update<number, string>("tip");
+ * ctx.onUpdate(tip, { handle: (cents) => ctx.step(charge, cents) }); // in the workflow
+ * const payment = await engine.get("order-1").update(tip, 200); // in the caller
+ * ```
+ */
 export function update<Input, Output>(
   name: string,
   options: Checked<Input> = {},
@@ -171,7 +218,16 @@ export function update<Input, Output>(
   return declared({ ...named("update", name), schema: schemaOf("update", options) });
 }
 
-/** Defines a stream, which carries items from a run to its readers. */
+/**
+ * Defines a stream, which carries items from a run to its readers.
+ *
+ * @example
+ * ```ts
+ * const progress = stream<string>("progress");
+ * ctx.write(progress, "packing"); // in the workflow
+ * console.log(await engine.get("order-1").latest(progress)); // in the caller
+ * ```
+ */
 export function stream<Item>(name: string): Stream<Item> {
   return named("stream", name);
 }

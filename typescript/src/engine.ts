@@ -14,10 +14,11 @@ import {
   type Queue,
   wireOptions,
 } from "./options.js";
+import { checkPropagator, type Propagating } from "./propagator.js";
 import { drainOnSignal } from "./shutdown.js";
 import { refuseInStepThread } from "./steps/threads/messages.js";
 
-export interface EngineOptions extends HostOptions {
+export interface EngineOptions extends HostOptions, Propagating {
   /** A directory, `":memory:"` or the URL of a server. The default comes from the configuration. */
   dir?: string;
   /** Leave them out for the client of a server. */
@@ -47,7 +48,7 @@ export interface EngineOptions extends HostOptions {
 
 /** The options that a simulation has too. */
 export const ENGINE_OPTIONS =
-  "workflows queues limits config settings strict diagnostics command threads inheritAsyncContext";
+  "workflows queues limits config settings strict diagnostics command threads inheritAsyncContext contextPropagator";
 const OPTIONS = `dir ${ENGINE_OPTIONS} deployCheck handleSignals`.split(" ");
 
 function checkOpen(options: EngineOptions): void {
@@ -59,6 +60,7 @@ function checkOpen(options: EngineOptions): void {
     );
   }
   checkOptions("Engine.open", options, OPTIONS);
+  checkPropagator(options);
   if (options.workflows) refuseInStepThread("Engine.open");
   if (!Array.isArray(options.workflows ?? [])) {
     throw new TypeError("workflows must be an array, such as [checkout, refund]");
@@ -97,13 +99,23 @@ function failProcess(): void {
   process.exitCode ??= 1;
 }
 
+/**
+ * Runs workflows and steps, and has all the calls of a client. Open one for each process.
+ *
+ * @example
+ * ```ts
+ * const engine = await Engine.open({ dir: "data", workflows: [checkout], strict: true });
+ * console.log(await engine.run(checkout, "order-1", 990));
+ * await engine.close();
+ * ```
+ */
 export class Engine extends Client {
   readonly #session: Session;
   #isClosing = false;
   #isWatched = false;
 
   protected constructor(session: Session, { handleSignals = true }: EngineOptions) {
-    super(session.calls);
+    super(session.calls, session.propagator);
     this.#session = session;
     process.off("beforeExit", failProcess);
     session.stopped.promise.catch(({ message }) => {

@@ -1,4 +1,8 @@
-/** Durable workflows in TypeScript. */
+/**
+ * Durable workflows in TypeScript. Begin with {@link workflow}, {@link step} and {@link Engine}.
+ *
+ * @module fusee
+ */
 
 /// <reference lib="esnext.disposable" preserve="true" />
 
@@ -59,6 +63,7 @@ export type {
   Search,
   StepOptions,
 } from "./options.js";
+export type { ContextPropagator } from "./propagator.js";
 export type { Schema } from "./schema.js";
 export type { StepContext } from "./steps/attempt.js";
 export { StepWorker, type StepWorkerOptions } from "./steps/worker.js";

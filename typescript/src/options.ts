@@ -8,7 +8,14 @@ import { encode, encodeOption, forOtherLanguage } from "./values.js";
 /** A text with a unit, such as `"500ms"`, `"30s"`, `"1h30m"` or `"2 days"`. */
 export type Duration = string;
 
-/** A retry policy. It has the fields and the defaults of Python's `Retry`. */
+/**
+ * A retry policy. It has the fields and the defaults of Python's `Retry`.
+ *
+ * @example
+ * ```ts
+ * await ctx.step(charge, 990, { retry: { attempts: 5, initial: "1s", max: "1m" } });
+ * ```
+ */
 export interface Retry {
   /** The number of attempts in all, or `null` for no limit. */
   attempts?: number | null;
@@ -37,7 +44,16 @@ export interface QueueSettings {
   maxWaiting?: number;
 }
 
-/** A queue, in which runs wait for a slot. */
+/**
+ * A queue, in which runs wait for a slot.
+ *
+ * @example
+ * ```ts
+ * const queues = [{ name: "orders", concurrency: 20 }];
+ * const engine = await Engine.open({ dir: "data", workflows: [checkout], queues });
+ * await engine.start(checkout, "order-1", 990, { queue: "orders", queueKey: "acme" });
+ * ```
+ */
 export interface Queue extends QueueSettings {
   name: string;
 }

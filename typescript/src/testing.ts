@@ -1,4 +1,8 @@
-/** For the tests of an application: simulations, an engine whose time skips, and replays. */
+/**
+ * For the tests of an application: simulations, an engine whose time skips, and replays.
+ *
+ * @module fusee/testing
+ */
 
 import { jsonOf } from "./client/api.js";
 import type { AnyWorkflow } from "./definitions.js";

@@ -1,6 +1,9 @@
-/** Writes each TypeScript block of the manual to build/manual, under the name in its first line. */
+/**
+ * Collects the manual's code in build/manual, where the compiler checks it: each block of the pages
+ * under the name in its first line, the guide's programs, and the examples of the API reference.
+ */
 
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 
 rmSync("build", { recursive: true, force: true });
 mkdirSync("build/manual", { recursive: true });
@@ -17,3 +20,23 @@ for (const page of [
     writeFileSync(`build/manual/${name}`, code, { flag: "wx" });
   }
 }
+
+const filter = (path) => !path.endsWith("biome.json");
+cpSync("../examples/manual/typescript", "build/manual/guide", { recursive: true, filter });
+
+/** What an example in a doc comment may use without declaring it. */
+let examples = `
+import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { Client, Engine, query, StepWorker, signal, step, stream, update, workflow } from "fusee";
+import type { Context, Step, Workflow } from "fusee";
+import { simulate } from "fusee/testing";
+declare const engine: Engine, ctx: Context;
+declare const charge: Step<number, string>, checkout: Workflow<number, string>;
+`;
+for (const name of readdirSync("src", { recursive: true }).filter((one) => one.endsWith(".ts"))) {
+  for (const [, code] of readFileSync(`src/${name}`, "utf8").matchAll(/```ts\n(.*?)```/gs)) {
+    examples += `{ // ${name}\n${code.replace(/^ *\*/gm, "")}}\n`;
+  }
+}
+writeFileSync("build/manual/api-examples.ts", examples);

@@ -15,6 +15,12 @@ import {
   searchOf,
   wireOptions,
 } from "../options.js";
+import {
+  type ContextPropagator,
+  checkPropagator,
+  injected,
+  type Propagating,
+} from "../propagator.js";
 import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import { Api, path } from "./api.js";
 import type { RunSummary } from "./reports.js";
@@ -66,13 +72,25 @@ function selectionOf(query: string, options: Matching | undefined) {
   return { query, match: match && JSON.stringify(searchOf(match)) };
 }
 
+/**
+ * Starts, finds and completes runs.
+ *
+ * @example
+ * ```ts
+ * const client = Client.connect({ url: "http://127.0.0.1:7118" });
+ * const run = await client.start(checkout, "order-1", 990, { requestId: "click-1" });
+ * console.log(await run.result({ signal: AbortSignal.timeout(5000) }));
+ * ```
+ */
 export class Client {
   readonly schedules: Schedules;
   readonly queues: Queues;
   readonly limits: Limits;
   readonly #api: Api;
+  readonly #propagator: ContextPropagator | undefined;
 
-  protected constructor(transport: Transport) {
+  protected constructor(transport: Transport, propagator?: ContextPropagator) {
+    this.#propagator = propagator;
     this.#api = new Api(transport);
     this.schedules = new Schedules(this.#api, "/schedules");
     this.queues = new Queues(this.#api, "/queues");
@@ -80,9 +98,10 @@ export class Client {
   }
 
   /** Returns a client of an engine's HTTP API. It starts no host, and has nothing to close. */
-  static connect(options: HttpOptions = {}): Client {
-    checkOptions("Client.connect", options, ["url", "token", "retrySeconds"]);
-    return new Client(new HttpTransport(options));
+  static connect(options: HttpOptions & Propagating = {}): Client {
+    checkOptions("Client.connect", options, ["url", "token", "retrySeconds", "contextPropagator"]);
+    checkPropagator(options);
+    return new Client(new HttpTransport(options), options.contextPropagator);
   }
 
   /** Starts a run, and returns once the start is durable. */
@@ -144,6 +163,7 @@ export class Client {
         "a start takes the run's ID, a string, after the workflow and before the input",
       );
     }
+    if (this.#propagator) options.headers = injected(this.#propagator, options.headers);
     const fields = { ...wireOptions(options), ...message } as Record<string, Json>;
     const given = workflow.hasNamedArguments ? (forOtherLanguage(fields) as object) : fields;
     const answer = await this.#api.call<StartAnswer>("POST", "/runs", {

@@ -65,7 +65,14 @@ class Resource {
   }
 }
 
-/** The schedules of an engine. */
+/**
+ * The schedules of an engine.
+ *
+ * @example
+ * ```ts
+ * await engine.schedules.put("rent", { cron: "0 9 1 * *", tz: "Europe/Berlin" }, checkout, 990);
+ * ```
+ */
 export class Schedules extends Resource {
   /** Creates or replaces a schedule, and returns whether it is new. */
   async put<Input>(

@@ -8,6 +8,7 @@ import { registeredNames } from "../error-classes.js";
 import { ConfigError, EngineStopped } from "../errors.js";
 import { errorOfApi } from "../failures.js";
 import { wireOptions } from "../options.js";
+import { type ContextPropagator, inContext, type Propagating } from "../propagator.js";
 import { storable } from "../schema.js";
 import { now } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
@@ -76,6 +77,7 @@ export class Session {
   tester: Tester | undefined;
   /** The async context in which runs begin, unless that is an empty one. */
   readonly inherited: AsyncResource | undefined;
+  readonly propagator: ContextPropagator | undefined;
 
   /** The diagnostics about this opening. */
   readonly #found: DefinitionDiagnostic[];
@@ -98,7 +100,8 @@ export class Session {
       command,
       threads,
       inheritAsyncContext,
-    }: HostOptions & { threads?: number; inheritAsyncContext?: boolean },
+      contextPropagator,
+    }: HostOptions & Propagating & { threads?: number; inheritAsyncContext?: boolean },
     workflows: readonly AnyWorkflow[] | undefined,
     open: object,
   ) {
@@ -117,6 +120,7 @@ export class Session {
     // The copy makes options that have no JSON form fail here, before a process is started.
     this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
     this.inherited = inheritAsyncContext ? capture() : undefined;
+    this.propagator = contextPropagator;
     const isUndecided = inheritAsyncContext === undefined && !!workflows?.length && hasValues();
     this.#found = isUndecided ? [UNINHERITED_CONTEXT] : [];
     this.#attempts = new Attempts((message) => this.host.send(message), threads);
@@ -250,8 +254,9 @@ export class Session {
     const own = execution?.codeOf(id);
     if (message.kept) message.input = own?.input ?? null;
     const stub = this.tester?.stubOf(message);
-    const code: StepCode | undefined =
-      own && stub ? (input, s) => own(input, s, stub) : (stub ?? own);
+    let code = own;
+    if (own && stub) code = (input, s) => own(input, s, stub);
+    else if (stub) code = (input, s) => inContext(this.propagator, s, () => stub(input, s));
     void this.#attempts.run(message, code, execution?.steps.values, (value, now, finish) => {
       const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
       this.#receive([{ type: "early", turn, value, after, finish }]);

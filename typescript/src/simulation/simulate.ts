@@ -50,7 +50,18 @@ export class SimulationFailed extends Error {
 const OPTIONS = `${ENGINE_OPTIONS} seed seeds faults replays eventsMax`;
 const COUNT_MAX = 1000;
 
-/** Calls a test once for each seed, on an empty machine. Throws `SimulationFailed` at the first failure. */
+/**
+ * Calls a test once for each seed, on an empty machine. Throws `SimulationFailed` at the first failure.
+ *
+ * @example
+ * ```ts
+ * await simulate({ workflows: [checkout], seeds: 10, faults: { crash: 0.2 } }, async (sim) => {
+ *   sim.stub(charge, () => "payment-1");
+ *   await sim.run(checkout, "order-1", 990);
+ *   assert.equal((await sim.effects(charge)).length, 1);
+ * });
+ * ```
+ */
 export async function simulate(
   options: SimulateOptions,
   test: (sim: Simulation) => unknown,
@@ -93,7 +104,7 @@ async function trySeed(
   const trial = new Trial(session.calls, notes);
   session.tester = trial;
   const failure = await trial
-    .run(() => test(new Simulation(trial, seed)))
+    .run(() => test(new Simulation(trial, seed, session.propagator)))
     .then(
       () => undefined,
       (cause: unknown) => ({ cause }),

@@ -5,6 +5,7 @@ import { type AnyStep, nameOf, type Step } from "../definitions.js";
 import { errorOf } from "../failures.js";
 import type { SimulationReport } from "../host/protocol.js";
 import { type Duration, durationOf } from "../options.js";
+import type { ContextPropagator } from "../propagator.js";
 import type { StepContext } from "../steps/attempt.js";
 import { decode } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
@@ -38,8 +39,9 @@ export class Simulation extends Client {
   constructor(
     trial: Trial,
     readonly seed: number,
+    propagator?: ContextPropagator,
   ) {
-    super(trial);
+    super(trial, propagator);
     this.#trial = trial;
   }
 

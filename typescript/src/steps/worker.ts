@@ -14,6 +14,7 @@ import { printAlone } from "../diagnostics.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
 import { checkOptions, durationOf } from "../options.js";
+import { checkPropagator, inContext, type Propagating } from "../propagator.js";
 import { drainOnSignal } from "../shutdown.js";
 import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
 import { inTrace } from "../tracing.js";
@@ -23,7 +24,7 @@ import { refuseInStepThread } from "./threads/messages.js";
 import { callStep, ThreadPool } from "./threads/pool.js";
 import { refusalOf, type Verdict, verdictOf } from "./verdict.js";
 
-export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds"> {
+export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds">, Propagating {
   pool: string;
   steps: readonly AnyStep[];
   /** How many steps run at a time. The default is 10. */
@@ -74,6 +75,7 @@ const OPTIONS = [
   "drainSeconds",
   "abandonSeconds",
   "handleSignals",
+  "contextPropagator",
 ];
 /** The step workers of one process die together, so the engine must know them by one name. */
 const NAME = `node-${randomUUID()}`;
@@ -88,6 +90,15 @@ const SILENCE_MIN_MS = 2000;
 /** A report gets the time that a link of this speed needs to carry it. */
 const CHARACTERS_PER_MS = 8;
 
+/**
+ * Runs the steps of a pool for an engine in another process. It starts no host.
+ *
+ * @example
+ * ```ts
+ * const url = "http://127.0.0.1:7118";
+ * await StepWorker.start({ url, pool: "payments", steps: [charge] }).stopped;
+ * ```
+ */
 export class StepWorker {
   /** Resolves after `close`. Rejects if the engine refuses the step worker, as for a bad token. */
   readonly stopped: Promise<void>;
@@ -119,6 +130,7 @@ export class StepWorker {
   private constructor(options: StepWorkerOptions) {
     refuseInStepThread("StepWorker.start");
     checkOptions("StepWorker.start", options, OPTIONS);
+    checkPropagator(options);
     const { slots = 10, steps } = options;
     if (!Number.isInteger(slots) || slots < 1) throw new ConfigError("slots must be at least 1");
     const { abandonSeconds = 60 } = options;
@@ -239,8 +251,9 @@ export class StepWorker {
       this.#threads,
     );
     const step = this.#steps.get(call.step) as AnyStep;
+    const code = () => callStep(step, decode(call.arguments ?? call.input), attempt);
     const done = attempt
-      .run((s) => inTrace(s.trace, () => callStep(step, decode(call.arguments ?? call.input), s)))
+      .run((s) => inTrace(s.trace, () => inContext(this.#options.contextPropagator, s, code)))
       .then((outcome) => this.#finish(token, attempt, outcome, call, written))
       .catch(this.#ending.reject)
       .finally(() => {

@@ -126,6 +126,14 @@ export class Context<Input = never> {
     return this.#execution.begin.headers ?? {};
   }
 
+  /** If a schedule has started the run: its name, the time that the run is for, and whether it was triggered. */
+  get schedule(): { name: string; scheduledAt: Date; isManual: boolean } | undefined {
+    const start = this.#execution.begin.schedule;
+    if (!start) return undefined;
+    const scheduledAt = new Date(start.scheduled_at / 1000);
+    return { name: start.name, scheduledAt, isManual: start.is_manual ?? false };
+  }
+
   /** Aborts when the run is cancelled. */
   get signal(): AbortSignal {
     return this.#execution.signal;
@@ -244,7 +252,15 @@ export class Context<Input = never> {
     return this.#execution.operation(command, signal, code).promise;
   }
 
-  /** Waits for a duration, or until a time. The timer survives a restart. */
+  /**
+   * Waits for a duration, or until a time. The timer survives a restart.
+   *
+   * @example
+   * ```ts
+   * await ctx.sleep("14d");
+   * await ctx.sleep(new Date("2030-01-01"));
+   * ```
+   */
   sleep(time: Duration | Date, options?: Cancellable): Promise<void>;
   /** Like that, with a name for the journal. */
   sleep(name: string, time: Duration | Date, options?: Cancellable): Promise<void>;
@@ -449,7 +465,14 @@ export class Context<Input = never> {
     return this.#execution.operation(command, signal, code).promise as Promise<Output>;
   }
 
-  /** Starts a workflow as a separate run. Await the child for its result. */
+  /**
+   * Starts a workflow as a separate run. Await the child for its result.
+   *
+   * @example
+   * ```ts
+   * const payment = await ctx.child(checkout, `${ctx.id}-checkout`, 990);
+   * ```
+   */
   child<ChildInput, Output>(
     workflow: WorkflowRef<ChildInput, Output>,
     id: string,
@@ -508,7 +531,14 @@ export class Context<Input = never> {
     return this.#execution.draw("uuid", randomUUID);
   }
 
-  /** Returns `false` for a run that passed this place before the patch existed, and else `true`. */
+  /**
+   * Returns `false` for a run that passed this place before the patch existed, and else `true`.
+   *
+   * @example
+   * ```ts
+   * if (ctx.patched("card-fee")) await ctx.step(charge, 30);
+   * ```
+   */
   patched(id: string): boolean {
     return this.#execution.patched(textOf(id, "an ID"));
   }

@@ -13,6 +13,7 @@ import { isFirst } from "../diagnostics.js";
 import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
 import { classNamesOf, errorOf, failureOf } from "../failures.js";
 import type { Begin, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
+import type { ContextPropagator } from "../propagator.js";
 import { queueMicrotask, whenSettled } from "../timers.js";
 import { decode, encode, isConverterError, type Json } from "../values.js";
 import { bound, contextOf } from "./async-context.js";
@@ -53,6 +54,7 @@ export interface Answer {
 /** What an execution needs of its session. */
 interface Surroundings {
   readonly inherited: AsyncResource | undefined;
+  readonly propagator: ContextPropagator | undefined;
   readonly hasDiagnostics: boolean;
   /** The names of the error classes that were registered when the session began. */
   readonly earlyErrors: ReadonlySet<string>;
@@ -81,7 +83,7 @@ export class Execution {
   readonly scopes = new Scopes(this);
   readonly handlers = new Handlers(this);
   readonly schemas = new Schemas(this);
-  readonly steps = new StepCodes();
+  readonly steps: StepCodes;
   /** The newest turn. */
   turn!: Turn;
   /** Present once the code has called `continueAsNew`. */
@@ -129,6 +131,7 @@ export class Execution {
     this.workflow = workflow;
     this.#session = session;
     this.#asyncContext = contextOf(this.#main, session.inherited);
+    this.steps = new StepCodes(session.propagator);
     this.#stray = stray;
     this.#ctx = ctxOf(this);
   }

@@ -1,5 +1,6 @@
 /** The functions of a run's steps, and what `ctx` knows while one of them runs. */
 
+import { type ContextPropagator, inContext } from "../propagator.js";
 import { RepeatedValues } from "../repeated-values.js";
 import { check, type Schema } from "../schema.js";
 import type { Attempt, StepContext } from "../steps/attempt.js";
@@ -42,14 +43,21 @@ export class StepCodes {
   readonly #codes = new Map<number, StepCode>();
   #lastSettled = 0;
 
+  constructor(private readonly propagator: ContextPropagator | undefined) {}
+
   /** Keeps the function of an operation, together with the async context of its call. */
   add(id: number, code: StepCode): void {
     const run = this.#run;
+    const { propagator } = this;
     const call: StepCode = (input, s, stub) => {
       places.enterWith(new StepPlace(run, s.key, (s as Attempt).life));
       // The query of an ORM begins only in `then`, which must see this context too.
       return inTrace(s.trace, () =>
-        Promise.resolve(stub ? stub(check(code.schema, input, "input"), s) : code(input, s)),
+        Promise.resolve(
+          inContext(propagator, s, () =>
+            stub ? stub(check(code.schema, input, "input"), s) : code(input, s),
+          ),
+        ),
       );
     };
     const kept: StepCode = bound(call);
