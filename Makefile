@@ -368,6 +368,9 @@ test-sdk-examples: $(CLUSTER) ## lint and test the shops in Java and Rust, and t
 	@cd $(NODE_WORKER) && ../../../typescript/node_modules/.bin/biome check .
 	@cd examples/five_languages/go && ! gofmt -d . | grep . && go vet
 
+test-start: $(DEV) ## follow the manual from an empty folder to three replicas, in each language; needs Node, Go, Maven and Rust
+	@MAKEFLAGS= $(BIN)/python -m pytest -q -n 2 tests/manual/start_checks.py
+
 test-sdk-demos: $(DEV) demo-java demo-rust ## run the demos in Java and Rust, and check that they fail for shops with deliberate bugs
 	@$(BIN)/python -m pytest -q tests/cluster/java_demo_checks.py tests/cluster/rust_demo_checks.py
 

@@ -1,6 +1,6 @@
 # The manual as a site. `make docs` builds it into build/site.
 site_name: Fusee
-site_description: Durable execution for Python
+site_description: Durable execution for Python, TypeScript, Go, Java and Rust
 site_dir: build/site
 strict: true
 use_directory_urls: false  # so that the pages also open without a web server
@@ -16,7 +16,7 @@ validation:
 theme:
   name: material
   font: false  # no web fonts: the site requests nothing from other origins
-  features: [navigation.tabs, navigation.footer, content.code.copy]
+  features: [navigation.tabs, navigation.footer, content.code.copy, content.tabs.link]
   palette: {primary: blue grey}
 extra:
   generator: false
@@ -26,6 +26,7 @@ markdown_extensions:
   - admonition
   - pymdownx.highlight
   - pymdownx.superfences
+  - pymdownx.tabbed: {alternate_style: true}
   - toc: {permalink: true, toc_depth: 3}
 
 plugins:
@@ -64,12 +65,38 @@ not_in_nav: |
 
 nav:
   - Start:
-      - Overview and quickstart: README.md
-      - docs/tutorial.md
-      - docs/typescript-quickstart.md
-      - docs/install.md
-      - docs/concepts.md
-      - docs/index.md
+      - Why Fusee: README.md
+      - docs/start/quickstart.md
+      - docs/start/replay.md
+      - docs/start/replicas.md
+  - Build:
+      - docs/guide/workflows.md
+      - docs/guide/steps.md
+      - docs/guide/timers.md
+      - docs/guide/messages.md
+      - docs/guide/children.md
+      - docs/guide/cancellation.md
+      - docs/guide/queues.md
+      - docs/guide/schedules.md
+      - docs/guide/streams.md
+      - docs/guide/values.md
+      - docs/guide/testing.md
+      - docs/guide/changing-code.md
+  - Integrate:
+      - docs/integrate/web.md
+      - docs/integrate/spring-boot.md
+      - docs/typescript-tools.md
+      - docs/integrate/sqlalchemy.md
+      - docs/integrate/django.md
+      - docs/integrate/agents.md
+      - docs/integrate/remote-steps.md
+      - docs/integrate/http.md
+      - A tutorial with FastAPI: docs/tutorial.md
+      - From other engines:
+          - docs/from-temporal.md
+          - docs/from-dbos.md
+          - docs/from-restate.md
+          - docs/from-celery.md
       - Examples:
           - examples/shop/README.md
           - examples/flask_expenses/README.md
@@ -82,73 +109,70 @@ nav:
           - examples/rust_shop/README.md
           - examples/five_languages/README.md
           - examples/node_step/README.md
-      - docs/from-temporal.md
-      - docs/from-dbos.md
-      - docs/from-restate.md
-      - docs/from-celery.md
-      - docs/roadmap.md
-  - Write workflows:
-      - docs/workflows.md
-      - docs/controlling-runs.md
-      - docs/children.md
-      - docs/step-functions.md
-      - docs/heartbeats.md
-      - docs/streams.md
-      - docs/limits.md
-      - docs/queues.md
-      - docs/remote-steps.md
-      - docs/step-protocol.md
-      - docs/languages.md
-      - docs/typescript.md
-      - docs/typescript-tools.md
-      - docs/typescript-threads.md
-      - docs/typescript-testing.md
-      - docs/go.md
-      - docs/java.md
-      - docs/rust.md
-      - docs/host-protocol.md
-      - docs/schedules.md
-      - docs/completions.md
-      - docs/signals.md
-      - docs/updates.md
-      - docs/values.md
-      - docs/errors.md
-      - docs/search.md
-      - docs/interceptors.md
-      - docs/sync.md
-      - docs/database.md
-      - docs/agents.md
-      - docs/pydantic-ai.md
-      - docs/openai-agents.md
-  - Test:
-      - docs/testing.md
-      - docs/debugging.md
-      - docs/checks.md
-      - docs/builds.md
-  - Deploy:
-      - docs/production.md
-      - SECURITY.md
+          - examples/manual/README.md
+  - Run:
       - docs/modes.md
+      - docs/production.md
+      - docs/install.md
       - docs/operating.md
-      - docs/clocks.md
       - docs/cluster.md
+      - docs/deploy-check.md
       - docs/deployment.md
       - docs/kubernetes.md
       - docs/containers.md
-      - docs/encryption.md
-      - docs/web-ui.md
-      - docs/http-api.md
-      - docs/web-access.md
-  - Operate:
-      - docs/troubleshooting.md
-      - docs/diagnostics.md
-      - docs/fixing-runs.md
-      - docs/deploy-check.md
-      - docs/backup.md
-      - docs/upgrading.md
+      - Security:
+          - SECURITY.md
+          - docs/encryption.md
+          - docs/web-access.md
       - docs/monitoring.md
       - docs/tracing.md
+      - docs/web-ui.md
+      - docs/backup.md
+      - docs/upgrading.md
+  - Fix:
+      - docs/troubleshooting.md
+      - docs/fixing-runs.md
+      - docs/debugging.md
+      - docs/clocks.md
+      - docs/diagnostics.md
+      - docs/diagnostic-codes.md
   - Reference:
+      - docs/index.md
+      - Exact rules:
+          - docs/workflows.md
+          - docs/step-functions.md
+          - docs/heartbeats.md
+          - docs/errors.md
+          - docs/values.md
+          - docs/signals.md
+          - docs/updates.md
+          - docs/completions.md
+          - docs/streams.md
+          - docs/children.md
+          - docs/controlling-runs.md
+          - docs/queues.md
+          - docs/limits.md
+          - docs/schedules.md
+          - docs/search.md
+          - docs/interceptors.md
+          - docs/testing.md
+          - docs/checks.md
+          - docs/builds.md
+          - docs/sync.md
+          - docs/database.md
+          - docs/remote-steps.md
+          - docs/agents.md
+          - docs/pydantic-ai.md
+          - docs/openai-agents.md
+      - Languages:
+          - docs/languages.md
+          - docs/typescript.md
+          - TypeScript with the bundle: docs/typescript-quickstart.md
+          - docs/typescript-testing.md
+          - docs/typescript-threads.md
+          - docs/go.md
+          - docs/java.md
+          - docs/rust.md
       - Python API:
           - docs/api/engine.md
           - docs/api/workflows.md
@@ -157,51 +181,57 @@ nav:
           - docs/api/database.md
           - docs/api/pydantic-ai.md
           - docs/api/openai-agents.md
+      - docs/http-api.md
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md
-      - docs/diagnostic-codes.md
+      - Glossary: docs/concepts.md
       - docs/compatibility.md
       - CHANGELOG.md
+      - docs/roadmap.md
+  - Contribute:
+      - CONTRIBUTING.md
+      - ARCHITECTURE.md
+      - Protocols:
+          - docs/host-protocol.md
+          - docs/step-protocol.md
+          - docs/internals/worker-protocol.md
+      - Internals:
+          - docs/internals/words.md
+          - docs/internals/runtime.md
+          - docs/internals/short-path.md
+          - docs/internals/loop.md
+          - docs/internals/payloads.md
+          - docs/internals/failures.md
+          - docs/internals/encryption.md
+          - docs/internals/journal.md
+          - docs/internals/diagnostics.md
+          - docs/internals/steps.md
+          - docs/internals/remote-steps.md
+          - docs/internals/queues.md
+          - docs/internals/updates.md
+          - docs/internals/streams.md
+          - docs/internals/time.md
+          - docs/internals/control.md
+          - docs/internals/resets.md
+          - docs/internals/children.md
+          - docs/internals/log.md
+          - docs/internals/schedules.md
+          - docs/internals/database.md
+          - docs/internals/database-matrix.md
+          - docs/internals/store.md
+          - docs/internals/formats.md
+          - docs/internals/replication.md
+          - docs/internals/node.md
+          - docs/internals/server.md
+          - docs/internals/worker.md
+          - docs/internals/archive.md
+          - docs/internals/operators.md
+          - docs/internals/deploy-check.md
+          - docs/internals/progress.md
+          - docs/internals/simulator.md
+          - docs/internals/model.md
+          - docs/internals/scenarios.md
       - docs/performance.md
       - docs/how-fusee-is-tested.md
-  - Internals:
-      - ARCHITECTURE.md
-      - docs/internals/words.md
-      - docs/internals/runtime.md
-      - docs/internals/short-path.md
-      - docs/internals/loop.md
-      - docs/internals/payloads.md
-      - docs/internals/failures.md
-      - docs/internals/encryption.md
-      - docs/internals/journal.md
-      - docs/internals/diagnostics.md
-      - docs/internals/steps.md
-      - docs/internals/remote-steps.md
-      - docs/internals/queues.md
-      - docs/internals/updates.md
-      - docs/internals/streams.md
-      - docs/internals/time.md
-      - docs/internals/control.md
-      - docs/internals/resets.md
-      - docs/internals/children.md
-      - docs/internals/log.md
-      - docs/internals/schedules.md
-      - docs/internals/database.md
-      - docs/internals/database-matrix.md
-      - docs/internals/store.md
-      - docs/internals/formats.md
-      - docs/internals/replication.md
-      - docs/internals/node.md
-      - docs/internals/server.md
-      - docs/internals/worker.md
-      - docs/internals/worker-protocol.md
-      - docs/internals/archive.md
-      - docs/internals/operators.md
-      - docs/internals/deploy-check.md
-      - docs/internals/progress.md
-      - docs/internals/simulator.md
-      - docs/internals/model.md
-      - docs/internals/scenarios.md
       - docs/releasing.md
-      - CONTRIBUTING.md

@@ -10,7 +10,8 @@ from pathlib import Path
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
 
-ROOT = Path(__file__).resolve().parent.parent
+from docs.tabs import ROOT, for_site
+
 RELATIVE_LINK = re.compile(r"\]\(([^)#:\s]+)[)#]")
 
 
@@ -22,6 +23,11 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
         for path in sorted(_manual_files())
     ]
     return Files([*theme, *manual])
+
+
+def on_page_markdown(markdown: str, **_: object) -> str:
+    """Show the languages of an example as tabs."""
+    return for_site(markdown)
 
 
 def _manual_files() -> set[Path]:

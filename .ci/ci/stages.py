@@ -108,6 +108,7 @@ ROTATING = (
     Stage("go-libraries", 2.0, "make test-go-libraries", "go/libraries go/fuseeproto"),
     Stage("java-libraries", 1.5, "make test-java-libraries", "java/libraries"),
     Stage("rust-libraries", 3.0, "make test-rust-libraries", "rust/libraries"),
+    Stage("start", 4.0, "make test-start", "docs/start tests/manual"),
     Stage("sdk-examples", 4.0, "make test-sdk-examples", "examples java rust"),
     Stage("sdk-demos", 5.0, "make test-sdk-demos", "cluster/local examples fusee/host java rust"),
     Stage("released-sdks", 5.0, "make test-released-sdks", "conformance fusee/host protocol"),

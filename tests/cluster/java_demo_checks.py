@@ -19,7 +19,7 @@ BUGS = [
     ("Payments.java", ".key()", f'.key() + "-" + {ATTEMPT}'),
     # Each charge is retried, because the service loses too few answers to rely on.
     ("Payments.java", "return answer", f"{LOSE_FIRST_ANSWER} return answer"),
-    ("ShopApplication.java", "Engine.builder()", "Engine.builder().inMemory()"),
+    ("ShopApplication.java", ", args)", ', "--fusee.dir=:memory:")'),
 ]
 
 

@@ -3,6 +3,7 @@
 Each `python` block of the README and of `docs/*.md` is run as a script, in a folder that holds the
 tutorial's last `shop.py`. It must succeed and write nothing to stderr. If "It prints:" and an
 indented block follow, that block is its expected output. `test_tutorial.py` runs the tutorial.
+The blocks of a page in `docs/integrate/` form one script. `tests/manual/` has the other pages.
 
 A block that cannot run alone has `<!-- fragment -->` on the line above it. A fragment must compile,
 and the attributes that it uses on `fusee`, `ctx` and `engine` must exist.
@@ -15,7 +16,7 @@ import re
 import subprocess
 import sys
 import textwrap
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -57,8 +58,18 @@ def find_examples(page: str, text: str) -> list[Example]:
     ]
 
 
+def joined(page: Path) -> list[Example]:
+    """Return the blocks of a page as one example, if it has any."""
+    blocks = find_examples(f"integrate/{page.name}", page.read_text())
+    code = "".join(block.code for block in blocks)
+    return [replace(last, line=0, code=code) for last in blocks[-1:]]
+
+
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
-EXAMPLES = [example for page in PAGES for example in find_examples(page.name, page.read_text())]
+BLOCKS = [example for page in PAGES for example in find_examples(page.name, page.read_text())]
+EXAMPLES = BLOCKS + [
+    one for page in sorted(ROOT.glob("docs/integrate/*.md")) for one in joined(page)
+]
 SCRIPTS = [example for example in EXAMPLES if not example.is_fragment]
 FRAGMENTS = [example for example in EXAMPLES if example.is_fragment]
 TUTORIAL = [example for example in SCRIPTS if example.page == "tutorial.md"]
@@ -115,7 +126,7 @@ def test_a_fragment_compiles_and_uses_names_that_exist(example: Example) -> None
 def test_no_python_block_escapes_these_tests() -> None:
     fences = sum(page.read_text().count("```py") for page in PAGES)
 
-    assert fences == len(EXAMPLES)
+    assert fences == len(BLOCKS)
 
 
 def test_markers_and_expected_output_are_read() -> None:

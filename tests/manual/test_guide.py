@@ -273,6 +273,17 @@ async def test_a_saga_undoes_only_a_failed_purchase(sim, printed):
     assert printed()[2:] == ["refunding payment-990", "releasing piano"]
 
 
+@simulated_with_slow(services.refund)
+async def test_a_cancellation_does_not_interrupt_the_undoing(sim, printed):
+    run = await sim.engine.start(cancellation.purchase, "heavy", "piano")
+    await sim.advance("1s")
+    await run.cancel()
+
+    with pytest.raises(fusee.WorkflowCancelled):
+        await run.result()
+    assert printed()[2:] == ["refunding payment-990", "releasing piano"]
+
+
 @simulated_with_slow(services.charge)
 async def test_a_cancellation_during_the_charge_refunds_it(sim, printed):
     run = await sim.engine.start(cancellation.rental, "rental-1", 990)
@@ -333,7 +344,7 @@ async def test_limits_bound_concurrency_and_rate(sim, printed):
         await sim.engine.start(queues.bill, f"bill-{number}", 990)
     await sim.advance("1500ms")
 
-    assert sorted(call.name for call in sim.calls) == ["charge"] * 2 + ["reserve"] * 3
+    assert sorted(call.step for call in sim.calls) == ["charge"] * 2 + ["reserve"] * 3
 
 
 @simulated

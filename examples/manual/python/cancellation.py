@@ -9,14 +9,16 @@ from examples.manual.python.services import charge, refund, release, reserve, sh
 @fusee.workflow
 async def purchase(ctx: fusee.Context, item: str) -> str:
     insist = ctx.options(retry=fusee.Retry(None, max="5m"))
-    async with AsyncExitStack() as undo:
+    undo = AsyncExitStack()
+    try:
         await ctx.step(reserve, item)
         undo.push_async_callback(lambda: insist.step(release, item))
         payment = await ctx.step(charge, 990)
         undo.push_async_callback(lambda: insist.step(refund, payment))
-        receipt = await ctx.step(ship, item)
-        undo.pop_all()  # All went well, so undo nothing.
-    return receipt
+        return await ctx.step(ship, item)
+    except (Exception, asyncio.CancelledError):
+        await asyncio.shield(undo.aclose())
+        raise
 
 
 # end cancellation/saga

@@ -1,0 +1,90 @@
+"""The pages with tabs have their form and the current code, and old addresses still work."""
+
+import re
+import subprocess
+
+import pytest
+
+from docs import tabs
+from tests.support.children import ROOT
+from tests.support.release import FIVE_LANGUAGES_RELEASE as RELEASE
+
+PAGES = sorted([*ROOT.glob("docs/start/*.md"), *ROOT.glob("docs/guide/*.md")])
+REGIONS = tabs.read_regions()
+
+
+def test_each_region_exists_in_five_languages_and_is_on_a_page():
+    shown = [one["name"] for page in PAGES for one in tabs.TABS.finditer(page.read_text())]
+
+    assert tabs.find_missing(REGIONS) == []
+    assert sorted(filter(None, shown)) == sorted(REGIONS)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+def test_a_page_has_only_the_code_of_the_programs(page):
+    text = page.read_text()
+
+    assert tabs.fill(text, REGIONS) == text, "run: python3 -m docs.tabs"
+    assert set(re.findall(r"```(\w+)", tabs.TABS.sub("", text))) <= {"sh", "console", "toml"}
+    for group in tabs.TABS.finditer(text):
+        assert [label for label, _ in tabs.TAB.findall(group["body"])] == list(tabs.LANGUAGES)
+
+
+@pytest.mark.parametrize(
+    "page", PAGES + sorted(ROOT.glob("docs/integrate/*.md")), ids=lambda page: page.stem
+)
+def test_a_page_ends_with_a_few_pitfalls_and_its_rules(page):
+    assert re.search(
+        r"\n## Pitfalls\n\n(- .*\n(  .*\n)*){1,5}\nExact rules: .*\n$", page.read_text()
+    )
+
+
+def test_regions_may_overlap_and_lose_their_indentation():
+    source = "a\n// begin p/all\nb {\n  // begin p/part\n  c\n  // end p/part\n}\n// end p/all\n"
+
+    assert tabs.find_regions(source) == [("p/part", "c"), ("p/all", "b {\n  c\n}")]
+
+
+@pytest.mark.parametrize("source", ["# begin p/a", "# end p/a", "# begin p/a\n# begin p/a"])
+def test_unpaired_markers_are_refused(source):
+    with pytest.raises(ValueError, match="p/a"):
+        tabs.find_regions(source)
+
+
+def test_stale_code_is_replaced_and_a_missing_language_is_noticed():
+    regions = {"p/a": {"Go": "new()"}}
+    page = tabs.fill("<!-- tabs p/a -->\nold()\n<!-- end tabs -->", regions)
+
+    assert tabs.for_site(page) == '=== "Go"\n\n    ```go\n    new()\n    ```\n'
+    assert "Rust lacks p/a" in tabs.find_missing(regions)
+
+
+def anchors(text):
+    prose = re.sub(r"^```.*?^```", "", text, flags=re.M | re.S)
+    headings = re.findall(r"^#{2,} (.*)", prose, re.M)
+    slugs = {re.sub(r"[ -]+", "-", re.sub(r"[^\w -]", "", one.lower())) for one in headings}
+    return slugs | set(re.findall(r'<a id="(.*?)">', prose))
+
+
+def git(*arguments):
+    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True)
+
+
+def dead(addresses):
+    known = {page: anchors((ROOT / page).read_text()) for page in dict(addresses)}
+    return sorted({f"{page}#{anchor}" for page, anchor in addresses if anchor not in known[page]})
+
+
+@pytest.mark.real
+def test_each_address_in_the_manual_of_the_last_release_still_works():
+    pages = re.findall(r"docs/.*\.md", git("ls-tree", "--name-only", RELEASE, "docs/"))
+    old = [(page, one) for page in pages for one in anchors(git("show", f"{RELEASE}:{page}"))]
+
+    assert dead([*old, ("docs/go.md", "planted")]) == ["docs/go.md#planted"]
+
+
+@pytest.mark.real
+def test_each_address_in_an_error_an_alert_or_a_comment_works():
+    found = git("grep", "-ohE", r"docs/[a-z/-]+\.md#[a-z0-9_-]+", "--", ":!tests", ":!*.md")
+
+    assert dead([tuple(address.split("#")) for address in found.split()]) == []
