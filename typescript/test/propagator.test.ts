@@ -42,8 +42,8 @@ const tour = workflow("tour", async (ctx, isContinued: boolean) => {
       retry,
     }),
     // An ORM's query is such an object, which begins only when it is awaited.
-    // biome-ignore lint/suspicious/noThenProperty: the test needs one.
     ctx.step<unknown>("lazy", () => ({
+      // biome-ignore lint/suspicious/noThenProperty: the test needs one.
       then: (resolve: (name: string) => void) => resolve(current()),
     })),
     ctx.step(remote),
