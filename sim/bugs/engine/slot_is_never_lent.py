@@ -1,6 +1,6 @@
 DESCRIPTION = "Parents that fill their queue wait for their children for ever (QU-17)."
 MODULE = "fusee.engine.queues.deadlocks"
-FRAGMENT = "if may_lend and confirmed else []"
-INSTEAD = "if False else []"
+FRAGMENT = "confirmed if may_lend else {}"
+INSTEAD = "{}"
 LEVEL = "queues"
 SCENARIO = "parents_lend_their_slots"
