@@ -31,5 +31,8 @@ def play(play: Play) -> None:
         for machine in staying:
             await play.start(machine, machine.name, [["effect", 0]])
             await play.result(machine, "a")
+            # The group would also recover through the connections that the late member opens.
+            refused = machine.process.node.node.tracker.refused
+            play.expect("other_replica" not in refused, f"{machine.name} has refused a member")
 
     play.run(story())
