@@ -37,15 +37,17 @@ T = TypeVar("T")
 
 REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
 """An answer waits this long for a replay, to report a hold or what the code waits for."""
+_PROMPT_POLLS = 8
+"""A short replay ends within a few turns of the event loop, so the first polls do not sleep."""
 _CONTINUED, _FAILED, _TERMINATED = Status.CONTINUED, Status.FAILED, Status.TERMINATED
 
 
 async def wait_for_replay(is_replaying: Callable[[], bool]) -> None:
     """Wait while a condition holds, but no longer than an answer may wait for a replay."""
-    for _ in range(REPLAY_POLLS_MAX):
+    for poll in range(_PROMPT_POLLS + REPLAY_POLLS_MAX):
         if not is_replaying():
             return
-        await asyncio.sleep(REPLAY_POLL_S)
+        await asyncio.sleep(0 if poll < _PROMPT_POLLS else REPLAY_POLL_S)
 
 
 async def missing_run(
