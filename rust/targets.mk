@@ -38,7 +38,7 @@ test-rust-slow: $(DEV) ## test the Rust SDK's features, and its conformance in t
 	@$(MAKE) --no-print-directory -j 3 rust-feature-tests rust-modes rust-checks
 
 rust-feature-tests:
-	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: traces:: frozen --test-threads 4
+	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --test sdk -- --include-ignored http:: propagator:: traces:: frozen --test-threads 4
 
 rust-modes:
 	@$(RUST_CHECK) -- $(RUST_INTERPRETER)

@@ -5,7 +5,7 @@ use crate::options::{Action, Limit, Queue};
 use crate::session::{Owner, Session, Setup};
 use crate::values::{self, Check};
 use crate::workflow::{Code, Site, code_of};
-use crate::{Client, Ctx, Failure, Payload, Result, Workflow, kind};
+use crate::{Client, ContextPropagator, Ctx, Failure, Payload, Result, Workflow, kind};
 use std::marker::PhantomData;
 use std::ops::Deref;
 use std::panic::Location;
@@ -152,6 +152,12 @@ impl<S> Config<S> {
     /// Registers a limit before a step first uses it.
     pub fn limit(self, limit: Limit) -> Self {
         self.option("limits", vec![limit])
+    }
+
+    /// Carries values such as a tenant from each start into the run's steps.
+    pub fn context_propagator(mut self, propagator: impl ContextPropagator) -> Self {
+        self.setup.propagator = Some(Arc::new(propagator));
+        self
     }
 
     /// Sets the command that starts the host, with its variables and its standard error. The SDK adds the

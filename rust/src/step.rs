@@ -316,7 +316,7 @@ impl Attempt {
                 finish.stopped(true)
             });
         };
-        let outcome = match catch_async(self.call(code)).await.flatten() {
+        let outcome = match catch_async(self.call(session, code)).await.flatten() {
             // A step whose items are lost must not count as a success.
             Ok(value) => self.written().await.map(|()| value),
             Err(error) => {
@@ -384,8 +384,11 @@ impl Attempt {
             .retry_after(error.next_delay())
     }
 
-    async fn call(self: &Arc<Self>, code: StepCode) -> Result<Json, Failure> {
-        let mut function = trace::continued(&self.message.trace, || code(self.clone()))?;
+    async fn call(self: &Arc<Self>, session: &Session, code: StepCode) -> Result<Json, Failure> {
+        let mut function = trace::continued(&self.message.trace, || match &session.setup.propagator {
+            Some(propagator) => Ok(propagator.clone().surround(self.clone(), code)),
+            None => code(self.clone()),
+        })?;
         let stop = tokio::select! {
             biased;
             stop = self.stopped() => stop,

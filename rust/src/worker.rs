@@ -3,7 +3,7 @@
 use crate::fields::{Field, Fields};
 use crate::session::{Session, Setup};
 use crate::step::{StepCode, step_code};
-use crate::{Failure, Payload, RemoteStep, Result, Step, kind};
+use crate::{ContextPropagator, Failure, Payload, RemoteStep, Result, Step, kind};
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::pin::pin;
@@ -78,6 +78,12 @@ impl<S> StepWorker<S> {
     /// Sets how long a shutdown waits for running functions. The default is 10 seconds.
     pub fn drain(mut self, drain: Duration) -> Self {
         self.drain = Some(drain);
+        self
+    }
+
+    /// Surrounds each attempt with the context that its run's headers carry.
+    pub fn context_propagator(mut self, propagator: impl ContextPropagator) -> Self {
+        self.setup.propagator = Some(Arc::new(propagator));
         self
     }
 

@@ -6,7 +6,8 @@ use super::request::{
 use super::{Client, Transport};
 use crate::fields::Json;
 use crate::incoming::StreamEntry;
-use crate::{Error, Failure, kind};
+use crate::propagator::AnyPropagator;
+use crate::{ContextPropagator, Error, Failure, kind};
 use reqwest::{ClientBuilder, Response, Url};
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -27,6 +28,7 @@ pub struct HttpConfig {
     token: Option<String>,
     retry_for: Duration,
     builder: ClientBuilder,
+    propagator: Option<Arc<dyn AnyPropagator>>,
 }
 
 impl HttpConfig {
@@ -40,6 +42,7 @@ impl HttpConfig {
             token: None,
             retry_for: Duration::from_secs(30),
             builder,
+            propagator: None,
         }
     }
 
@@ -51,6 +54,11 @@ impl HttpConfig {
     /// Sets for how long of each outage the client repeats a call. The default is 30 seconds.
     pub fn retry_for(self, retry_for: Duration) -> Self {
         Self { retry_for, ..self }
+    }
+
+    /// Puts values such as a tenant into the headers of each run that the client starts.
+    pub fn context_propagator(self, propagator: impl ContextPropagator) -> Self {
+        Self { propagator: Some(Arc::new(propagator)), ..self }
     }
 
     /// Changes the builder of reqwest 0.13, as for certificates or a proxy.
@@ -67,7 +75,7 @@ impl Client {
     /// The client repeats a call on one replica after the other, with a key that lets it take effect once.
     /// If it gives up on a call that may have arrived, the error is a [`kind::OUTCOME_UNKNOWN`].
     pub fn connect(config: HttpConfig) -> Result<Self, Failure> {
-        let HttpConfig { urls, token, retry_for, builder } = config;
+        let HttpConfig { urls, token, retry_for, builder, propagator } = config;
         let is_usable =
             |url: Url| matches!(url.scheme(), "http" | "https") && url.query().or(url.fragment()).is_none();
         if urls.is_empty() || !urls.iter().all(|text| Url::parse(text).is_ok_and(is_usable)) {
@@ -86,7 +94,7 @@ impl Client {
             .map_err(|error| failure_of(kind::CONFIG, error))?;
         let http =
             Http { client, bases: urls.iter().map(base).collect(), token, retry_for, current: 0.into() };
-        Ok(Self { transport: Transport::Http(Arc::new(http)) })
+        Ok(Self { transport: Transport::Http(Arc::new(http)), propagator })
     }
 }
 

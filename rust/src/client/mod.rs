@@ -58,6 +58,7 @@ pub use start::Start;
 pub use stream::{Entry, StreamReader};
 
 use crate::options::SearchValue;
+use crate::propagator::AnyPropagator;
 use crate::report::RunSummary;
 use crate::session::Session;
 use crate::{Failure, Payload, values};
@@ -69,6 +70,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct Client {
     transport: Transport,
+    propagator: Option<Arc<dyn AnyPropagator>>,
 }
 
 #[derive(Clone)]
@@ -80,7 +82,7 @@ enum Transport {
 
 impl Client {
     pub(crate) fn of(session: Arc<Session>) -> Self {
-        Self { transport: Transport::Host(session) }
+        Self { propagator: session.setup.propagator.clone(), transport: Transport::Host(session) }
     }
 
     /// Lists the runs that match a search query, newest first. An empty query matches all.

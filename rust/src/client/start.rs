@@ -56,7 +56,8 @@ impl<T> Start<T> {
         self
     }
 
-    /// Continues the trace of some headers, such as `traceparent`, instead of the caller's.
+    /// Continues the trace of some headers, such as `traceparent`, instead of the caller's. For any
+    /// other value, use [`Self::header`] or a [`ContextPropagator`](crate::ContextPropagator).
     pub fn trace(mut self, headers: impl IntoIterator<Item = (String, String)>) -> Self {
         self.request.trace = headers.into_iter().map(|(name, value)| (name.to_lowercase(), value)).collect();
         self
@@ -88,11 +89,24 @@ impl<T> Start<T> {
     }
 
     async fn send(self) -> Result<(Run<T>, Answer), Failure> {
-        let mut answer = with_input(self.request, self.input).send().await?;
+        let mut answer = with_input(with_context(self.request)?, self.input).send().await?;
         let mut run = self.run.with_ordinal(answer.get("ordinal")?);
         (run.is_new, run.input_differs) = (answer.is("started"), answer.is("input_differs"));
         Ok((run, answer))
     }
+}
+
+/// Adds the headers of the caller's context, except those that the start has set itself.
+fn with_context(mut request: Request) -> Result<Request, Failure> {
+    request.check()?; // In workflow code, this must hold the run before the propagator can fail it.
+    if let (Some(propagator), Field::Object(body)) = (&request.client.propagator, &mut request.body) {
+        for (name, value) in propagator.headers()? {
+            if !matches!(body.get("headers"), Some(Field::Object(own)) if own.get(&name).is_some()) {
+                body.set("headers".into(), Fields::default().with(name, value).into());
+            }
+        }
+    }
+    Ok(request)
 }
 
 fn with_input(mut request: Request, input: Input) -> Request {

@@ -12,6 +12,7 @@ use crate::diagnostics::{catch, lock, log, note_panic_sites};
 use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::HostMessage;
+use crate::propagator::AnyPropagator;
 use crate::step::{Attempt, StepCode};
 use crate::{Failure, kind, outgoing};
 use driver::Driver;
@@ -40,6 +41,7 @@ pub(crate) struct Setup {
     pub state: Arc<dyn Any + Send + Sync>,
     pub workflows: Vec<WorkflowCode>,
     pub steps: StepLookup,
+    pub propagator: Option<Arc<dyn AnyPropagator>>,
     pub turn_timeout: Duration,
 }
 
@@ -53,6 +55,7 @@ impl Setup {
             state,
             workflows: Vec::new(),
             steps: Box::new(|_| None),
+            propagator: None,
             turn_timeout,
         }
     }

@@ -47,7 +47,7 @@ fn lossy_proxy(address: String) -> String {
     })
 }
 
-fn connect(config: HttpConfig) -> Result<Client, Failure> {
+pub fn connect(config: HttpConfig) -> Result<Client, Failure> {
     Client::connect(config.reqwest(|builder| builder.no_proxy()))
 }
 

@@ -19,6 +19,7 @@ mod messages;
 mod mistakes;
 mod modes;
 mod programs;
+mod propagator;
 mod tasks;
 mod test_engine;
 mod traces;

@@ -182,6 +182,27 @@ async fn serve(config: Config) -> Result<()> {
     Ok(engine.close().await?)
 }
 
+use std::collections::BTreeMap;
+
+tokio::task_local!(static TENANT: String);
+
+struct Tenants;
+
+impl fusee::ContextPropagator for Tenants {
+    fn inject(&self) -> Result<BTreeMap<String, String>> {
+        Ok([("tenant".into(), TENANT.try_with(String::clone)?)].into())
+    }
+
+    async fn scope<T: Send>(
+        &self,
+        headers: &BTreeMap<String, String>,
+        attempt: impl Future<Output = T> + Send,
+    ) -> Result<T> {
+        let tenant = headers.get("tenant").ok_or("the run has no tenant")?;
+        Ok(TENANT.scope(tenant.clone(), attempt).await) // With `tracing`: attempt.instrument(span)
+    }
+}
+
 use fusee::testing::{self, Faults};
 
 fn config() -> Config {

@@ -4,7 +4,7 @@ use crate::support::*;
 
 const TRACE: &str = "0123456789abcdef0123456789abcdef";
 
-fn traceparent() -> String {
+pub fn traceparent() -> String {
     format!("00-{TRACE}-0123456789abcdef-01")
 }
 
