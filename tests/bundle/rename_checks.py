@@ -107,6 +107,7 @@ def test_go_gets_the_modules_of_dist_through_the_tags(released, tmp_path):
     "command",
     [
         "make lint go-vet",
+        "make test-start",
         ".venv/bin/pytest tests/test_docs.py tests/bundle",
         ".venv-ansible/bin/pytest ansible/tests/test_plugins.py",
         # These build older releases, which have the placeholders.
