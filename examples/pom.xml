@@ -12,9 +12,10 @@
   <version>0</version>
   <packaging>pom</packaging>
 
-  <!-- The SDK is a module here, so the examples use its present code and install nothing in ~/.m2. -->
+  <!-- The SDK and its starter are modules here, so the examples use their present code and install nothing in ~/.m2. -->
   <modules>
     <module>../java</module>
+    <module>../java/spring-boot-starter</module>
     <module>five_languages/java</module>
     <module>java_shop</module>
     <module>manual/java</module>

@@ -11,12 +11,16 @@
   <dependencies>
     <dependency>
       <groupId>invalid.fusee</groupId>
-      <artifactId>fusee</artifactId>
+      <artifactId>fusee-spring-boot-starter</artifactId>
       <version>0.5.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-webmvc</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-actuator</artifactId>
     </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>

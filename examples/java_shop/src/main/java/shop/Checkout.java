@@ -6,12 +6,13 @@ import fusee.Retry;
 import fusee.Signal;
 import fusee.StepOptions;
 import fusee.Workflow;
+import fusee.spring.WorkflowBean;
 import java.time.Duration;
 import org.springframework.stereotype.Component;
 
 /** Charges an order. It then ships it if a reviewer approves in time, or else refunds it. */
 @Component
-class Checkout {
+class Checkout implements WorkflowBean<Checkout.Order, Checkout.Receipt> {
     /** What a customer sends. */
     record Order(String id, String sku, int qty, String currency) {}
 
@@ -32,7 +33,13 @@ class Checkout {
         this.payments = payments;
     }
 
-    Receipt run(Context ctx, Order order) {
+    @Override
+    public Workflow<Order, Receipt> workflow() {
+        return WORKFLOW;
+    }
+
+    @Override
+    public Receipt run(Context ctx, Order order) {
         var payment = ctx.step("price", Catalogue::price, order, new StepOptions().withReadOnly(true));
         // A cancellation must not leave an order charged, so it leads to a refund from here on.
         String charge = ctx.shield(() -> ctx.step("charge", payments::charge, payment, RETRIED));

@@ -1,12 +1,16 @@
 package shop;
 
+import fusee.Client;
 import fusee.Engine;
+import fusee.FuseeException;
 import fusee.SignalOptions;
 import fusee.StartOptions;
 import fusee.errors.EngineException;
 import fusee.errors.InputDiffersException;
 import fusee.errors.RunNotFoundException;
+import fusee.errors.TimedOutException;
 import fusee.errors.WorkflowFinishedException;
+import java.time.Duration;
 import java.util.Map;
 import org.springframework.http.HttpStatus;
 import org.springframework.http.ProblemDetail;
@@ -27,9 +31,12 @@ class OrderController {
     private static final String ORDER_ID = "[\\w-]{1,64}";
 
     private final Engine engine;
+    private final Client client;
 
     OrderController(Engine engine) {
         this.engine = engine;
+        // A shutdown waits for open requests, so none may take long.
+        this.client = engine.withCallTimeout(Duration.ofSeconds(20));
     }
 
     /** Answers once the order is on disk, in a group on a majority of the disks. */
@@ -39,7 +46,7 @@ class OrderController {
         require(order.id() != null && order.id().matches(ORDER_ID), "id must match " + ORDER_ID);
         require(Catalogue.offers(order.sku(), order.currency()), "the sku or the currency is unknown");
         require(order.qty() >= 1 && order.qty() <= 1000, "qty must be between 1 and 1000");
-        var run = engine.start(Checkout.WORKFLOW, order.id(), order, new StartOptions().withRequestId(order.id()));
+        var run = client.start(Checkout.WORKFLOW, order.id(), order, new StartOptions().withRequestId(order.id()));
         if (run.inputDiffers()) {
             throw new ResponseStatusException(HttpStatus.CONFLICT, "another order has the ID " + order.id());
         }
@@ -48,7 +55,7 @@ class OrderController {
 
     @PostMapping("/orders/{id}/review")
     Map<String, Boolean> review(@PathVariable String id, @RequestBody Review review) {
-        var run = engine.get(Checkout.WORKFLOW, id);
+        var run = client.get(Checkout.WORKFLOW, id);
         try {
             run.signal(Checkout.REVIEW, review.agrees(), new SignalOptions().withId("review"));
             return Map.of("taken", true);
@@ -60,7 +67,7 @@ class OrderController {
     /** Waits until the order has finished. */
     @GetMapping("/orders/{id}")
     Checkout.Receipt receipt(@PathVariable String id) {
-        return engine.get(Checkout.WORKFLOW, id).result();
+        return client.get(Checkout.WORKFLOW, id).result();
     }
 
     @GetMapping("/status")
@@ -68,9 +75,9 @@ class OrderController {
         return Map.of("hostPid", engine.hostPid());
     }
 
-    /** The engine is closing, or its group has no quorum. The customer should try another replica. */
-    @ExceptionHandler
-    ProblemDetail unavailable(EngineException e) {
+    /** The engine has stopped, or has not answered in time. The customer should try another replica. */
+    @ExceptionHandler({EngineException.class, TimedOutException.class})
+    ProblemDetail unavailable(FuseeException e) {
         return ProblemDetail.forStatusAndDetail(HttpStatus.SERVICE_UNAVAILABLE, e.getMessage());
     }
 
