@@ -3,6 +3,8 @@
 ##@ Java
 # The examples use the options of the SDK's JVM.
 EXAMPLES_MVN := MAVEN_OPTS="$$MAVEN_OPTS $$(xargs < java/.mvn/jvm.config)" mvn -B -q -f examples -Dmaven.test.skip
+CHECK_MVN := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" $(EXAMPLES_MVN)
+STARTER := java/spring-boot-starter
 MAVEN := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" mvn --batch-mode --file java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
 
 demo-java: $(CLUSTER) java-examples ## kill a Spring Boot shop and its host under load, alone and in a group; needs Maven and JDK 17 or later
@@ -11,14 +13,26 @@ demo-java: $(CLUSTER) java-examples ## kill a Spring Boot shop and its host unde
 java-examples:
 	@command -v mvn > /dev/null || { echo "the examples in Java need Maven and JDK 17 or later"; exit 1; }
 	@echo "building the examples in Java"
-	@$(EXAMPLES_MVN) package
+	@$(EXAMPLES_MVN) --projects :shop,:worker --also-make package
 
 # Error Prone runs in the compiler, so it would skip the classes that another build has left.
 test-java: $(DEV) ## lint and test the Java SDK against the real host, with the conformance suite; needs JDK 17 and Maven
-	@rm -rf java/target/classes java/target/test-classes
+	@rm -rf java/target/classes java/target/test-classes examples/manual/java/target
 	@$(MAVEN) -Plint spotless:check test
+	@$(CHECK_MVN) --projects :manual --also-make -P check-examples verify
 
-test-java-slow: $(DEV) build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
+test-java-spring: $(DEV) ## lint and test the Spring Boot starter, alone, in a group and as a worker
+	@rm -rf $(STARTER)/target/classes $(STARTER)/target/test-classes
+	@$(CHECK_MVN) --projects ../$(STARTER) --also-make -P check-starter verify
+
+docs-java: ## build the Javadoc of the SDK and its starter into build/api/java
+	@rm -rf build/api/java $(foreach one,java $(STARTER),$(one)/target/reports $(one)/target/maven-javadoc-*)
+	@mkdir -p build/api
+	@$(EXAMPLES_MVN) --projects ../$(STARTER) --also-make package javadoc:javadoc-no-fork
+	@cp -R java/target/reports/apidocs build/api/java
+	@cp -R $(STARTER)/target/reports/apidocs build/api/java/spring-boot-starter
+
+test-java-slow: $(DEV) docs-java build/jdk-21/bin/java build/jdk-25/bin/java ## test the Java SDK on servers, groups, Java 21 and 25, and the oldest Jackson; also needs micromamba
 	@$(MAVEN) test -Djvm="$(CURDIR)/build/jdk-25/bin/java" -DexcludedGroups=none
 	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
 	@$(BIN)/python -m pytest -q tests/bench/java_checks.py
@@ -29,10 +43,10 @@ test-java-libraries: $(DEV) ## test how the SDK stores the values of real librar
 # Error Prone sees only what Maven compiles, so this first removes the classes of an earlier build.
 java-example-checks: $(CLUSTER)
 	@rm -rf examples/java_shop/target examples/five_languages/java/target
-	@FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" $(EXAMPLES_MVN) -P check-examples verify
+	@$(CHECK_MVN) --projects :shop,:worker --also-make -P check-examples verify
 
 java-clean:
-	rm -rf java/target examples/target examples/java_shop/target examples/five_languages/java/target
+	rm -rf java/target $(STARTER)/target examples/target examples/manual/java/target examples/java_shop/target examples/five_languages/java/target
 
 build/jdk-%/bin/java:
 	@echo "environment: Java $*"

@@ -8,6 +8,11 @@ import java.util.function.Function;
  * A run that workflow code has started. Its {@link #get} throws a {@link WorkflowException} if the run has no result, and
  * a {@link StartException} if the engine has refused the start.
  *
+ * <pre>{@code
+ * Child<String> child = ctx.startChild(CHECKOUT, ctx.info().id() + "-checkout", order);
+ * String receipt = child.get();
+ * }</pre>
+ *
  * @param <T> the type of its result
  */
 public final class Child<T> extends Task<T> {

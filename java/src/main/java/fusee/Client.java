@@ -24,6 +24,11 @@ import java.util.stream.Stream;
  *
  * <p>Its calls block, and {@link #withCallTimeout} limits for how long. An interruption ends only the caller's wait, with a
  * {@link CancellationException}; the call may still take effect. The engine's errors are in {@link fusee.errors}.
+ *
+ * <pre>{@code
+ * Client client = Client.http("http://127.0.0.1:7118").build();
+ * Run<String> run = client.start(CHECKOUT, "order-7", order, new StartOptions().withRequestId("click-1"));
+ * }</pre>
  */
 public class Client {
     static final int REPEAT_MILLIS = 100;

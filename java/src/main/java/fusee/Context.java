@@ -75,6 +75,12 @@ public final class Context {
      * <p>A crash can interrupt the function, which then runs again. Pass {@link Step#key} to the service that it calls, so
      * that its effect happens once. The function runs on another thread, and must not change the workflow's objects.
      *
+     * <pre>{@code
+     * Retry retry = Retry.attempts(5).withInitial(Duration.ofSeconds(1)).withMax(Duration.ofMinutes(1));
+     * StepOptions options = new StepOptions().withRetry(retry).withTimeout(Duration.ofSeconds(30));
+     * String payment = ctx.step("charge", shop::charge, order.cents(), options);
+     * }</pre>
+     *
      * @throws RetriesExhaustedException if the last attempt of a {@link Retry} has failed; the cause is its exception
      */
     public <I, O> O step(String name, Step.Function<I, O> function, I input, StepOption... options) {
@@ -164,7 +170,14 @@ public final class Context {
         return result -> execution.decode(result.value, type, name);
     }
 
-    /** Waits for a duration. The timer survives a restart. */
+    /**
+     * Waits for a duration. The timer survives a restart.
+     *
+     * <pre>{@code
+     * ctx.sleep(Duration.ofDays(14));
+     * ctx.step("charge", shop::charge, order.cents());
+     * }</pre>
+     */
     public void sleep(Duration duration) {
         sleep("", duration);
     }
@@ -324,6 +337,10 @@ public final class Context {
      * Calls a function for each item, in at most {@code limit} tasks at a time, and returns the results in the order of
      * the items. It treats an exception as {@link #all} does, and then begins no further item. If it throws, it gives no results,
      * so let the function collect those that you may need to undo.
+     *
+     * <pre>{@code
+     * List<String> payments = ctx.map(List.of(990L, 250L), 8, cents -> ctx.step("charge", shop::charge, cents));
+     * }</pre>
      */
     public <I, O> List<O> map(List<I> items, int limit, Function<? super I, ? extends O> function) {
         execution.act();
@@ -371,6 +388,16 @@ public final class Context {
     /**
      * Calls a function that no cancellation reaches, and gives its outcome. If the caller was cancelled meanwhile, its next
      * operation outside a shield throws the {@link CancelledException}.
+     *
+     * <pre>{@code
+     * String payment = ctx.shield(() -> ctx.step("charge", shop::charge, order.cents()));
+     * try {
+     *     ctx.sleep(Duration.ofDays(7));
+     * } catch (CancelledException e) {
+     *     ctx.shield(() -> ctx.run("refund", shop::refund, payment));
+     *     throw e;
+     * }
+     * }</pre>
      */
     public <T> T shield(Supplier<T> code) {
         execution.act();
@@ -552,7 +579,15 @@ public final class Context {
         return recorded.hasNext() ? recorded.next() : fresh.get();
     }
 
-    /** Returns false for a run that passed this place before the patch existed, and otherwise true. */
+    /**
+     * Returns false for a run that passed this place before the patch existed, and otherwise true.
+     *
+     * <pre>{@code
+     * if (ctx.patched("fee")) {
+     *     ctx.step("fee", shop::charge, 250L);
+     * }
+     * }</pre>
+     */
     public boolean patched(String id) {
         return patch(id, false);
     }

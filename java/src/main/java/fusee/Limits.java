@@ -3,7 +3,16 @@ package fusee;
 import fusee.report.LimitInfo;
 import java.util.List;
 
-/** The calls that watch and change an engine's limits. */
+/**
+ * The calls that watch and change an engine's limits.
+ *
+ * <pre>{@code
+ * // In the workflow:
+ * ctx.step("charge", shop::charge, order.cents(), Limit.of("bank", 8));
+ * // In a client:
+ * client.limits().set(Limit.of("bank", 2), "the bank is slow");
+ * }</pre>
+ */
 public final class Limits {
     private final Client client;
 

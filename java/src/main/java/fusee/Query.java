@@ -6,6 +6,15 @@ import java.lang.reflect.Type;
 /**
  * The name and the types of a question to a run.
  *
+ * <pre>{@code
+ * Query<Void, Integer> count = Query.of("count", Void.class, Integer.class);
+ * // In the workflow:
+ * List<String> items = new ArrayList<>();
+ * ctx.onQuery(count, () -> items.size());
+ * // In a client:
+ * int size = client.get("cart-7").query(count);
+ * }</pre>
+ *
  * @param <I> the type of its input, or {@link Void} for none
  * @param <O> the type of its result, or {@link Void} for none
  */

@@ -3,7 +3,16 @@ package fusee;
 import fusee.report.QueueInfo;
 import java.util.List;
 
-/** The calls that watch and change an engine's queues. */
+/**
+ * The calls that watch and change an engine's queues.
+ *
+ * <pre>{@code
+ * builder.queue(RunQueue.of("orders").withConcurrency(8).withConcurrencyPerKey(1));
+ * // Once the engine is open:
+ * client.start(CHECKOUT, "order-7", order, new StartOptions().withQueue("orders").withQueueKey("acme"));
+ * client.queues().set(RunQueue.of("orders").withConcurrency(2), "the database is slow");
+ * }</pre>
+ */
 public final class Queues {
     private final Client client;
 

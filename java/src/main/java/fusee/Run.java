@@ -22,6 +22,14 @@ import java.util.stream.Stream;
  * <p>The handle of a start names one run. Results and messages follow it through continue-as-new, but {@link #describe},
  * {@link #journal}, {@link #retry}, {@link #reset} and {@link #delete} do not. {@link Client#get} reaches the newest run.
  *
+ * <pre>{@code
+ * try {
+ *     System.out.println(client.get(CHECKOUT, "order-7").result(Duration.ofSeconds(2)));
+ * } catch (TimedOutException e) {
+ *     System.out.println("in progress");
+ * }
+ * }</pre>
+ *
  * @param <O> the type of its result
  */
 public final class Run<O> {

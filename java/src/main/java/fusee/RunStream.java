@@ -6,6 +6,16 @@ import java.lang.reflect.Type;
 /**
  * The name and the type of a run's output that clients read while it grows.
  *
+ * <pre>{@code
+ * RunStream<String> progress = RunStream.of("progress", String.class);
+ * // In the workflow:
+ * ctx.write(progress, "charging");
+ * // In a client:
+ * try (var entries = client.get("order-7").read(progress, 0)) {
+ *     entries.filter(entry -> !entry.isRestart()).forEach(entry -> System.out.println(entry.value()));
+ * }
+ * }</pre>
+ *
  * @param <T> the type of its values
  */
 public final class RunStream<T> {

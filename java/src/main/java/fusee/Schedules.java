@@ -7,7 +7,14 @@ import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 
-/** The calls for an engine's schedules. */
+/**
+ * The calls for an engine's schedules.
+ *
+ * <pre>{@code
+ * When mondays = When.cron("0 9 * * 1").withZone(ZoneId.of("Europe/Berlin"));
+ * client.schedules().put("weekly-tea", List.of(mondays), CHECKOUT, order);
+ * }</pre>
+ */
 public final class Schedules {
     private final Client client;
 

@@ -8,6 +8,14 @@ import java.util.Objects;
  * The name and the type of a message to a run. The run buffers a signal until its code reads it. One whose value is
  * null or has another type stays unread.
  *
+ * <pre>{@code
+ * Signal<Boolean> approved = Signal.of("approved", Boolean.class);
+ * // In the workflow:
+ * boolean isApproved = ctx.waitFor(approved, Duration.ofDays(3)).orElse(false);
+ * // In a client:
+ * client.get("order-7").signal(approved, true, new SignalOptions().withId("click-1"));
+ * }</pre>
+ *
  * @param <T> the type of its values
  */
 public final class Signal<T> {

@@ -19,6 +19,10 @@ import java.util.Optional;
  * host dies.
  *
  * <p>The functional interfaces are serializable only so that the SDK can read a lambda's types. It never serializes one.
+ *
+ * <pre>{@code
+ * ctx.step("charge", cents -> bank.charge(cents, Step.current().key()), order.cents());
+ * }</pre>
  */
 public final class Step {
     static final ThreadLocal<Step> CURRENT = new ThreadLocal<>();

@@ -10,7 +10,16 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 
-/** Runs {@linkplain RemoteStep remote steps} for workflows in any language. Its host polls the engine, and waits through outages. */
+/**
+ * Runs {@linkplain RemoteStep remote steps} for workflows in any language. Its host polls the engine, and waits through outages.
+ *
+ * <pre>{@code
+ * RemoteStep<Long, String> charge = RemoteStep.of("payments", "charge", Long.class, String.class);
+ * try (StepWorker worker = StepWorker.builder("http://127.0.0.1:7118").step(charge, shop::charge).open()) {
+ *     worker.onExit().join();
+ * }
+ * }</pre>
+ */
 public final class StepWorker implements AutoCloseable {
     private final Session session;
     private final Duration drain;

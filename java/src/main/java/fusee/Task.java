@@ -9,6 +9,12 @@ import java.util.stream.Stream;
 /**
  * An operation or a forked function that has begun. Only the workflow code of its run may use it.
  *
+ * <pre>{@code
+ * Task<String> goods = ctx.startStep("charge", shop::charge, 990L);
+ * Task<String> postage = ctx.startStep("charge", shop::charge, 250L);
+ * List<String> payments = ctx.all(List.of(goods, postage));
+ * }</pre>
+ *
  * @param <T> the type of its result
  */
 public sealed class Task<T> permits Child {

@@ -20,6 +20,14 @@ import java.util.stream.Stream;
  * <p>Its clock jumps whenever the test waits for a run, so a month takes no time. {@link #close} replays each run 20
  * times, and fails the test if a call, an input or a result differs. Drive a test from one thread: while one thread waits,
  * the clock may jump ahead of another.
+ *
+ * <pre>{@code
+ * try (TestEngine engine = TestEngine.open(Engine.builder().workflow(CHECKOUT, shop::checkout))) {
+ *     engine.stub("charge", Long.class, cents -> "payment-1");
+ *     engine.start(CHECKOUT, "order-7", new Order("tea", 990)).result();
+ *     assertEquals(List.of(990L), engine.effects("charge", Long.class));
+ * }
+ * }</pre>
  */
 public final class TestEngine extends Client implements AutoCloseable {
     private static final int REPLAYS = 20;

@@ -6,6 +6,15 @@ import java.lang.reflect.Type;
 /**
  * The name and the types of a request that changes a run.
  *
+ * <pre>{@code
+ * Update<String, Boolean> add = Update.of("add", String.class, Boolean.class);
+ * // In the workflow, with a handler and a validator:
+ * Set<String> items = new TreeSet<>();
+ * ctx.onUpdate(add, items::add, item -> !item.isEmpty());
+ * // In a client:
+ * boolean isNew = client.get("cart-7").update(add, "tea");
+ * }</pre>
+ *
  * @param <I> the type of its input, or {@link Void} for none
  * @param <O> the type of its result, or {@link Void} for none
  */

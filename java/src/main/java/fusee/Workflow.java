@@ -6,6 +6,11 @@ import java.lang.reflect.Type;
 /**
  * The name and the types of a workflow, which its code and its callers share.
  *
+ * <pre>{@code
+ * Workflow<Order, String> checkout = Workflow.of("checkout", Order.class, String.class);
+ * builder.workflow(checkout, (ctx, order) -> ctx.step("charge", shop::charge, order.cents()));
+ * }</pre>
+ *
  * @param <I> the type of its input, or {@link Void} for none
  * @param <O> the type of its result, or {@link Void} for none
  */

@@ -14,6 +14,35 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 class ManualTest extends Scripts {
+    /** What the examples of the Javadoc may use without declaring it. */
+    private static final String SCOPE = """
+            import fusee.*; import fusee.errors.*; import java.nio.file.*; import java.time.*; import java.util.*;
+            import org.slf4j.MDC; import static org.junit.jupiter.api.Assertions.*;
+            record Order(String item, long cents) {}
+            interface Bank { String charge(long cents, String key); }
+            interface Shop {
+                String checkout(Context ctx, Order order); String charge(long cents); void refund(String payment);
+            }
+            class Examples {
+                Workflow<Order, String> CHECKOUT; Order order; Shop shop; Bank bank;
+                Engine.Builder builder; Client client; Context ctx;
+            """;
+
+    @Test
+    void theExamplesOfTheJavadocCompile(@TempDir Path folder) throws Exception {
+        var source = new StringBuilder(SCOPE);
+        try (var files = Files.list(Path.of("src/main/java/fusee"))) {
+            for (Path file : files.toList()) {
+                var examples = Pattern.compile("(?s)<pre>\\{@code(.*?)}</pre>").matcher(Files.readString(file));
+                while (examples.find()) {
+                    source.append("{" + examples.group(1).replaceAll("(?m)^ *\\*", "") + "}");
+                }
+            }
+        }
+        contains(source, "MdcPropagator", "TestEngine.open");
+        compile(folder.resolve("Examples.java"), source + "}");
+    }
+
     /** The later blocks of the page are members of the first one's class. */
     @Test
     void theCodeOfThePageCompilesAndItsTestsPass(@TempDir Path folder) throws Exception {
@@ -24,7 +53,7 @@ class ManualTest extends Scripts {
                 .map(it -> it.group(1))
                 .toList();
         String imports =
-                "import com.fasterxml.jackson.core.type.TypeReference; import fusee.errors.*; import java.util.*; import org.junit.jupiter.api.*; import static org.junit.jupiter.api.Assertions.*;";
+                "import com.fasterxml.jackson.core.type.TypeReference; import fusee.errors.*; import java.util.*; import org.slf4j.MDC; import org.junit.jupiter.api.*; import static org.junit.jupiter.api.Assertions.*;";
         String cart = """
                 @Test void cart() {
                     try (var engine = TestEngine.open(Engine.builder().workflow(CART, (ctx, total) -> new Cart().run(ctx, total)))) {
