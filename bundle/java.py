@@ -1,4 +1,4 @@
-"""`python -m bundle.java` packs the Java SDK and the bundle into dist/maven, a Maven repository."""
+"""`python -m bundle.java` packs the Java SDK, its starter and the bundle into dist/maven."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import zipfile
 from typing import TYPE_CHECKING
 
 from bundle import archives, target
+from bundle.names import NAMES
 from bundle.tools import ROOT, BuildFailed, run
 from fusee import __version__
 
@@ -17,17 +18,23 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 CLASSIFIER = "-".join(target.MACHINE).lower()
-_NAME = f"fusee-{__version__}"
+SDK, STARTER = "fusee", "fusee-spring-boot-starter"
+_PROJECTS = {SDK: ROOT / "java", STARTER: ROOT / "java" / "spring-boot-starter"}
 
 
-def build_sdk() -> dict[str, bytes]:
-    """Return the SDK's POM and jars, by the ends of their names."""
-    pom = ROOT / "java" / "pom.xml"
+def build_artifacts() -> dict[str, dict[str, bytes]]:
+    """Return the POM and the jars of each artifact, by the ends of their names."""
+    # The examples' POM has both as modules, so the starter needs no installed SDK.
+    modules = ("--file", ROOT / "examples", "--projects", f":{SDK},:{STARTER}")
     goals = ("package", "source:jar-no-fork", "javadoc:jar")
-    run("mvn", "--batch-mode", "--quiet", "--file", pom, "-Dmaven.test.skip", *goals)
+    run("mvn", "--batch-mode", "--quiet", *modules, "-Dmaven.test.skip", *goals)
+    return {name: _read_artifact(name, project) for name, project in _PROJECTS.items()}
+
+
+def _read_artifact(name: str, project: Path) -> dict[str, bytes]:
     ends = (".jar", "-sources.jar", "-javadoc.jar")
-    jars = {end: (pom.parent / "target" / f"{_NAME}{end}").read_bytes() for end in ends}
-    return {".pom": pom.read_bytes(), **jars}
+    jars = {end: (project / "target" / f"{name}-{__version__}{end}").read_bytes() for end in ends}
+    return {".pom": (project / "pom.xml").read_bytes(), **jars}
 
 
 def platform_jar(bundle: Path) -> bytes:
@@ -54,15 +61,21 @@ def _zip(files: Mapping[str, bytes], method: int) -> bytes:
 
 
 def pack(bundle: Path, repository: Path) -> Path:
-    """Write all files of this version with the checksums that Maven reads. Returns their folder."""
-    files = {f"-{CLASSIFIER}.jar": platform_jar(bundle), **build_sdk()}
-    folder = repository / "invalid" / "fusee" / "fusee" / __version__
-    folder.mkdir(parents=True, exist_ok=True)
-    for end, data in files.items():
-        (folder / f"{_NAME}{end}").write_bytes(data)
-        checksum = hashlib.sha1(data, usedforsecurity=False).hexdigest()
-        (folder / f"{_NAME}{end}.sha1").write_text(checksum)
-    return folder
+    """Write all files with the checksums that Maven Central requires. Returns their folder."""
+    host = platform_jar(bundle)
+    artifacts = build_artifacts()
+    artifacts[SDK][f"-{CLASSIFIER}.jar"] = host
+    group = repository.joinpath(*NAMES.maven.split("."))
+    for artifact, files in artifacts.items():
+        folder = group / artifact / __version__
+        folder.mkdir(parents=True, exist_ok=True)
+        for end, data in files.items():
+            name = f"{artifact}-{__version__}{end}"
+            (folder / name).write_bytes(data)
+            for kind in ("md5", "sha1"):
+                checksum = hashlib.new(kind, data, usedforsecurity=False).hexdigest()
+                (folder / f"{name}.{kind}").write_text(checksum)
+    return group
 
 
 if __name__ == "__main__":

@@ -1,11 +1,15 @@
-"""The quickstart of docs/java.md works from dist/maven, with no Python on the PATH."""
+"""dist/maven has what Maven Central requires, and works with no Python on the PATH."""
 
+import hashlib
 import re
 import shutil
 import zipfile
+from xml.etree import ElementTree
 
 import pytest
 
+from bundle.java import SDK, STARTER
+from bundle.names import NAMES
 from fusee import __version__
 from tests.bundle.project import Project, Quickstart
 from tests.support.children import ROOT
@@ -13,15 +17,37 @@ from tests.support.children import ROOT
 pytestmark = pytest.mark.real
 PAGE = Quickstart("docs/java.md")
 POM = PAGE.block("xml").replace("file:///path/to/clone", ROOT.as_uri())
+GROUP = NAMES.maven.replace(".", "/")
 DOWNLOADS = ROOT / "build/maven-downloads"
 """This replaces ~/.m2/repository, where later builds of the user would find this build's jars."""
 SHELL_TOOLS = ("dirname", "expr", "ls", "tr", "uname", "which")
 """What the script `mvn` calls."""
+SPRING_SHOP = """
+package shop;
+
+import fusee.*;
+import fusee.spring.WorkflowBean;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.SpringBootApplication;
+import org.springframework.stereotype.Component;
+
+@SpringBootApplication
+public class Payments {
+    String charge(int cents) { return "payment-" + cents; }
+
+    public static void main(String[] args) {
+        try (var context = SpringApplication.run(Payments.class)) {
+            Engine engine = context.getBean(Engine.class);
+            System.out.println(engine.start(Checkout.WORKFLOW, "order-1", 990).result());
+        }
+    }
+}
+"""
 
 
 @pytest.fixture
 def project(tmp_path):
-    shutil.rmtree(DOWNLOADS / "invalid", ignore_errors=True)
+    shutil.rmtree(DOWNLOADS / GROUP, ignore_errors=True)
     project = Project(tmp_path, ("mvn", "java", *SHELL_TOOLS), XDG_CACHE_HOME=str(tmp_path))
     project.write("src/main/java/Shop.java", PAGE.block("java"))
     return project
@@ -46,8 +72,48 @@ def test_a_program_without_the_jar_of_the_bundle_asks_for_it(project):
     assert "linux-x86_64" in run_quickstart(project, code=1)
 
 
-def test_the_jar_has_the_licences():
-    (path,) = ROOT.glob(f"dist/maven/**/fusee-{__version__}.jar")
+def test_the_starter_runs_the_workflow_of_its_page(project):
+    page = (ROOT / "docs/integrate/spring-boot.md").read_text()
+    dependencies, settings, workflow, *_ = re.findall(r"(?s)```\w+\n(.*?)```", page)
+    project.write("pom.xml", re.sub("(?s)<dependency>.*</dependency>", dependencies, POM))
+    project.write("src/main/resources/application.yml", settings)
+    project.write("src/main/java/shop/Payments.java", SPRING_SHOP + workflow)
+    options = ("-Dexec.mainClass=shop.Payments", f"-Dmaven.repo.local={DOWNLOADS}")
 
-    with zipfile.ZipFile(path) as jar:
-        assert {"META-INF/LICENSE-APACHE", "META-INF/LICENSE-MIT"} <= set(jar.namelist())
+    assert "payment-990" in project.run("mvn", "-q", "compile", "exec:java", *options)
+    assert (project.folder / "data").is_dir()
+
+
+@pytest.fixture(params=[SDK, STARTER])
+def artifact(request):
+    """The files of an artifact, by the ends of their names."""
+    folder = ROOT / "dist/maven" / GROUP / request.param / __version__
+    return {path.name.partition(__version__)[2]: path for path in folder.iterdir()}
+
+
+def test_the_jars_have_licences_sources_and_javadoc(artifact):
+    def names(end):
+        with zipfile.ZipFile(artifact[end]) as jar:
+            return set(jar.namelist())
+
+    assert {"META-INF/LICENSE-APACHE", "META-INF/LICENSE-MIT"} <= names(".jar")
+    assert any(name.endswith(".java") for name in names("-sources.jar"))
+    assert "index.html" in names("-javadoc.jar")
+
+
+@pytest.mark.parametrize("kind", ["md5", "sha1"])
+def test_each_file_has_its_checksum(artifact, kind):
+    for end, path in artifact.items():
+        if end.endswith((".pom", ".jar")):
+            expected = hashlib.new(kind, path.read_bytes()).hexdigest()
+            assert artifact[f"{end}.{kind}"].read_text() == expected
+
+
+def test_the_pom_has_the_fields_that_maven_central_requires(artifact):
+    pom = ElementTree.parse(artifact[".pom"])
+    namespaces = {"": "http://maven.apache.org/POM/4.0.0"}
+    fields = ["name", "description", "url", "licenses/license/url", "developers/developer/name"]
+    fields += ["scm/connection", "scm/developerConnection", "scm/url"]
+
+    assert [field for field in fields if not pom.findtext(field, namespaces=namespaces)] == []
+    assert pom.findtext("version", namespaces=namespaces) == __version__
