@@ -53,9 +53,11 @@ func TestItReportsExactlyTheMarkedLines(t *testing.T) {
 	}
 }
 
-func TestTheShopPasses(t *testing.T) {
-	if output, err := vet("../../examples/go_shop", "./..."); err != nil {
-		t.Fatal(output)
+func TestTheExamplesPass(t *testing.T) {
+	for _, folder := range []string{"go_shop", "manual/go"} {
+		if output, err := vet("../../examples/"+folder, "./..."); err != nil {
+			t.Error(output)
+		}
 	}
 }
 
