@@ -8,6 +8,7 @@ mod client;
 mod deploy_check;
 mod deploys;
 mod diagnostics;
+mod edits;
 mod engine;
 mod errors;
 #[cfg(feature = "http")]
