@@ -21,7 +21,7 @@ rust-examples:
 test-rust: $(DEV) ## lint and test the Rust SDK against the real host, with the conformance scenarios; needs Rust 1.95
 	@$(IN_RUST) cargo fmt --check
 	@$(IN_RUST) cargo test -q --locked --no-run
-	@$(MAKE) --no-print-directory -j 3 rust-tests rust-conformance rust-lint
+	@$(MAKE) --no-print-directory -j 3 rust-tests rust-conformance rust-lint rust-manual
 
 rust-tests:
 	@$(IN_RUST) cargo test -q --locked -- --test-threads 4
@@ -32,6 +32,18 @@ rust-conformance:
 rust-lint:
 	@$(IN_RUST) cargo clippy -q --locked --all-targets -- -D warnings
 	@$(BIN)/python -m pytest -q tests/rust/quick_checks.py
+
+# Clippy also compiles the two whole programs, which tests/manual/start_checks.py runs.
+rust-manual:
+	@cd examples && MAKEFLAGS= cargo fmt --check -p manual
+	@MAKEFLAGS= $(RUST_HOST) cargo test $(EXAMPLES_CARGO) --locked -p manual --lib -- --test-threads 4
+	@MAKEFLAGS= cargo clippy $(EXAMPLES_CARGO) --locked -p manual --all-targets --no-deps -- -D warnings
+
+docs-rust: ## build the API reference in build/api/rust
+	@rm -rf rust/target/doc build/api/rust && mkdir -p build/api
+	@$(IN_RUST) cargo rustdoc -q --locked $(RUST_FEATURES) -- -Dwarnings
+	@cp -R rust/target/doc build/api/rust
+	@echo '<!doctype html><title>Fusee for Rust</title><meta http-equiv="refresh" content="0; url=fusee/index.html">' > build/api/rust/index.html
 
 test-rust-slow: $(DEV) ## test the Rust SDK's features, and its conformance in the other modes and on generated programs; also needs OpenSSL
 	@$(IN_RUST) cargo test -q --locked $(RUST_FEATURES) --no-run
@@ -44,7 +56,7 @@ rust-modes:
 	@$(RUST_CHECK) -- $(RUST_INTERPRETER)
 	@$(RUST_CHECK) --seeds 0:20 -- $(RUST_INTERPRETER)
 
-rust-checks:
+rust-checks: docs-rust
 	@$(IN_RUST) cargo clippy -q --locked --all-targets $(RUST_FEATURES) -- -D warnings
 	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py tests/bench/rust_checks.py
 
@@ -52,7 +64,7 @@ test-rust-libraries: $(DEV) ## test how the SDK stores the values of real librar
 	@$(call test_libraries,rust)
 
 rust-example-checks: $(CLUSTER)
-	@cd examples && MAKEFLAGS= cargo fmt --check -- --config-path ../rust/rustfmt.toml
+	@cd examples && MAKEFLAGS= cargo fmt --check -p shop -p worker -- --config-path ../rust/rustfmt.toml
 	@MAKEFLAGS= cargo clippy $(EXAMPLES_CARGO) --locked --all-targets --no-deps -- -D warnings
 	@FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" MAKEFLAGS= cargo test $(EXAMPLES_CARGO)
 

@@ -185,6 +185,19 @@ impl<S> Config<S> {
 /// This program's workflows together with the host that makes them durable. It dereferences to a [`Client`].
 ///
 /// Dropping it ends the host as a crash would. To let running steps finish, call [`Self::close`] first.
+///
+/// ```
+/// # use fusee::{Config, Engine, Failure, Result};
+/// async fn serve(config: Config) -> Result<(), Failure> {
+///     let engine = Engine::open(config.dir("data").strict(true)).await?;
+///     // Give engine.client() to your web handlers.
+///     tokio::select! {
+///         _ = tokio::signal::ctrl_c() => {}
+///         _ = engine.ended() => {}
+///     }
+///     engine.close().await
+/// }
+/// ```
 #[must_use = "dropping the engine ends its host"]
 pub struct Engine {
     client: Client,

@@ -26,6 +26,15 @@
 //! }
 //! ```
 //!
+//! | subject | examples |
+//! |---|---|
+//! | runs | [`Engine`], [`Workflow`], [`Client::start`], [`ContextPropagator`] |
+//! | steps | [`Ctx::step`], [`Step`], [`options::Retry`], [`Ctx::map`], [`StepWorker`] |
+//! | timers and children | [`Ctx::sleep`], [`Ctx::child`] |
+//! | messages | [`Signal`], [`Query`], [`Update`], [`Stream`] |
+//! | queues, limits and schedules | [`options::Queue`], [`options::Limit`], [`client::Schedules::put`] |
+//! | tests | [`testing`], [`testing::run_seeds`] |
+//!
 //! | feature | what it adds |
 //! |---|---|
 //! | `http` | `Client::connect`, a client of the HTTP API that needs no host |

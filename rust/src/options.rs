@@ -32,10 +32,46 @@ groups! {
     /// A retry policy. A call that a crash has interrupted does not count as an attempt.
     ///
     /// The failure of the last attempt is a `kind::RETRIES_EXHAUSTED`, whose cause is that attempt's error.
+    ///
+    /// ```
+    /// # use fusee::options::Retry;
+    /// # use fusee::{Ctx, Result, Step, kind};
+    /// # use std::time::Duration;
+    /// # async fn charge(_: Step, cents: u64) -> Result<u64> { Ok(cents) }
+    /// async fn is_paid(ctx: Ctx, cents: u64) -> Result<bool> {
+    ///     let retry = Retry::new(5).initial(Duration::from_secs(1)).max(Duration::from_mins(1));
+    ///     match ctx.step("charge", charge, &cents).retry(retry).await {
+    ///         Err(error) if error.is(kind::RETRIES_EXHAUSTED) => Ok(false),
+    ///         outcome => outcome.map(|_| true),
+    ///     }
+    /// }
+    /// ```
     Retry;
     /// A bound on the attempts of all steps that name it.
+    ///
+    /// ```
+    /// # use fusee::options::Limit;
+    /// # use fusee::{Ctx, Result, Step};
+    /// # use std::time::Duration;
+    /// # async fn charge(_: Step, cents: u64) -> Result<u64> { Ok(cents) }
+    /// async fn bill(ctx: Ctx, cents: u64) -> Result<u64> {
+    ///     let rate = Limit::new("bank", 60).per(Duration::from_mins(1));
+    ///     ctx.step("charge", charge, &cents).limit(rate).await
+    /// }
+    /// ```
     Limit;
     /// A bound on the runs that are started in it.
+    ///
+    /// ```
+    /// # use fusee::options::Queue;
+    /// # use fusee::{Client, Config, Failure, Result, Run, Workflow};
+    /// # const REPORT: Workflow<(), ()> = Workflow::new("report");
+    /// let config = Config::new().queue(Queue::new("reports").concurrency(2).concurrency_per_key(1));
+    ///
+    /// async fn enqueue(client: &Client, id: &str, customer: &str) -> Result<Run<()>, Failure> {
+    ///     client.start(REPORT, id, &()).queue("reports").queue_key(customer).await
+    /// }
+    /// ```
     Queue;
     /// The times of a schedule.
     Calendar;

@@ -58,6 +58,22 @@ pub struct CompletionToken {
 ///
 /// The engine stops an attempt at its timeout, at a cancellation and at the end of a close's drain. The
 /// SDK then drops the function's future, unless the function has called [`Self::intercept_stop`].
+///
+/// ```
+/// # use fusee::{Result, Step};
+/// struct Shop {
+///     currency: &'static str,
+/// }
+///
+/// async fn charge(step: Step<Shop>, cents: u64) -> Result<String> {
+///     Ok(format!("paid {cents} {} as {}", step.state().currency, step.key()))
+/// }
+///
+/// # #[tokio::main] async fn main() -> Result<()> {
+/// let step = fusee::testing::step(Shop { currency: "EUR" }, "key-1");
+/// assert_eq!(charge(step, 990).await?, "paid 990 EUR as key-1");
+/// # Ok(()) }
+/// ```
 pub struct Step<S = ()> {
     pub(crate) attempt: Arc<Attempt>,
     state: PhantomData<fn() -> S>,

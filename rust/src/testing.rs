@@ -63,6 +63,22 @@ pub async fn run<S>(config: Config<S>, test: impl AsyncFnOnce(&TestEngine<S>) ->
 }
 
 /// Like [`run`], but with faults, once for each seed and each time on an empty engine.
+///
+/// ```
+/// # use fusee::{Config, Workflow};
+/// use fusee::testing::{self, Faults};
+///
+/// # const CHECKOUT: Workflow<u64, String> = Workflow::new("checkout");
+/// # async fn test(config: Config) {
+/// testing::run_seeds(config, Faults::default().crash(0.2), 0..10, async |engine| {
+///     engine.stub("charge", async |_, _: u64| Ok("payment-1".to_owned()));
+///     engine.start(CHECKOUT, "order-7", &990).await?.result().await?;
+///     assert_eq!(engine.effects::<u64>("charge").await, [990]);
+///     Ok(())
+/// })
+/// .await;
+/// # }
+/// ```
 pub async fn run_seeds<S>(
     config: Config<S>,
     faults: Faults,

@@ -67,6 +67,18 @@ impl PutSchedule {
 
 impl Schedules<'_> {
     /// Creates or replaces a schedule that starts a workflow at the times of a calendar.
+    ///
+    /// ```
+    /// # use fusee::options::{Calendar, Overlap};
+    /// # use fusee::{Client, Result, Workflow};
+    /// const SUMMARY: Workflow<String, ()> = Workflow::new("summary");
+    ///
+    /// async fn plan(client: &Client) -> Result<()> {
+    ///     let when = Calendar::cron("30 2 * * *").tz("Europe/Berlin");
+    ///     client.schedules().put("nightly", when, SUMMARY, &"eu".into()).overlap(Overlap::BufferAll).await?;
+    ///     Ok(())
+    /// }
+    /// ```
     pub fn put<I: Payload, O>(
         self,
         name: &str,

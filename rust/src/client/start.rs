@@ -31,6 +31,16 @@ impl Input {
 
 impl Client {
     /// Starts a run under a workflow ID.
+    ///
+    /// ```
+    /// # use fusee::{Client, Failure, Result, Workflow};
+    /// const CHECKOUT: Workflow<u64, String> = Workflow::new("checkout");
+    ///
+    /// async fn buy(client: &Client, click: &str) -> Result<String, Failure> {
+    ///     let run = client.start(CHECKOUT, "order-7", &990).request_id(click).await?;
+    ///     run.result().await
+    /// }
+    /// ```
     pub fn start<I: Payload, O>(&self, workflow: Workflow<I, O>, id: &str, input: &I) -> Start<O> {
         let mut request = self.request("POST", &["runs"]).field("id", id).field("workflow", workflow.name());
         let input = Input { value: request.accept(values::encode_input(input)), is_named: false };

@@ -180,6 +180,16 @@ impl<S: 'static> Ctx<S> {
     }
 
     /// Waits for a duration, which counts from this call. The timer survives a restart. The name may be empty.
+    ///
+    /// ```
+    /// # use fusee::{Ctx, Result, Step};
+    /// # use std::time::Duration;
+    /// # async fn charge(_: Step, cents: u64) -> Result<u64> { Ok(cents) }
+    /// async fn trial(ctx: Ctx, cents: u64) -> Result<u64> {
+    ///     ctx.sleep("trial", Duration::from_hours(14 * 24)).await?;
+    ///     ctx.step("charge", charge, &cents).await
+    /// }
+    /// ```
     #[track_caller]
     pub fn sleep(&self, name: &str, duration: Duration) -> Operation {
         Operation::new(self.plan(Ok(outgoing::sleep_command().name(name).duration(duration)), None))
@@ -199,6 +209,15 @@ impl<S: 'static> Ctx<S> {
     }
 
     /// Starts a workflow as a separate run, and waits for its result.
+    ///
+    /// ```
+    /// # use fusee::{Ctx, Result, Workflow};
+    /// const PARCEL: Workflow<String, String> = Workflow::new("parcel");
+    ///
+    /// async fn order(ctx: Ctx, item: String) -> Result<String> {
+    ///     ctx.child(PARCEL, &format!("{}-parcel", ctx.info().id), &item).await
+    /// }
+    /// ```
     #[track_caller]
     pub fn child<I: Payload, O: Payload>(&self, workflow: Workflow<I, O>, id: &str, input: &I) -> Child<O> {
         let command = self

@@ -72,6 +72,14 @@ impl<S: 'static> Ctx<S> {
 
     /// Calls a function for each item, in at most `limit` tasks at a time. It treats results and errors as
     /// [`Self::all`] does, and begins no item after an error or a cancellation.
+    ///
+    /// ```
+    /// # use fusee::{Ctx, Result, Step};
+    /// # async fn charge(_: Step, cents: u64) -> Result<u64> { Ok(cents) }
+    /// async fn charge_all(ctx: Ctx, amounts: Vec<u64>) -> Result<Vec<u64>> {
+    ///     ctx.map(amounts, 8, async move |cents| ctx.step("charge", charge, &cents).await).await
+    /// }
+    /// ```
     #[track_caller]
     pub fn map<I: 'static, T: 'static>(
         &self,
