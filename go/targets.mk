@@ -3,8 +3,9 @@
 ##@ Go
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
+GO_EXAMPLES := examples/go_shop/ examples/five_languages/go/ examples/manual/go/
 # This leaves out go/bench/rivals and the modules of test-go-libraries, whose dependencies are large.
-GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) examples/go_shop/ examples/five_languages/go/
+GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) $(GO_EXAMPLES)
 
 demo-go: $(CLUSTER) ## kill a net/http shop and its host under load, alone and in a group; needs Go 1.24 or later
 	@command -v go > /dev/null || { echo "the Go shop needs Go 1.24 or later"; exit 1; }
@@ -16,10 +17,14 @@ test-go: ## vet and test the Go SDK against the real host, with the written conf
 	@$(MAKE) --no-print-directory -j 2 go-vet go-race
 
 test-go-slow: ## run staticcheck, generated programs and planted bugs on the Go SDK, and test fuseevet, the demo and the benchmark
-	@$(MAKE) --no-print-directory -j 2 go-lint go-checks
+	@$(MAKE) --no-print-directory -j 2 go-lint go-checks docs-go
+
+docs-go: ## build the API reference in build/api/go
+	@rm -rf build/api/go
+	@go -C go run ./internal/reference "$(CURDIR)/build/api/go"
 
 go-vet:
-	@! gofmt -l go examples/go_shop examples/five_languages/go | sed 's/$$/ needs gofmt/' | grep .
+	@! gofmt -l go $(GO_EXAMPLES) | sed 's/$$/ needs gofmt/' | grep .
 	@for module in $(filter-out go/fuseevet/,$(GO_MODULES)); do go -C $$module vet ./... || exit; done
 
 go-lint: $(STATICCHECK)
@@ -28,7 +33,8 @@ go-lint: $(STATICCHECK)
 
 # Go's cache of results does not know the host's code, hence -count=1. go-vet runs vet.
 GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
-GO_SLOW_TESTS := 'TestGeneratedPrograms|TestTheSuiteCatchesPlantedBugs'
+# Examples cannot run in parallel, and each starts a host.
+GO_SLOW_TESTS := '^Example|TestGeneratedPrograms|TestTheSuiteCatchesPlantedBugs'
 
 go-race: $(DEV)
 	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do \
@@ -36,6 +42,7 @@ go-race: $(DEV)
 
 # fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
 go-checks: $(DEV)
+	@cd go && $(GO_TEST) -race -run '^Example' . ./fuseetest
 	@cd go/internal/conformance && $(GO_TEST)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
