@@ -159,11 +159,11 @@ func (p *page) Declaration(declaration ast.Decl) (string, error) {
 
 // Example returns the source of an example with its output: a whole file, or the body of a function.
 func (p *page) Example(example *doc.Example) (string, error) {
-	code, err := p.source(&printer.CommentedNode{Node: example.Code, Comments: example.Comments})
-	if _, isBody := example.Code.(*ast.BlockStmt); isBody {
-		code = strings.ReplaceAll(strings.Trim(code, "{}"), "\n\t", "\n")
+	if file, isFile := example.Code.(*ast.File); isFile {
+		return p.source(file)
 	}
-	return strings.TrimSpace(code), err
+	code, err := p.source(&printer.CommentedNode{Node: example.Code, Comments: example.Comments})
+	return strings.TrimSpace(strings.ReplaceAll(strings.Trim(code, "{}"), "\n\t", "\n")), err
 }
 
 func (p *page) source(node any) (string, error) {
