@@ -41,7 +41,7 @@ ALWAYS = (
     Stage("fixed-seeds", 2.7, "make sim-quick"),
     Stage("typescript", 4.0, f"make test-typescript {_ONE_KILL}"),
     Stage("go", 1.9, f"make test-go {_ONE_KILL}"),
-    Stage("java", 2.3, f"make test-java {_ONE_KILL}"),
+    Stage("java", 3.3, f"make test-java {_ONE_KILL}"),
     Stage("rust", 2.3, f"make test-rust {_ONE_KILL}"),
     Stage("processes", 6.9, "make test-real"),
     Stage("demo", 0.2, "make demo"),
@@ -53,6 +53,7 @@ _LOOPS = f"{_INTERPRETER} fusee/io fusee/runtime"
 _SET_UP_LOOPS = "make test-pythons VERSIONS=3.14 SET_UP_ONLY=1"
 _DURABILITY = "fusee/io fusee/log fusee/node fusee/store fusee/vr"
 _SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worker {_DURABILITY}"
+_SPRING_PAGE = "docs/integrate/spring-boot.md"
 _HOSTED = "bench/engines conformance fusee/host protocol"
 
 ROTATING = (
@@ -92,7 +93,7 @@ ROTATING = (
         "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
     ),
     Stage("typescript-slow", 4.0, "make test-typescript-slow", f"typescript {_HOSTED}"),
-    Stage("go-slow", 4.0, "make test-go-slow", f"go examples/go_shop {_HOSTED}"),
+    Stage("go-slow", 4.0, "make test-go-slow", f"go examples/go_shop examples/manual/go {_HOSTED}"),
     Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
     Stage(
         "slow-system",
@@ -103,6 +104,7 @@ ROTATING = (
     Stage("python-3.11", 0.5, "make test-pythons test-traced VERSIONS=3.11", _INTERPRETER),
     Stage("python-3.12", 4.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
     Stage("java-slow", 5.0, "make test-java-slow", f"java {_HOSTED}"),
+    Stage("java-spring", 1.5, "make test-java-spring", f"java fusee/host {_SPRING_PAGE}"),
     Stage("rust-slow", 6.0, "make test-rust-slow", f"rust tests/rust {_HOSTED}"),
     Stage("typescript-libraries", 1.0, "make test-typescript-libraries", "typescript/libraries"),
     Stage("go-libraries", 2.0, "make test-go-libraries", "go/libraries go/fuseeproto"),
@@ -128,7 +130,8 @@ ROTATING = (
         "if command -v micromamba && command -v cargo; then make test-bundle;"
         " else .ci/missing 'it needs micromamba and Cargo'; fi",
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
-        " go/internal/host docs/go.md docs/java.md docs/rust.md java/pom.xml rust/Cargo.toml",
+        " go/internal/host docs/go.md docs/java.md docs/rust.md java/pom.xml rust/Cargo.toml"
+        f" java/spring-boot-starter {_SPRING_PAGE}",
     ),
     Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
     Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
