@@ -43,6 +43,8 @@ COMPAT_TESTS := tests/compat tests/agents/journals
 SEPARATE_TESTS := tests/sim $(COMPAT_TESTS)
 ENGINE_TESTS := $(addprefix tests/,across_workers admin agents api cli client embed encryption engine \
 	executor loop offline runtime sdk store worker)
+# These parts build on the engine. Their quick tests have their own target, to keep `make test` short.
+ADDON_TESTS := $(addprefix tests/,admin agents archive bench cli cluster integrations metrics offline telemetry web)
 
 # Each takes an expression of marks. Together they cover every folder but SEPARATE_TESTS.
 run_pure = $(FAST_PYTEST) -m '$(1)' $(PURE_TESTS)
@@ -97,11 +99,11 @@ demo-kubernetes: $(PROJECT) ## install, upgrade and repair a group with the Helm
 	@$(BIN)/python -m cluster.kubernetes_lab.demo $(ARGS)
 
 ##@ Python tests
-test: lint ## run lint, type checks, and the quick tests
+test: lint ## run lint, type checks, and the engine's quick tests
 	@$(MAKE) --no-print-directory -j 2 types unit-pure
 	@$(MAKE) --no-print-directory unit-io
 
-test-all: test test-real test-slow test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on other Pythons, the oldest dependencies and uvloop
+test-all: test test-addons test-real test-slow test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -113,13 +115,19 @@ types: $(DEV) ## run pyright and mypy in strict mode, on the package and on samp
 
 tools: $(DEV) # Only install the development tools.
 
-unit: unit-pure unit-io
+unit: unit-pure unit-io test-addons
 
 unit-pure: $(DEV)
 	@$(call run_pure,not slow and not real)
 
+unit-io: ENGINE_TESTS := $(filter-out $(ADDON_TESTS),$(ENGINE_TESTS))
+unit-io: SEPARATE_TESTS += $(ADDON_TESTS)
 unit-io: $(DEV)
 	@$(call run_io,not slow and not real)
+
+test-addons: $(DEV) ## run the quick tests of the command line, the web UI, backups, monitoring and the integrations
+	@$(FAST_PYTEST) -m 'not slow and not real' $(filter $(ENGINE_TESTS),$(ADDON_TESTS)) $(addprefix --ignore ,$(COMPAT_TESTS)); \
+		code=$$?; $(PYTEST) -m 'not slow and not real' $(filter-out $(ENGINE_TESTS),$(ADDON_TESTS)) && exit $$code
 
 test-real: $(DEV) ## run the tests that start processes and are not slow
 	@$(call run_io,real and not slow)

@@ -80,7 +80,7 @@ def test_all_runs_every_stage_once_and_alone(checkout):
     done = checkout.run("all")
 
     assert done.returncode == 0
-    on_request = ["release", "kubernetes", "linearizable", "newest-agents"]
+    on_request = ["release", "rename", "kubernetes", "linearizable", "newest-agents"]
     assert started(done) == [*ALWAYS, *ROTATING, *on_request]
     assert "FAILED" not in done.stdout
     assert "at once" not in done.stdout

@@ -36,7 +36,8 @@ _ONE_KILL = "CONFORMANCE_ONE_KILL=1"
 """Each SDK's slow stage checks all kill points of the conformance suite."""
 
 ALWAYS = (
-    Stage("test", 12.7, "make test"),
+    Stage("test", 7.0, "make test"),
+    Stage("addons", 4.0, "make test-addons"),
     Stage("compat", 2.9, "make test-compat-quick"),
     Stage("fixed-seeds", 2.7, "make sim-quick"),
     Stage("typescript", 4.0, f"make test-typescript {_ONE_KILL}"),
