@@ -42,7 +42,7 @@ ALWAYS = (
     Stage("fixed-seeds", 2.7, "make sim-quick"),
     Stage("typescript", 4.0, f"make test-typescript {_ONE_KILL}"),
     Stage("go", 1.9, f"make test-go {_ONE_KILL}"),
-    Stage("java", 3.3, f"make test-java {_ONE_KILL}"),
+    Stage("java", 2.3, f"make test-java {_ONE_KILL}"),
     Stage("rust", 2.3, f"make test-rust {_ONE_KILL}"),
     Stage("processes", 6.9, "make test-real"),
     Stage("demo", 0.2, "make demo"),
