@@ -27,5 +27,6 @@ def host() -> None:
             " Python, use `fusee run`",
         )
     logging.basicConfig(format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-    logging.getLogger("fusee.workflow").setLevel(logging.INFO)
+    for name in "fusee.workflow", "fusee.deploy_check":
+        logging.getLogger(name).setLevel(logging.INFO)
     serve()

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from fusee.replay.runs import ReplayOptions
     from fusee.sdk.registry import Registry
 
-LOGGER = logger("fusee")
+LOGGER = logger("fusee.deploy_check")
 RETRY_S = 1.0
 """The pause after a source has failed, as in a failover."""
 REPEAT_S_MIN = 5.0
@@ -88,6 +88,8 @@ class _Findings:
     def __init__(self) -> None:
         self.checked_runs = self.failures = 0
         self.checked_places: set[int] = set()
+        self.gone: set[RunKey] = set()
+        """The surveyed runs that have ended meanwhile, or that no build can read."""
         self.failed: list[RunKey] = []
         self.faults: dict[object, DeployFault] = {}
 
@@ -161,7 +163,7 @@ class DeployCheck:
             self.build,
             max(survey.open_runs, found.checked_runs),
             found.checked_runs,
-            len(survey.places),
+            sum(not found.gone.issuperset(one.runs) for one in survey.places),
             len(found.checked_places),
             found.failures,
             tuple(map(_text_of, found.failed)),
@@ -201,6 +203,7 @@ class DeployCheck:
         found: _Findings,
     ) -> None:
         if (copy := await self._copy_of(source, key)) is None:
+            found.gone.add(key)
             return
         table, run = copy
         replay = Replay(self._registry, table, options, self.environment)

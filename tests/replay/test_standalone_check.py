@@ -12,9 +12,12 @@ from click.testing import CliRunner
 import fusee
 from fusee.base.deploy_verdict import DeployState
 from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.run_survey import Place
 from fusee.cli.cluster.accept_build import accept_build
 from fusee.offline.directory import read_superblock
 from fusee.replay import deploy_files
+from fusee.replay.survey import survey_of
+from fusee.runtime.deploy_check import standalone
 from tests.replay import releases
 from tests.replay.releases import SECRET, first, harmless, raising, reordered, report, second
 from tests.support.waiting import until
@@ -72,6 +75,22 @@ def test_a_bad_build_is_refused_and_the_old_one_opens_again(tmp_path):
         assert (await verdict(tmp_path, "one", first)).state is DeployState.SKIPPED
 
     asyncio.run(main())
+
+
+def test_a_place_whose_runs_have_ended_does_not_count_as_unchecked(tmp_path, monkeypatch):
+    async def survey_of_a_lagging_store(*arguments):
+        survey = await survey_of(*arguments)
+        survey.places.append(Place(first.name, first.version, [("order-1", 1)]))
+        return survey
+
+    async def main():
+        await leave_orders(tmp_path, "book", "gift")
+        async with opened(tmp_path, "one", first) as engine:
+            await engine.get(first, "order-1").terminate()
+        monkeypatch.setattr(standalone, "survey_of", survey_of_a_lagging_store)
+        return await verdict(tmp_path, "two", harmless)
+
+    assert "1 of 1 open runs, at 1 of 1 places" in asyncio.run(main()).coverage
 
 
 def test_a_harmless_build_passes_with_no_step_or_output(tmp_path, caplog):
