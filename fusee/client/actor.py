@@ -25,6 +25,8 @@ Q = TypeVar("Q", bound="Request[Any]")
 
 ACTOR: ContextVar[tuple[str, str] | None] = ContextVar("fusee.actor", default=None)
 """The name and the reason of the innermost `acting_as`."""
+HOSTED_PROGRAM = "application"
+"""The name under which a host makes the calls of its program."""
 
 
 @contextmanager
@@ -86,7 +88,7 @@ def log_action(text: str, by: str, reason: str) -> None:
     set up. A program's routine calls have its own name and no reason, and stay quiet.
     """
     log = logger("fusee.audit")
-    is_routine = by == _default_name() and not reason
+    is_routine = by in (_default_name(), HOSTED_PROGRAM) and not reason
     write = log.info if is_routine else partial(log.diagnose, "operator-action")
     why = f", with the reason {reason!r}" if reason else ""
     write("audit: %r has %s%s", by or "an unnamed client", text, why)

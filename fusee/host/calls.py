@@ -11,6 +11,7 @@ import msgspec
 from msgspec import Raw
 
 from fusee.base.logging import logger
+from fusee.client.actor import HOSTED_PROGRAM
 from fusee.host.messages.incoming import AwaitResult, Call, Read, Start
 from fusee.host.messages.outgoing import Chunk, Reply
 from fusee.host.run_calls import await_result, read_entries, start_run
@@ -34,7 +35,7 @@ LOGGER = logger("fusee")
 CALLS_MAX = 100_000
 """How many calls may be open at a time. Most of them wait for a result."""
 _EVENT_DATA = re.compile(rb"(?<=^data: ).+", re.MULTILINE)
-_PROGRAM = Identity("application")
+_PROGRAM = Identity(HOSTED_PROGRAM)
 
 
 class _OwnProgram:

@@ -75,6 +75,8 @@ test("each outcome is told apart", async () => {
   for (const [id, outcome] of Object.entries(expected)) {
     await until(async () => (await workflows.outcome(engine, id)) === outcome);
   }
+  await engine.get("late").terminate();
+  await until(async () => (await workflows.outcome(engine, "late")) === "stopped");
 });
 
 test("a replay does not log again", async (t) => {
@@ -191,6 +193,7 @@ simulated("cancellation", async (sim, printed) => {
 
 test("urgent work goes first, and customers take turns", async (t) => {
   const printed = output(t);
+  const warned = t.mock.method(console, "warn");
   await using engine = await queues.openEngine(":memory:");
   await engine.queues.pause("reports");
   for (const title of ["a1", "a2", "g1"]) await queues.enqueue(engine, title.slice(0, 1), title);
@@ -198,6 +201,8 @@ test("urgent work goes first, and customers take turns", async (t) => {
   await queues.slowDown(engine);
   await engine.get("report-a2").result();
   assert.match(printed().join(), /^urgent,(a1,g1|g1,a1),a2$/);
+  // The program's own changes are no actions of an operator.
+  assert.doesNotMatch(warned.mock.calls.map((call) => call.arguments).join(), /operator-action/);
 });
 
 simulated("debounce and limits", async (sim, printed) => {
