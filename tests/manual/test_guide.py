@@ -119,6 +119,8 @@ async def test_each_outcome_is_told_apart(sim, printed):
 
     outcomes = [await workflows.outcome(sim.engine, one) for one in ("late", "heavy", "other")]
     assert outcomes == ["in progress", "failed", "unknown"]
+    await sim.engine.get(workflows.checkout, "late").terminate()
+    assert await workflows.outcome(sim.engine, "late") == "stopped"
 
 
 @simulated
@@ -140,6 +142,17 @@ async def test_a_subscription_continues_with_a_new_price(sim, printed):
 @in_loop
 async def test_the_tenant_reaches_the_step():
     assert await workflows.greet_tenant() == "hello, acme"
+
+
+@in_loop
+async def test_a_run_may_have_no_tenant(caplog):
+    hooks = [workflows.Tenants()]
+    async with fusee.Engine.open(
+        ":memory:", workflows=[workflows.greet], interceptors=hooks
+    ) as engine:
+        assert await engine.run(workflows.greet, "greeting-1") == "hello, None"
+
+    assert "interceptor" not in caplog.text
 
 
 @pytest.mark.parametrize(("outages", "result"), [(4, "payment-990"), (5, "needs attention")])

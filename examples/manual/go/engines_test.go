@@ -33,7 +33,8 @@ func TestEachOutcomeIsToldApart(t *testing.T) {
 
 	must(Checkout.Start(ctx, engine, "light", tea))
 	must(Checkout.Start(ctx, engine, "heavy", Order{"piano", 1}))
-	outcomes := map[string]string{"light": "shipped tea", "heavy": "failed", "other": "unknown"}
+	equal(t, Checkout.Get(engine, "late").Terminate(ctx, ""), nil)
+	outcomes := map[string]string{"late": "stopped", "light": "shipped tea", "heavy": "failed", "other": "unknown"}
 	for id, want := range outcomes {
 		got := "in progress"
 		for got == "in progress" { // On a busy machine, any answer may come too late.

@@ -66,8 +66,10 @@ func outcome(ctx context.Context, client *fusee.Client, orderID string) (string,
 	defer cancel()
 	result, err := Checkout.Get(client, orderID).Result(ctx)
 	switch {
-	case errors.Is(err, fusee.ErrWorkflowFailed): // First, because it wraps the run's own error.
-		return "failed", nil
+	case errors.Is(err, fusee.ErrWorkflowFailed), errors.Is(err, fusee.ErrWorkflowTimedOut):
+		return "failed", nil // This case is first, because it wraps the run's own error.
+	case errors.Is(err, fusee.ErrWorkflowCancelled), errors.Is(err, fusee.ErrWorkflowTerminated):
+		return "stopped", nil
 	case errors.Is(err, context.DeadlineExceeded):
 		return "in progress", nil
 	case errors.Is(err, fusee.ErrRunNotFound):

@@ -43,10 +43,12 @@ async def place_order(engine: fusee.Engine, order_id: str, order: Order) -> None
 async def outcome(engine: fusee.Engine, order_id: str) -> str:
     try:
         return await engine.get(checkout, order_id).result(timeout="2s")
+    except (fusee.WorkflowFailed, fusee.WorkflowTimedOut):
+        return "failed"
+    except (fusee.WorkflowCancelled, fusee.WorkflowTerminated):
+        return "stopped"
     except TimeoutError:
         return "in progress"
-    except fusee.WorkflowFailed:
-        return "failed"
     except fusee.RunNotFound:
         return "unknown"
 
@@ -83,16 +85,17 @@ async def subscription(ctx: fusee.Context, cents: int) -> None:
 
 
 # begin workflows/context
-tenant: ContextVar[str] = ContextVar("tenant")
+tenant: ContextVar[str | None] = ContextVar("tenant", default=None)
 
 
 class Tenants(fusee.Interceptor):
     def start(self, start: fusee.InterceptedStart) -> None:
-        start.headers["tenant"] = tenant.get()
+        if name := tenant.get():
+            start.headers["tenant"] = name
 
     @contextmanager
     def step(self, step: fusee.StepContext) -> Generator[None, None, None]:
-        token = tenant.set(step.headers["tenant"])
+        token = tenant.set(step.headers.get("tenant"))
         try:
             yield
         finally:

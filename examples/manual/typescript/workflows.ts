@@ -4,7 +4,10 @@ import {
   type ContextPropagator,
   Engine,
   RunNotFound,
+  WorkflowCancelled,
   WorkflowFailed,
+  WorkflowTerminated,
+  WorkflowTimedOut,
   workflow,
 } from "fusee";
 import { charge, ship } from "./services.js";
@@ -46,7 +49,8 @@ export async function outcome(engine: Client, orderId: string): Promise<string> 
   try {
     return await engine.get(checkout, orderId).result({ signal });
   } catch (error) {
-    if (error instanceof WorkflowFailed) return "failed";
+    if (error instanceof WorkflowFailed || error instanceof WorkflowTimedOut) return "failed";
+    if (error instanceof WorkflowCancelled || error instanceof WorkflowTerminated) return "stopped";
     if (error instanceof RunNotFound) return "unknown";
     if (signal.aborted) return "in progress";
     throw error;

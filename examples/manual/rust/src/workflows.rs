@@ -49,6 +49,9 @@ pub async fn outcome(client: &Client, order_id: &str) -> Result<String> {
     Ok(match tokio::time::timeout(Duration::from_secs(2), run.result()).await {
         Err(_elapsed) => "in progress".into(),
         Ok(Err(error)) if error.is(kind::WORKFLOW_FAILED) => "failed".into(),
+        Ok(Err(error)) if error.is(kind::WORKFLOW_TIMED_OUT) => "failed".into(),
+        Ok(Err(error)) if error.is(kind::WORKFLOW_CANCELLED) => "stopped".into(),
+        Ok(Err(error)) if error.is(kind::WORKFLOW_TERMINATED) => "stopped".into(),
         Ok(Err(error)) if error.is(kind::RUN_NOT_FOUND) => "unknown".into(),
         Ok(result) => result?,
     })
@@ -90,7 +93,7 @@ struct Tenants;
 
 impl ContextPropagator for Tenants {
     fn inject(&self) -> Result<BTreeMap<String, String>> {
-        Ok([("tenant".into(), TENANT.try_with(String::clone)?)].into())
+        Ok(TENANT.try_with(|name| ("tenant".into(), name.clone())).into_iter().collect())
     }
 
     async fn scope<T: Send>(
@@ -98,8 +101,10 @@ impl ContextPropagator for Tenants {
         headers: &BTreeMap<String, String>,
         attempt: impl Future<Output = T> + Send,
     ) -> Result<T> {
-        let tenant = headers.get("tenant").ok_or("the run has no tenant")?;
-        Ok(TENANT.scope(tenant.clone(), attempt).await)
+        Ok(match headers.get("tenant") {
+            Some(name) => TENANT.scope(name.clone(), attempt).await,
+            None => attempt.await,
+        })
     }
 }
 

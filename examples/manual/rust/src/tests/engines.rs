@@ -30,7 +30,10 @@ async fn each_outcome_is_told_apart() -> Result<()> {
 
     engine.start(CHECKOUT, "light", &order_of("tea")).await?;
     engine.start(CHECKOUT, "heavy", &order_of("piano")).await?;
-    for (id, expected) in [("light", "shipped tea"), ("heavy", "failed"), ("other", "unknown")] {
+    engine.get(CHECKOUT, "late").terminate("a duplicate").await?;
+    for (id, expected) in
+        [("late", "stopped"), ("light", "shipped tea"), ("heavy", "failed"), ("other", "unknown")]
+    {
         let mut outcome = "in progress".to_owned();
         // On a busy machine, any answer may come too late.
         while outcome == "in progress" {

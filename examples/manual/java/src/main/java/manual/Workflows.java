@@ -9,7 +9,10 @@ import fusee.StartOptions;
 import fusee.Workflow;
 import fusee.errors.RunNotFoundException;
 import fusee.errors.TimedOutException;
+import fusee.errors.WorkflowCancelledException;
 import fusee.errors.WorkflowFailedException;
+import fusee.errors.WorkflowTerminatedException;
+import fusee.errors.WorkflowTimedOutException;
 import fusee.report.RunSummary;
 
 import org.slf4j.MDC;
@@ -54,8 +57,10 @@ class Workflows {
             return engine.get(CHECKOUT, orderId).result(Duration.ofSeconds(2));
         } catch (TimedOutException e) {
             return "in progress";
-        } catch (WorkflowFailedException e) {
+        } catch (WorkflowFailedException | WorkflowTimedOutException e) {
             return "failed";
+        } catch (WorkflowCancelledException | WorkflowTerminatedException e) {
+            return "stopped";
         } catch (RunNotFoundException e) {
             return "unknown";
         }

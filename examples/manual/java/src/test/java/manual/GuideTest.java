@@ -188,7 +188,8 @@ class GuideTest {
             assertEquals("in progress", Workflows.outcome(real, "late"));
             Workflows.placeOrder(real, "light", TEA);
             Workflows.placeOrder(real, "heavy", new Order("piano", 1));
-            Map.of("light", "shipped tea", "heavy", "failed", "other", "unknown")
+            real.get(Workflows.CHECKOUT, "late").terminate("a duplicate");
+            Map.of("late", "stopped", "light", "shipped tea", "heavy", "failed", "other", "unknown")
                     .forEach((id, expected) -> {
                         var outcomes = Stream.generate(() -> Workflows.outcome(real, id));
                         assertEquals(
