@@ -45,7 +45,7 @@ def rules(names: Names) -> list[Rule]:
     """Return the rules in an order in which none matches the result of an earlier one."""
     return [
         Rule("pyproject.toml", r'(\nname = ")fusee(?=")', names.pypi),
-        Rule("*", r"fusee(?=\[[a-z,-]+\])", names.pypi),
+        Rule("*", r"[Ff]usee(?=\[[a-z,-]+\])", names.pypi),
         Rule(".ci/floors", r"fusee(?=\[)", names.pypi),
         Rule("*", rf"fusee(?={_VERSION}(?:-py3-none-any)?\.whl)", names.wheel),
         Rule("ansible/plugins/*/sources.py", r"(\\s\*)fusee", names.pypi),
