@@ -121,7 +121,7 @@ def cluster_of(loaded: LoadedConfig) -> Cluster | None:
         return _checked_cluster(loaded.config, None)
     except ValueError as error:
         origins = [place for key, place in loaded.origins.items() if key.startswith(f"{CLUSTER}.")]
-        raise ConfigError(f"[{CLUSTER}] ({', '.join(origins)}): {error}") from None
+        raise ConfigError(f"[{CLUSTER}] ({', '.join(dict.fromkeys(origins))}): {error}") from None
 
 
 def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster | None:
