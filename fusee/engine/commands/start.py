@@ -145,7 +145,9 @@ def start(
 
 
 def _input_differs(recorded: Started, repeated: Started) -> bool:
-    is_same = is_same_payload(recorded.input, repeated.input, recorded.format_level)
+    is_same = is_same_payload(
+        recorded.input, repeated.input, recorded.format_level, has_arguments=True
+    )
     return not is_same or recorded.workflow != repeated.workflow
 
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Union, get_args, get_origin
 import msgspec
 
 from fusee.record.codec.changed_types import StoredField, stored_fields, unwrapped
+from fusee.record.codec.empty_fields import is_empty
 from fusee.record.codec.exact import plain_tree
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write
@@ -26,8 +27,6 @@ from fusee.record.codec.schema import plan_of
 
 if TYPE_CHECKING:
     from fusee.record.codec.signature import CallSignature
-
-_GO_ZERO_TIME = "0001-01-01T00:00:00Z"
 
 
 def differ_only_in_defaults(
@@ -65,7 +64,7 @@ def _match(hint: Any, old: Any, new: Any) -> bool:
     if isinstance(cls, type) and issubclass(cls, Mapping) and args and args[-1] is not Any:
         return old.keys() == new.keys() and all(_match(args[-1], old[k], new[k]) for k in old)
     return all(
-        _match(Any, old[key], new[key]) if key in old and key in new else _is_empty(value)
+        _match(Any, old[key], new[key]) if key in old and key in new else is_empty(value)
         for key, value in {**old, **new}.items()
     )
 
@@ -85,7 +84,7 @@ def _objects_match(fields: Iterable[StoredField], old: Any, new: Any) -> bool:
         if key in old:
             is_harmless = _match(Any if field is None else field.annotation, old[key], value)
         else:
-            is_harmless = _is_empty(value) if field is None else _is_default(field, value)
+            is_harmless = is_empty(value) if field is None else _is_default(field, value)
         if not is_harmless:
             return False
     # Some classes leave out a field that holds its default.
@@ -110,11 +109,5 @@ def _is_default(field: StoredField, value: Any) -> bool:
     try:
         lowered = write(plan_of(field.annotation).lower(field.default))
     except Exception:  # The default comes from a factory, which need not be free of effects.
-        return _is_empty(value) or _match(field.annotation, {}, value)
+        return is_empty(value) or _match(field.annotation, {}, value)
     return bool(plain_tree(msgspec.json.decode(lowered)) == value)
-
-
-def _is_empty(value: Any) -> bool:
-    if class_of(value) is dict:
-        return all(map(_is_empty, value.values()))
-    return not value or value == _GO_ZERO_TIME

@@ -1,0 +1,64 @@
+"""A call may be repeated after a deploy has added an optional field to its input."""
+
+import pytest
+
+import fusee
+from tests.support.aio import in_loop
+
+
+@fusee.workflow
+async def order(ctx, value, notify=True):
+    ctx.on_update("change")(lambda value: "changed")
+    await ctx.wait_for("end")
+
+
+async def send_all(engine, value):
+    run = await engine.options(request_id="click").start(order, "order", value)
+    dropped = await run.signal("note", value, signal_id="click")
+    return (
+        run.input_differs,
+        dropped is not None,
+        await run.update("change", value, update_id="click"),
+    )
+
+
+@pytest.mark.parametrize("is_rollback", [False, True])
+@pytest.mark.parametrize("default", [None, "", 0, False, [], {"city": None}])
+@in_loop
+async def test_an_empty_field_is_no_other_input(default, is_rollback):
+    values = [
+        {"lines": [{"item": "tea"}]},
+        {"note": default, "lines": [{"item": "tea", "n": default}]},
+    ]
+
+    async with fusee.Engine.open(":memory:", workflows=[order], strict=True) as engine:
+        for value in reversed(values) if is_rollback else values:
+            assert await send_all(engine, value) == (False, False, "changed")
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ({}, {"note": "gift"}),
+        ({"cents": 990}, {"cents": 0}),
+        ({"cents": 0}, {"cents": False}),
+        ({"Approve": {}}, {"Reject": {}}),
+        ([1], [1, 0]),
+    ],
+)
+@in_loop
+async def test_any_other_difference_is_reported(caplog, first, second):
+    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+        await send_all(engine, first)
+
+        assert await send_all(engine, second) == (True, True, "changed")
+    assert "[update-id-reused]" in caplog.text
+
+
+@in_loop
+async def test_a_further_argument_is_another_input():
+    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+        once = engine.options(request_id="click")
+        await once.start(order, "order", 1)
+
+        assert (await once.start(order, "order", 1, notify=False)).input_differs
