@@ -22,7 +22,7 @@ use std::sync::Arc;
 ///
 /// impl ContextPropagator for Tenants {
 ///     fn inject(&self) -> Result<BTreeMap<String, String>> {
-///         Ok([("tenant".into(), TENANT.try_with(String::clone)?)].into())
+///         Ok(TENANT.try_with(|name| ("tenant".into(), name.clone())).into_iter().collect())
 ///     }
 ///
 ///     async fn scope<T: Send>(
@@ -30,7 +30,7 @@ use std::sync::Arc;
 ///         headers: &BTreeMap<String, String>,
 ///         attempt: impl Future<Output = T> + Send,
 ///     ) -> Result<T> {
-///         let tenant = headers.get("tenant").ok_or("the run has no tenant")?;
+///         let Some(tenant) = headers.get("tenant") else { return Ok(attempt.await) };
 ///         Ok(TENANT.scope(tenant.clone(), attempt).await)
 ///     }
 /// }

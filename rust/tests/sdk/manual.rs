@@ -190,7 +190,7 @@ struct Tenants;
 
 impl fusee::ContextPropagator for Tenants {
     fn inject(&self) -> Result<BTreeMap<String, String>> {
-        Ok([("tenant".into(), TENANT.try_with(String::clone)?)].into())
+        Ok(TENANT.try_with(|name| ("tenant".into(), name.clone())).into_iter().collect())
     }
 
     async fn scope<T: Send>(
@@ -198,7 +198,7 @@ impl fusee::ContextPropagator for Tenants {
         headers: &BTreeMap<String, String>,
         attempt: impl Future<Output = T> + Send,
     ) -> Result<T> {
-        let tenant = headers.get("tenant").ok_or("the run has no tenant")?;
+        let Some(tenant) = headers.get("tenant") else { return Ok(attempt.await) };
         Ok(TENANT.scope(tenant.clone(), attempt).await) // With `tracing`: attempt.instrument(span)
     }
 }
