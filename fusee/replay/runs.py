@@ -27,11 +27,12 @@ from fusee.engine.lifecycle import unload
 from fusee.engine.ops.continue_as_new import read_signals
 from fusee.engine.program import DetailedReason, detailed
 from fusee.engine.reports.list_types import NO_CODE
-from fusee.engine.run_state import FinishedRun, Hold, RunState
+from fusee.engine.run_state import FinishedRun, Hold, RunState, records_of
 from fusee.engine.scheduler import RunScheduler
 from fusee.executor.finding_router import FindingRouter
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
+from fusee.journal.control import read_control
 from fusee.journal.input_findings import input_findings
 from fusee.journal.links import ChildLimits
 from fusee.journal.machine import USUAL_LIMITS, JournalLimits
@@ -294,6 +295,8 @@ class Replay:
             return ""
         if self._program.ending is not None:
             return ""
+        if read_control(records_of(run)).needs_slot:
+            return ""  # Its queue has ended it, and not its code.
         ended = Status(run.closed_status).name.lower()
         return (
             f"run {run.key} {ended} after operation {self._program.machine.position} of its "
