@@ -127,12 +127,13 @@ def _read_open(pipe: Pipe) -> incoming.Open:
 def _config_of(opening: incoming.Open) -> EngineConfig:
     """Return the settings. As in `Engine.open`, a directory alone turns off file and variables."""
     settings = {**opening.settings, **({} if opening.dir is None else {"dir": opening.dir})}
+    is_replay = opening.replay is not None  # It may read a group's file, but is no replica.
     if opening.dir is not None and opening.config is None:
         loaded = load_config(os.devnull, {}, overrides=settings)
     else:
-        loaded = load_config(opening.config, overrides=settings)
+        loaded = load_config(opening.config, for_client=is_replay, overrides=settings)
     loaded.report()
-    if not is_server_url(loaded.config):
+    if not is_replay and not is_server_url(loaded.config):
         cluster_of(loaded)  # Its error names where the wrong setting is.
     return loaded.config
 

@@ -117,6 +117,10 @@ def test_changed_code_is_held_with_its_line_and_a_patch_lets_it_go_on(open_host,
     replayed = open_host([retired], replay=str(exported)).first
     assert (replayed["same"], list(replayed["different"])) == (1, ["a/1"])
 
+    shared = tmp_path / "group.toml"  # The replicas' common file does not say which one this is.
+    shared.write_text('[cluster.replicas]\na = "127.0.0.1:7101"\n')
+    assert open_host([patched], replay=str(exported), config=str(shared)).first["same"] == 2
+
 
 @fusee.step(name="double")
 async def double(input):
