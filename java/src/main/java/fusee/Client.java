@@ -8,6 +8,7 @@ import fusee.errors.TimedOutException;
 import fusee.report.RunSummary;
 import java.net.http.HttpClient;
 import java.time.Duration;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -116,10 +117,15 @@ public class Client {
 
     /** Adds the caller's context as the headers of a start. Without any, the start can take the host's cheaper route. */
     private Message putContext(Message body) {
-        Map<String, String> headers = setup.contextPropagator() == null
+        Map<String, String> context = setup.contextPropagator() == null
                 ? null
                 : setup.contextPropagator().inject();
-        return headers == null || headers.isEmpty() ? body : body.putAll(new StartOptions().withHeaders(headers));
+        if (context == null) {
+            return body;
+        }
+        var headers = new LinkedHashMap<>(context);
+        headers.values().removeIf(Objects::isNull); // An MDC may have such entries.
+        return headers.isEmpty() ? body : body.putAll(new StartOptions().withHeaders(headers));
     }
 
     /** Adds an input to a body as the API takes it: the workflow's arguments by name. */

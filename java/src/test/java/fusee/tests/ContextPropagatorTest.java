@@ -128,6 +128,7 @@ class ContextPropagatorTest extends Scripts {
             run.reset(ResetOptions.to(2).withRepeatEffects(true));
             assertEquals(1 + NAME, run.result());
 
+            MDC.put(TENANT, null); // As for a request that lacks the header.
             var other = new StartOptions().withHeaders(Map.of(TENANT, "other"));
             for (int i = 0; i < 20; i++) {
                 assertEquals(
