@@ -27,7 +27,12 @@ test("the scenarios and generated programs have their journals, in each mode and
 });
 
 test("the suite catches a replay that draws new values", async (t) => {
-  const folder = plant(t, "workflow/execution.js", /this\.begin\.recorded\?\./, "undefined?.");
+  const folder = plant(
+    t,
+    "workflow/execution.js",
+    /this\.begin\.recorded\?\.(?=\[type\])/,
+    "undefined?.",
+  );
 
   const words = await check(folder, "--only", "drawn values are the same");
 
@@ -105,7 +110,7 @@ const BUGS = [
   ...["server", "group"].map((mode) => ({
     name: `new drawn values after a failover with a ${mode}`,
     file: "workflow/execution.js",
-    right: /this\.begin\.recorded\?\./,
+    right: /this\.begin\.recorded\?\.(?=\[type\])/,
     wrong: "undefined?.",
     only: "a drawn value outlives its process",
     mode,
