@@ -9,11 +9,12 @@ import pytest
 from click.testing import CliRunner
 from msgspec.structs import replace
 
-from fusee import Context, Engine, step, workflow
+from fusee import Context, Engine, RunNotFound, step, workflow
 from fusee.api.requests import JournalPageRequest
 from fusee.cli.main import cli
 from fusee.record.delta import decode_delta
 from fusee.record.kinds import Completed, Scheduled, Started
+from fusee.testing import Simulator
 from tests.embed.steps.test_input_deltas import deltas_in, log_of, rewritten, until_called
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
@@ -102,6 +103,20 @@ async def test_the_smaller_delta_is_stored_and_a_read_only_step_has_a_long_check
         deltas = [decode_delta(call.input) for call in world.records(Scheduled)[1:]]
 
     assert [(one.of_result, len(one.checksum)) for one in deltas] == [(1, 4), (0, 4), (1, 16)]
+
+
+def test_a_fork_keeps_its_inputs_when_retention_removes_its_source():
+    async def scenario(sim):
+        source = await sim.engine.start(chain, "source")
+        await sim.advance("6d")
+        fork = await source.reset(to=4, new_id="fork", repeat_effects=True)
+        await sim.advance("2d")
+        await sim.crash()
+        with pytest.raises(RunNotFound):
+            await source.describe()
+        return inputs_of(await fork.journal())
+
+    assert Simulator([chain]).run(scenario) == TEXTS[:-1]
 
 
 @pytest.mark.stays("it exports the directory")
