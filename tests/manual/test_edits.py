@@ -190,7 +190,7 @@ async def handler_check(ctx, is_new):
     return await updated(ctx, handler_fails=is_new)
 
 
-@body("Add an operation that no run has reached", "added")
+@body("Add an operation that no open run has reached", "added")
 async def later_step(ctx, is_new):
     await deployed(ctx)
     return is_new and await ctx.step(echo, "added")
