@@ -74,7 +74,7 @@ async def orders_of(engine: fusee.Engine, name: str) -> list[str]:
 
 # begin workflows/continue
 @fusee.workflow
-async def subscription(ctx: fusee.Context, cents: int) -> None:
+async def subscription(ctx: fusee.Context, cents: int) -> int:
     for _ in range(12):
         await ctx.step(charge, cents)
         await ctx.sleep("30d")
