@@ -89,7 +89,7 @@ class _Findings:
         self.checked_runs = self.failures = 0
         self.checked_places: set[int] = set()
         self.gone: set[RunKey] = set()
-        """The surveyed runs that have ended meanwhile, or that no build can read."""
+        """The surveyed runs that have ended meanwhile."""
         self.failed: list[RunKey] = []
         self.faults: dict[object, DeployFault] = {}
 
@@ -202,7 +202,11 @@ class DeployCheck:
         slices: Slices,
         found: _Findings,
     ) -> None:
-        if (copy := await self._copy_of(source, key)) is None:
+        try:
+            copy = await self._copy_of(source, key)
+        except RunStoreDamaged:
+            return  # No build could read it.
+        if copy is None:
             found.gone.add(key)
             return
         table, run = copy
@@ -231,19 +235,16 @@ class DeployCheck:
 
     async def _copy_of(self, source: RunSource, key: RunKey) -> tuple[RunTable, RunState] | None:
         """Return an open run in a table of its own, which takes whatever its replay appends."""
-        try:
-            stored = await source.read(key)
-            if stored is None or stored.closed_status is not None:
-                return None
-            table = RunTable(SHARD_COUNT, copies := _Copies(stored))
-            table.codec = self._codec
-            run = table.find(*key)
-            assert isinstance(run, RunState), "it is open"
-            # Its predecessor may have signals that it has not copied yet (CN-2).
-            if run.continues is not None and run.continues.unread:
-                copies.runs += filter(None, [await source.read((key[0], key[1] - 1))])
-        except RunStoreDamaged:
-            return None  # No build could read it.
+        stored = await source.read(key)
+        if stored is None or stored.closed_status is not None:
+            return None
+        table = RunTable(SHARD_COUNT, copies := _Copies(stored))
+        table.codec = self._codec
+        run = table.find(*key)
+        assert isinstance(run, RunState), "it is open"
+        # Its predecessor may have signals that it has not copied yet (CN-2).
+        if run.continues is not None and run.continues.unread:
+            copies.runs += filter(None, [await source.read((key[0], key[1] - 1))])
         return table, run
 
     def _conclude(self, verdict: DeployVerdict) -> None:

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 import fusee
 from fusee.base.deploy_verdict import DeployState
+from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.run_survey import Place
 from fusee.cli.cluster.accept_build import accept_build
@@ -91,6 +92,18 @@ def test_a_place_whose_runs_have_ended_does_not_count_as_unchecked(tmp_path, mon
         return await verdict(tmp_path, "two", harmless)
 
     assert "1 of 1 open runs, at 1 of 1 places" in asyncio.run(main()).coverage
+
+
+def test_a_place_whose_runs_are_damaged_counts_as_unchecked(tmp_path, monkeypatch):
+    def damaged_run(table, key):
+        raise RunStoreDamaged("a checksum does not match")
+
+    async def main():
+        await leave_orders(tmp_path, "book")
+        monkeypatch.setattr(standalone, "stored_run", damaged_run)
+        return await verdict(tmp_path, "two", harmless)
+
+    assert "0 of 1 open runs, at 0 of 1 places" in asyncio.run(main()).coverage
 
 
 def test_a_harmless_build_passes_with_no_step_or_output(tmp_path, caplog):
