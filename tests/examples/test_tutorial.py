@@ -77,6 +77,10 @@ def output_of(folder: Path, command: str) -> str:
 def console(step: int) -> list[tuple[str, str]]:
     """Return the commands in the console of a numbered step, each with the output shown."""
     (block,) = re.findall(r"```console\n(.*?)```", SECTIONS[step], re.DOTALL)
+    return commands_in(block)
+
+
+def commands_in(block: str) -> list[tuple[str, str]]:
     return re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", block, re.MULTILINE)
 
 

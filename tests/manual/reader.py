@@ -10,7 +10,7 @@ from pathlib import Path
 
 from cluster.local.ports import free_ports
 from docs.tabs import TAB, TABS
-from tests.examples.test_tutorial import fits
+from tests.examples.test_tutorial import commands_in, fits
 from tests.support.children import ROOT, environment
 from tests.support.waiting import wait_until
 
@@ -58,7 +58,7 @@ class Reader:
             if kind == "sh":
                 self.run(block)
             elif kind == "console":
-                for command, shown in re.findall(r"^\$ (.*)\n((?:[^$].*\n)*)", block, re.M):
+                for command, shown in commands_in(block):
                     self.expect(command, shown)
             elif kind == "toml":
                 Path(self.run("pwd").strip(), "fusee.toml").write_text(block)
