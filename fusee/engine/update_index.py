@@ -13,6 +13,7 @@ import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import UPDATES_KNOWN_MAX
+from fusee.record.codec.difference import Difference
 from fusee.record.group import decode_records, first_and_last
 from fusee.record.kinds import (
     Closed,
@@ -75,7 +76,7 @@ class UpdateCaller(msgspec.Struct, eq=False):
     reply: Callable[[object], None]
     wants_result: bool
     """False if the call is answered as soon as the update is accepted."""
-    input_differs: bool = False
+    difference: Difference = Difference.NONE
     entry: UpdateEntry | None = None
     """The update that the call is waiting for."""
 

@@ -27,6 +27,7 @@ from fusee.engine.finishing import RunFinishing
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
+from fusee.record.codec.difference import Difference
 from fusee.record.codec.js_tags import JS_MARK, for_python
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import AnyRecord, Started
@@ -54,9 +55,11 @@ def _refusal(code: str, text: str) -> ValueError:
     return ValueError(stop_text(Finding(code, text)))
 
 
-def _report_or_refuse(local: LocalDispatcher, code: str, text: str) -> None:
+def _report_or_refuse(
+    local: LocalDispatcher, code: str, text: str, *, is_proven: bool = True
+) -> None:
     _report(local, code, text)
-    if local.core.policy.stops(code):
+    if is_proven and local.core.policy.stops(code):
         raise _refusal(code, text)
 
 
@@ -122,14 +125,15 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
     if admitted.warning:
         _report(local, "start-repeats-work", admitted.warning)
     # A schedule has no input, which a command and an engine encode differently.
-    if admitted.input_differs and request.workflow != SCHEDULE_WORKFLOW:
+    if admitted.difference and request.workflow != SCHEDULE_WORKFLOW:
         text = (
             f"start of {workflow_id!r} returned an existing run, which has another input, or"
             " another workflow or signal under this request ID; the new one is ignored"
         )
         _report(local, "start-input-differs", text)
         # A start with a message cannot be refused any more, because the run has that message.
-        if request.message is None and local.core.policy.stops("start-input-differs"):
+        may_refuse = request.message is None and admitted.difference is Difference.OTHER
+        if may_refuse and local.core.policy.stops("start-input-differs"):
             await local.committed(admitted.ticket)
             raise _refusal("start-input-differs", text)
     if request.is_acknowledged:
@@ -137,7 +141,7 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
         if not admitted.started_by_me:
             await local.confirmed()
     return StartReply(
-        admitted.run.ordinal, admitted.started_by_me, admitted.input_differs, admitted.is_next
+        admitted.run.ordinal, admitted.started_by_me, bool(admitted.difference), admitted.is_next
     )
 
 
@@ -195,13 +199,14 @@ async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> boo
             large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)),
         )
     await local.committed(signalled.ticket)
-    if signalled.input_differs:
+    if signalled.difference:
         text = (
             f"signal {unique!r} of {workflow_id!r} came again with another value or name, and"
             f" is dropped; the first is kept. Give this {name!r} an ID of its own"
         )
-        _report_or_refuse(local, "signal-id-reused", text)
-    return signalled.input_differs
+        is_proven = signalled.difference is Difference.OTHER
+        _report_or_refuse(local, "signal-id-reused", text, is_proven=is_proven)
+    return bool(signalled.difference)
 
 
 async def _send_signal(
@@ -245,19 +250,20 @@ async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> Upd
     given = request.id_or_new(local.entropy)
     asked = UpdateEntry(given, name, payload)
     send = partial(update_command.update, local.core, workflow_id, ordinal, asked)
-    reply = await _wait_for_update(local, send, wants_result=False)
+    reply, difference = await _wait_for_update(local, send, wants_result=False)
     if len(payload) > PAYLOAD_BYTES_WARN:
         _report(
             local,
             "large-payload",
             large_payload(f"update {name!r} to {workflow_id!r}", len(payload)),
         )
-    if reply.input_differs:
+    if difference:
         _report_or_refuse(
             local,
             "update-id-reused",
             f"update {given!r} of {workflow_id!r} came again with another name or value; the"
             " caller gets the result of the first",
+            is_proven=difference is Difference.OTHER,
         )
     if workflow_id.startswith(SCHEDULE_ID_PREFIX) and reply.stage is not UpdateStage.REFUSED:
         await _report_schedule_change(local, replace(request, update_id=given))
@@ -281,12 +287,13 @@ async def update_result(
     """Wait for the end of an accepted update."""
     local.check_usable()
     join = partial(update_command.await_result, local.core, *astuple(request))
-    return await _wait_for_update(local, join, wants_result=True)
+    reply, _ = await _wait_for_update(local, join, wants_result=True)
+    return reply
 
 
 async def _wait_for_update(
     local: LocalDispatcher, attach: Callable[[UpdateCaller], None], *, wants_result: bool
-) -> UpdateReply:
+) -> tuple[UpdateReply, Difference]:
     future: asyncio.Future[UpdateReply | FuseeError] = local.loop.create_future()
     caller = UpdateCaller(partial(local.answer, future), wants_result)
     await local.call_or_refuse(attach, caller)
@@ -298,7 +305,7 @@ async def _wait_for_update(
         await local.confirmed()  # A refusal has no record that a quorum has committed.
     if isinstance(answer, FuseeError):
         raise answer
-    return answer
+    return answer, caller.difference
 
 
 async def query(local: LocalDispatcher, request: requests.QueryRequest) -> bytes:

@@ -17,7 +17,7 @@ from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_state import FinishedRun, RunState
-from fusee.record.codec.exact import is_same_payload
+from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.encryption.turns import Unreadable
 
 if TYPE_CHECKING:
@@ -36,13 +36,13 @@ RUNS_SINCE_MAX = 100
 
 
 class SignalAccepted:
-    """An accepted signal's ticket, and whether its ID was first used for another signal."""
+    """An accepted signal's ticket, and how it differs from the first signal with its ID."""
 
-    __slots__ = ("input_differs", "ticket")
+    __slots__ = ("difference", "ticket")
 
-    def __init__(self, ticket: Ticket, input_differs: bool = False) -> None:
+    def __init__(self, ticket: Ticket, difference: Difference = Difference.NONE) -> None:
         self.ticket = ticket
-        self.input_differs = input_differs
+        self.difference = difference
 
 
 def signal(
@@ -67,17 +67,19 @@ def signal(
         for earlier in runs_since(core.table, workflow_id, since):
             if call_id and all(one.call_id != call_id for one in signals_in(earlier)[0].values()):
                 continue
-            past = was_received(core, earlier, signal_id, name, payload)
+            past = compare_with_received(core, earlier, signal_id, name, payload)
             if past is not None:
-                return SignalAccepted(ticket_of(core, earlier), input_differs=not past)
+                return SignalAccepted(ticket_of(core, earlier), past)
     try:
         run = find_open(core, workflow_id, ordinal)
     except CommandRefusal:
         ended = core.table.follow(workflow_id, ordinal)
-        past = None if ended is None else was_received(core, ended, signal_id, name, payload)
+        past = (
+            None if ended is None else compare_with_received(core, ended, signal_id, name, payload)
+        )
         if ended is None or past is None:
             raise
-        return SignalAccepted(ticket_of(core, ended), input_differs=not past)
+        return SignalAccepted(ticket_of(core, ended), past)
     check_not_schedule(core, run, "signal")
     if (
         core.encryption.encrypts
@@ -86,9 +88,9 @@ def signal(
     ):
         # The signal might repeat one that an earlier run of the chain has read.
         raise CommandRefusal(unreadable_error(run, run.continues.known), run.last_ticket)
-    past = was_received(core, run, signal_id, name, payload)
+    past = compare_with_received(core, run, signal_id, name, payload)
     if past is not None:
-        return SignalAccepted(run.last_ticket, input_differs=not past)
+        return SignalAccepted(run.last_ticket, past)
     signals = signals_of(core, run)
     if signals.stage:
         check_call(core, run, signals, name)
@@ -113,18 +115,22 @@ def runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunSta
             yield run
 
 
-def was_received(
+def compare_with_received(
     core: Core, run: RunState | FinishedRun, signal_id: str, name: str, payload: bytes
-) -> bool | None:
-    """Return None if a run never got this signal ID, else whether name and payload were equal."""
+) -> Difference | None:
+    """Return how a signal differs from the one that a run got with its ID, or None without one."""
     if isinstance(run, RunState) and run.is_open:  # Its journal need not be read at each call.
         first = signals_of(core, run).ids.get(signal_id)
     else:
         received = signals_in(run)[0].values()
         first = next((signal for signal in received if signal.signal_id == signal_id), None)
     if first is None:
-        return was_read_before(run, signal_id, name, payload)
-    return first.name == name and is_same_payload(first.payload, payload, run.facts().format_level)
+        if (is_same := was_read_before(run, signal_id, name, payload)) is None:
+            return None
+        return Difference.NONE if is_same else Difference.OTHER
+    if first.name != name:
+        return Difference.OTHER
+    return difference_of(first.payload, payload, run.facts().format_level)
 
 
 def runs_open_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:

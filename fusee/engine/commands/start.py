@@ -30,7 +30,7 @@ from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
 from fusee.engine.run_state import FinishedRun, newest_records
 from fusee.journal.texts import operation_text
-from fusee.record.codec.exact import is_same_payload
+from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.group import STARTS
 from fusee.record.kinds import (
     OP_TRAITS,
@@ -73,7 +73,7 @@ class StartAdmission(msgspec.Struct):
     run: RunState | FinishedRun
     ticket: Ticket
     started_by_me: bool
-    input_differs: bool = False
+    difference: Difference = Difference.NONE
     warning: str = ""
     """A warning to log if the new run may repeat the effects of an earlier one."""
     is_next: bool = False
@@ -107,7 +107,7 @@ def start(
             # That run and its input were deleted, so return the newest run that continues it.
             return StartAdmission(known, ticket_of(core, known), True)
         return StartAdmission(
-            first, ticket_of(core, first), True, _input_differs(first.facts(), started)
+            first, ticket_of(core, first), True, _difference(first.facts(), started)
         )
     before = core.table.latest(workflow_id)
     if before is None:
@@ -144,11 +144,10 @@ def start(
     )
 
 
-def _input_differs(recorded: Started, repeated: Started) -> bool:
-    is_same = is_same_payload(
-        recorded.input, repeated.input, recorded.format_level, has_arguments=True
-    )
-    return not is_same or recorded.workflow != repeated.workflow
+def _difference(recorded: Started, repeated: Started) -> Difference:
+    if recorded.workflow != repeated.workflow:
+        return Difference.OTHER
+    return difference_of(recorded.input, repeated.input, recorded.format_level, has_arguments=True)
 
 
 def _with_last_input(run: RunState) -> Started:
@@ -210,9 +209,11 @@ def _conflict(
         )
     match policy.on_conflict:
         case "use_existing":
+            admitted = StartAdmission(run, run.last_ticket, False)
             # The input of a run that continues another is its own state, which no caller knows.
-            differs = run.continues is None and _input_differs(_with_last_input(run), started)
-            return StartAdmission(run, run.last_ticket, False, differs)
+            if run.continues is None:
+                admitted.difference = _difference(_with_last_input(run), started)
+            return admitted
         case "terminate_existing":
             if core.storage_full and started.parent is None:
                 raise _storage_full(core)

@@ -28,7 +28,7 @@ from fusee.engine.update_index import (
     known_in_journal,
     ordinal_in,
 )
-from fusee.record.codec.exact import is_same_payload
+from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.kinds import UpdateRequested, UpdatesKnown
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
@@ -58,9 +58,11 @@ def update(
     found = None if newest is None else find_update(core, newest, asked.update_id)
     if found is not None:
         owner, entry = found
-        level = owner.facts().format_level
-        is_same = entry.name == asked.name and is_same_payload(entry.input, asked.input, level)
-        caller.input_differs = not is_same
+        caller.difference = (
+            difference_of(entry.input, asked.input, owner.facts().format_level)
+            if entry.name == asked.name
+            else Difference.OTHER
+        )
         _attach(core, owner, entry, caller)
         return
     run = find_open(core, workflow_id, ordinal)
@@ -210,7 +212,7 @@ def answer_callers(core: Core, run: RunState | FinishedRun, entry: UpdateEntry) 
             entry.callers.append(caller)
             continue
         reply = UpdateReply(
-            entry.update_id, run.ordinal, stage, entry.outcome, closed, caller.input_differs
+            entry.update_id, run.ordinal, stage, entry.outcome, closed, bool(caller.difference)
         )
         core.gate.when(ticket, caller.reply, reply)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX, REPEAT_CHAINS_MAX
-from fusee.engine.commands.signal import runs_since, signal, was_received
+from fusee.engine.commands.signal import compare_with_received, runs_since, signal
 from fusee.engine.commands.start import StartAdmission, start
 from fusee.engine.commands.update import (
     check_level,
@@ -20,6 +20,7 @@ from fusee.engine.commands.update import (
 )
 from fusee.engine.lookup import ticket_of
 from fusee.engine.run_state import RunState
+from fusee.record.codec.difference import Difference
 from fusee.record.kinds import SignalReceived, UpdateRequested
 
 if TYPE_CHECKING:
@@ -59,7 +60,7 @@ def start_with_message(
         # A new run already has the signal, and recognizes its ID.
         sent = signal(core, workflow_id, admitted.run.ordinal, name, message_id, payload)
         admitted.ticket = max(admitted.ticket, sent.ticket)
-        admitted.input_differs |= sent.input_differs
+        admitted.difference = max(admitted.difference, sent.difference)
     elif not admitted.started_by_me and is_suspended_schedule(core, workflow_id):
         assert isinstance(admitted.run, RunState), "a start joins only an open run"
         admitted.ticket = record_request(core, admitted.run, first)
@@ -90,12 +91,14 @@ def _repeated_start(
         runs.extend(_earlier_chains(core, latest))
     for run in runs:
         if message.is_update:  # The caller's next request compares an update.
-            is_same = None if find_update(core, run, message.message_id) is None else True
+            past = None if find_update(core, run, message.message_id) is None else Difference.NONE
         else:
-            is_same = was_received(core, run, message.message_id, message.name, message.payload)
-        if is_same is not None:
+            past = compare_with_received(
+                core, run, message.message_id, message.name, message.payload
+            )
+        if past is not None:
             is_mine = run.facts().request_id == started.request_id
-            return StartAdmission(run, ticket_of(core, run), is_mine, input_differs=not is_same)
+            return StartAdmission(run, ticket_of(core, run), is_mine, past)
     return None
 
 

@@ -30,7 +30,7 @@ from fusee.base.limits import WAITERS_MAX
 from fusee.base.version import __version__
 from fusee.engine.commands.cancel import begin_cancel, cancel, finish_cancel
 from fusee.engine.commands.control import has_request
-from fusee.engine.commands.signal import runs_open_since, was_received
+from fusee.engine.commands.signal import compare_with_received, runs_open_since
 from fusee.engine.commands.start import StartPolicy, start
 from fusee.engine.commands.terminate import (
     begin_end_of_chain,
@@ -431,7 +431,7 @@ def _signal(core: Core, workflow_id: str, message: SendSignal, delivery: Deliver
     sender = f"{message.sender.workflow_id}/{message.sender.ordinal}"
     signal_id = f"{sender}/{message.sender.position}"
     if delivery.is_repeat and any(
-        was_received(core, run, signal_id, message.name, message.payload) is not None
+        compare_with_received(core, run, signal_id, message.name, message.payload) is not None
         for run in runs_open_since(core, workflow_id, message.at_us)
     ):
         return ACCEPTED

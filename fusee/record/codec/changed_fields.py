@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Union, get_args, get_origin
 import msgspec
 
 from fusee.record.codec.changed_types import StoredField, stored_fields, unwrapped
-from fusee.record.codec.empty_fields import is_empty
+from fusee.record.codec.difference import is_empty
 from fusee.record.codec.exact import plain_tree
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import write

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import msgspec
 
 from fusee.base.format_levels import WRITER, FormatLevel, call_at_level, write_level
-from fusee.record.codec.empty_fields import adds_only_empty_fields
 from fusee.record.codec.plan import PlanError
 from fusee.record.encryption.turns import Unreadable
 
@@ -114,27 +113,19 @@ def plain_payload(payload: bytes) -> bytes:
         return payload
 
 
-def is_same_payload(
-    recorded: bytes, given: bytes, run_level: int, *, has_arguments: bool = False
-) -> bool:
+def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """Return whether a repeated start or signal carries the value that its run has recorded.
 
     A run that began below format level 3 may have recorded the value without its details, and
     with the keys of a TypedDict in another order. A value whose key is missing counts as equal.
-
-    Callers often repeat a call across a deploy, so one of the two values may have further fields
-    that are empty. An argument is no such field, because the caller has chosen to pass it.
     """
-    if type(recorded) is Unreadable or recorded == given:
+    if type(recorded) is Unreadable:
         return True
+    if recorded == given or run_level >= FormatLevel.EXACT_PAYLOADS:
+        return is_same_json(recorded, given)
     try:
-        if run_level < FormatLevel.EXACT_PAYLOADS:
-            recorded, given = _sorted(recorded), _sorted(plain_payload(given))
-        old, new = msgspec.json.decode(recorded), msgspec.json.decode(given)
-        if has_arguments and len(old) != len(new):
-            return False
-        return adds_only_empty_fields(old, new) or adds_only_empty_fields(new, old)
-    except (TypeError, ValueError, RecursionError):
+        return _sorted(recorded) == _sorted(plain_payload(given))
+    except (ValueError, RecursionError):
         return False
 
 

@@ -25,15 +25,17 @@ async def send_all(engine, value):
 @pytest.mark.parametrize("is_rollback", [False, True])
 @pytest.mark.parametrize("default", [None, "", 0, False, [], {"city": None}])
 @in_loop
-async def test_an_empty_field_is_no_other_input(default, is_rollback):
+async def test_an_empty_field_is_reported_but_not_refused(default, is_rollback):
     values = [
         {"lines": [{"item": "tea"}]},
         {"note": default, "lines": [{"item": "tea", "n": default}]},
     ]
 
     async with fusee.Engine.open(":memory:", workflows=[order], strict=True) as engine:
-        for value in reversed(values) if is_rollback else values:
-            assert await send_all(engine, value) == (False, False, "changed")
+        first, second = reversed(values) if is_rollback else values
+        assert await send_all(engine, first) == (False, False, "changed")
+        assert await send_all(engine, second) == (True, True, "changed")
+        assert await send_all(engine, first) == (False, False, "changed")
 
 
 @pytest.mark.parametrize(
@@ -47,18 +49,33 @@ async def test_an_empty_field_is_no_other_input(default, is_rollback):
     ],
 )
 @in_loop
-async def test_any_other_difference_is_reported(caplog, first, second):
-    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+async def test_strict_refuses_any_other_difference(first, second):
+    async with fusee.Engine.open(":memory:", workflows=[order], strict=True) as engine:
         await send_all(engine, first)
+        run = engine.get(order, "order")
 
-        assert await send_all(engine, second) == (True, True, "changed")
+        with pytest.raises(ValueError, match="start-input-differs"):
+            await send_all(engine, second)
+        with pytest.raises(ValueError, match="signal-id-reused"):
+            await run.signal("note", second, signal_id="click")
+        with pytest.raises(ValueError, match="update-id-reused"):
+            await run.update("change", second, update_id="click")
+
+
+@in_loop
+async def test_a_further_key_of_a_map_is_another_input(caplog):
+    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+        await send_all(engine, {"tea": 1})
+
+        assert await send_all(engine, {"tea": 1, "jam": 0}) == (True, True, "changed")
     assert "[update-id-reused]" in caplog.text
 
 
 @in_loop
 async def test_a_further_argument_is_another_input():
-    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+    async with fusee.Engine.open(":memory:", workflows=[order], strict=True) as engine:
         once = engine.options(request_id="click")
         await once.start(order, "order", 1)
 
-        assert (await once.start(order, "order", 1, notify=False)).input_differs
+        with pytest.raises(ValueError, match="start-input-differs"):
+            await once.start(order, "order", 1, notify=False)

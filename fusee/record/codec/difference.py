@@ -1,0 +1,69 @@
+"""Compare the input of a repeated call with the recorded one.
+
+Callers often repeat a call across a deploy, which may have added a field. In every language, the
+default of a new field is usually empty.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Any
+
+import msgspec
+
+from fusee.base.format_levels import FormatLevel
+from fusee.record.codec.exact import is_same_payload, plain_payload
+from fusee.record.codec.plan import class_of
+
+_GO_ZERO_TIME = "0001-01-01T00:00:00Z"
+
+
+class Difference(IntEnum):
+    """How the inputs of two calls with the same ID differ. Only `NONE` is false."""
+
+    NONE = 0
+    EMPTY_FIELDS = 1
+    """One has further fields, which are empty. JSON does not tell a field from the key of a map,
+    so the engine reports this difference. It proves no mistake, so the engine refuses nothing."""
+    OTHER = 2
+
+
+def difference_of(
+    recorded: bytes, given: bytes, run_level: int, *, has_arguments: bool = False
+) -> Difference:
+    """Compare two inputs. An argument is no field, because the caller has chosen to pass it."""
+    if is_same_payload(recorded, given, run_level):
+        return Difference.NONE
+    try:
+        if run_level < FormatLevel.EXACT_PAYLOADS:
+            given = plain_payload(given)
+        old, new = msgspec.json.decode(recorded), msgspec.json.decode(given)
+        if has_arguments and len(old) != len(new):
+            return Difference.OTHER
+        if _adds_only_empty_fields(old, new) or _adds_only_empty_fields(new, old):
+            return Difference.EMPTY_FIELDS
+    except (TypeError, ValueError, RecursionError):
+        pass
+    return Difference.OTHER
+
+
+def is_empty(value: Any) -> bool:
+    """Return whether decoded JSON is null, false, zero or empty, or an object of such values."""
+    if class_of(value) is dict:
+        return all(map(is_empty, value.values()))
+    return not value or value == _GO_ZERO_TIME
+
+
+def _adds_only_empty_fields(old: Any, new: Any) -> bool:
+    """Return whether decoded JSON has an older value in its order, and else only empty fields."""
+    kind = class_of(old)
+    if kind is not class_of(new):
+        return False
+    if kind is list:
+        return len(old) == len(new) and all(map(_adds_only_empty_fields, old, new))
+    if kind is not dict:
+        return bool(old == new)
+    return list(old) == [key for key in new if key in old] and all(
+        _adds_only_empty_fields(old[key], value) if key in old else is_empty(value)
+        for key, value in new.items()
+    )
