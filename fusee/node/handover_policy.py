@@ -105,7 +105,8 @@ class HandoverPolicy:
     def awaits_ranks(self) -> bool:
         """Return whether this elected replica has not passed, and a member that may have is due.
 
-        The quorum that has elected it may consist of replicas with the same bad build (DC-9).
+        The quorum that has elected it may consist of replicas with the same bad build (DC-9). A
+        replica that has just started may not be connected to the other members yet.
         """
         state = self._state
         if not state.deploy_rank or self._has_passed_successor():
@@ -113,7 +114,8 @@ class HandoverPolicy:
         now_ns = self._clock.monotonic_ns()
         if self._elected[0] != state.view:
             self._elected = state.view, now_ns
-        is_due = any(self._answers(one) and one not in state.deploy_ranks for one in state.others)
+        unranked = (one for one in state.others if one not in state.deploy_ranks)
+        is_due = any(self._answers(one) or one not in self._tracker.heard_ns for one in unranked)
         return is_due and now_ns < self._elected[1] + RANKS_NS
 
     def aim(self, slot: int | None) -> None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.node.handover_policy import HANDOVER_INTERVAL_NS, HUNG_NS, OUTREACHED_NS
+from fusee.base.deploy_verdict import DeployRank
+from fusee.engine.commit_log import PrimaryRole
+from fusee.node.handover_policy import HANDOVER_INTERVAL_NS, HUNG_NS, OUTREACHED_NS, RANKS_NS
 from tests.node.groups import MS, Desk, Group
 
 
@@ -206,3 +208,30 @@ def test_a_better_connected_backup_takes_over_only_without_a_handicap(handicap):
         chosen.append(policy.better_connected_successor())
 
     assert [one and one[0] for one in chosen] == [None, backup.slot]
+
+
+@pytest.mark.parametrize("does_connect", [True, False])
+def test_a_new_unchecked_replica_waits_briefly_for_a_member_that_it_has_not_heard(does_connect):
+    group = Group()
+    group.connect()
+    good = group.primary()
+    group.isolate(good.slot)
+    new = [group.restart((good.slot + step) % 3) for step in (1, 2)]
+    states = [desk.node.replica.state for desk in new]
+    for desk, other in (new, new[::-1]):
+        desk.node.replica.state.deploy_rank = DeployRank.CHECKING
+        desk.node.on_connected(other.slot)
+    for _ in range(5_000):
+        if any(state.is_normal and state.is_primary for state in states):
+            break
+        group.times.run(1)
+    group.times.run(20)
+
+    if does_connect:
+        group.cut.clear()
+        group.connect()
+    group.times.run(2 * RANKS_NS / MS)
+
+    has_led = any(isinstance(told, PrimaryRole) for desk in new for told in desk.told)
+    assert has_led != does_connect
+    assert isinstance(good.commit_log.role, PrimaryRole) or not does_connect
