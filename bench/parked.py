@@ -90,10 +90,15 @@ async def signal_some(engine: Engine, ids: list[str]) -> None:
         await run.result()
 
 
-def impatient(directory: Path, workflows: list[Workflow[Any, Any]]) -> Engine:
-    """Return an engine whose runs leave memory as soon as they wait, and not after seconds."""
+def impatient(
+    directory: Path, workflows: list[Workflow[Any, Any]], *, caches_code: bool = True
+) -> Engine:
+    """Return an engine that parks runs as soon as they wait, and not after seconds.
+
+    With `caches_code`, a run with a long journal stays in memory nevertheless.
+    """
     assemble = functools.partial(open_directory_backend, directory)
-    environment = Environment(park_after_s=SCAN_PAUSE_S, caches_code=True)
+    environment = Environment(park_after_s=SCAN_PAUSE_S, caches_code=caches_code)
     return Engine(assemble, Registry(workflows), environment=environment)
 
 

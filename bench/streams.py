@@ -191,7 +191,7 @@ async def replay_ns(run: Run[Any]) -> int:
 async def long_rows(directory: Path, count: int, openings: int) -> list[Row]:
     """Park a run with many items, and replay and read it in engines that have only the store."""
     shapes = {"long": (LONG_STEPS, count), "none": (LONG_STEPS, 0), "short": (TAIL, 100)}
-    async with impatient(directory, [talking]) as engine:
+    async with impatient(directory, [talking], caches_code=False) as engine:
         runs = {name: await engine.start(talking, name, *shapes[name]) for name in shapes}
         await engine.start(talking, "warm-up", LONG_STEPS, LONG_STEPS * BURST)
         await until_parked(engine)
