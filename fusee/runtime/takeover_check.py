@@ -99,7 +99,7 @@ class TakeoverCheckService(Service):
             problem = problem or _WITHHELD.format(keys.own.key_ids[0])
         self._monitor.note_key_problem(problem)
         encrypts = keys.own.key_ids and (is_encrypted or keys.own.wants_encryption)
-        self._monitor.note_key_in_use(keys.own.key_ids[0] if encrypts else "")
+        self._monitor.note_key_in_use(keys.own.key_ids[0] if encrypts and not is_withheld else "")
 
     async def _search_while_needed(self, keys: GroupKeys, is_encrypted: bool) -> None:
         has_other_code = any(one.code != keys.own.code for one in keys.peers)

@@ -314,6 +314,7 @@ def _answered(member: Member, heard: Reply, leader: Reply | None) -> ReplicaView
         repaired=report.repaired,
         log_fault=report.log_fault,
         key_id=report.key_id,
+        key_ids=() if report.settings is None else report.settings.key_ids,
         missing_code=report.missing_code,
         deploy_check=report.deploy_check,
         build=None if report.settings is None else report.settings.build,

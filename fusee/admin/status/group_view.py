@@ -269,6 +269,8 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it is an engine or a server, as `mode_of` returns it."""
     is_seen_by_peers: bool = False
     """It does not answer this poll, but follows the primary, or is the primary of a quorum."""
+    key_ids: tuple[str, ...] = ()
+    """The encryption keys that it has. An older release names none."""
 
     @property
     def is_reachable(self) -> bool:
