@@ -71,12 +71,12 @@ def exists(module: str) -> bool:
 
 def _spec_of(module: str) -> ModuleSpec | None:
     package = module.rpartition(".")[0]
-    with suppress(ModuleNotFoundError):  # The package has become a plain module.
-        if module in sys.modules or not package or package in sys.modules:
+    if module in sys.modules or not package or package in sys.modules:
+        with suppress(ModuleNotFoundError):  # The package has become a plain module.
             return find_spec(module)  # It would import the package.
-        parent = _spec_of(package)
-        if parent is not None and parent.submodule_search_locations:
-            return PathFinder.find_spec(module, list(parent.submodule_search_locations))
+    elif (parent := _spec_of(package)) is not None and parent.submodule_search_locations:
+        # This raises for a namespace package, whose parent must be imported. It does exist.
+        return PathFinder.find_spec(module, list(parent.submodule_search_locations))
     return None
 
 
