@@ -1,5 +1,6 @@
 """Properties of payloads: a value survives with its type, or a named error comes."""
 
+import math
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from typing import (
@@ -8,7 +9,7 @@ from typing import (
 from uuid import UUID
 from zoneinfo import ZoneInfo, available_timezones
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import EncodeError
@@ -92,11 +93,12 @@ def equal(a, b):
         return len(a) == len(b) and all(map(equal, a, b))
     if isinstance(a, dict):
         return a.keys() == b.keys() and all(equal(a[k], b[k]) for k in a)
-    return a == b
+    return math.isnan(b) if isinstance(a, float) and math.isnan(a) else a == b
 
 
 @settings(deadline=None, max_examples=400)
 @given(PAIRS.flatmap(lambda p: st.tuples(st.just(p[0]), p[1])))
+@example((float, math.nan))
 def test_value_and_type_survive_or_a_named_error_comes(pair):
     annotation, value = pair
     for codec in (codec_for(annotation, where="value"), codec_for(Any, where="value")):
