@@ -141,7 +141,7 @@ class _Checker:
             yield from self._add_record(run, record, admissions, ended)
         self._slots -= ended
         self._note_stuck()
-        for run, record in sorted(admissions, key=lambda one: one[1].at_us):
+        for run, record in sorted(admissions, key=self._order_of):
             name = record.options.name
             if name in was_paused and not has_changes and not self._has_workers:
                 yield f"{run} was admitted while queue {name} was paused"
@@ -154,6 +154,12 @@ class _Checker:
         for run in self._slots & self._lenders.keys():
             if (lender := self._lenders[run]) in self._lenders_beside(run):
                 yield f"{lender} has lent its slot to {run} and to another run"
+
+    def _order_of(self, admission: tuple[str, Queued]) -> tuple[int, int]:
+        """Order admissions by time. In one instant, the key that has waited most goes first."""
+        record = admission[1]
+        lane = record.options.name, record.options.priority, record.options.key
+        return record.at_us, -max(self._passed.get(lane, Counter()).values(), default=0)
 
     def _add_record(
         self, run: str, record: AnyRecord, admissions: list[tuple[str, Queued]], ended: set[str]
