@@ -74,8 +74,9 @@ def rebuild_log(
     reserved = msgspec.structs.replace(stored.superblock, seq_floor=superblock.seq_floor)
     stored = save_superblock(device, reserved, stored)
 
+    # Each replaces the one before. Under a segment's name, it would make the next open refuse.
     for name in leftovers:
-        device.rename(name, segment_name(first_number))  # Which is replaced next.
+        device.rename(name, damaged_name(1))
     writer = _RebuildWriter(device, superblock, sizes, first_number, first_seq)
     _write_log(device, writer, salvaged, superblock)
 
@@ -124,8 +125,7 @@ def _leftovers(device: Device, superblock: Superblock, after_number: int) -> lis
                     f"{name}: the superblock does not know this segment, so it is older than the"
                     " log. Nothing was changed. Replace the replica."
                 )
-            if number > after_number + 1:
-                names.append(name)
+            names.append(name)
     return names
 
 

@@ -140,21 +140,33 @@ def test_a_rebuilt_log_that_is_damaged_again_denies_nothing(second):
     assert MemberLog(device).opened.superblock.unknown.last_op >= COUNT
 
 
-def test_a_crash_at_any_point_of_a_rebuild_changes_nothing_of_the_result():
-    damaged = written().device
-    truncate_a_segment(damaged)
-    expected = MemberLog(damaged.copy()).held
-    for calls in range(100):
+def crashed_opens(damaged: RamDevice) -> list[RamDevice]:
+    """Return the disks that a power cut leaves at each point of an open."""
+    devices = []
+    for calls in range(99):
         device = damaged.copy()
         device.lose_power_after(calls, Random(calls))
         try:
             MemberLog(device)
         except PowerLost:
             device.power_on()
-            assert MemberLog(device).held == expected
+            devices.append(device)
         else:
-            break
-    assert 12 < calls < 99
+            return devices
+    raise AssertionError("the open does not end")
+
+
+def test_crashes_at_any_points_of_a_rebuild_and_its_repetition_change_nothing_of_the_result():
+    damaged = written().device
+    truncate_a_segment(damaged)
+    expected = MemberLog(damaged.copy()).held
+
+    once = crashed_opens(damaged)
+
+    assert len(once) > 12
+    for first in once:
+        for device in (*crashed_opens(first), first):
+            assert MemberLog(device).held == expected
 
 
 def test_a_full_disk_leaves_the_old_log_in_force():
