@@ -152,7 +152,7 @@ ROTATING = (
 ON_REQUEST = (
     Stage("release", 10.0, "make release"),
     Stage("rename", 18.0, "make test-rename"),
-    Stage("kubernetes", 20.0, "make demo-kubernetes"),
+    Stage("kubernetes", 20.0, ".ci/kubernetes"),
     Stage("linearizable", 6.0, ".ci/linearizable"),
     Stage("newest-agents", 1.5, "make test-newest-agents"),
 )
