@@ -313,7 +313,9 @@ class SearchExecutor:
 
     def interrupt(self) -> None:
         """Interrupt the running query, which then raises. Any thread may call this."""
-        self._connection.interrupt()
+        # The connection may be closed. An error would replace the cancellation of the caller.
+        with suppress(sqlite3.ProgrammingError):
+            self._connection.interrupt()
 
     def close(self) -> None:
         """Close the connection."""
