@@ -254,7 +254,11 @@ async def test_whom_the_authority_does_not_know_any_more_is_hung_up_on(tmp_path_
 
 @pytest.mark.parametrize("stranger", ["other cluster's authority", "other replica", "plain"])
 @in_loop
-async def test_nobody_gets_in_without_the_right_certificate(tmp_path_factory, stranger):
+async def test_nobody_gets_in_without_the_right_certificate(
+    tmp_path_factory, monkeypatch, stranger
+):
+    # If the members called the stranger too, it would accept them before they refuse it.
+    monkeypatch.setattr("fusee.io.net.peers.AWAIT_INCOMING_S", DAY_S)
     path = tmp_path_factory.mktemp("certificates")
     authority = Authority("orders")
     authority.write(path)
