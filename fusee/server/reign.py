@@ -318,7 +318,7 @@ class Reign:
         session.heartbeat_ns, session.blockage = self._clock.monotonic_ns(), None
         self._core.diagnostics.add_of_worker(heartbeat.diagnostics)
         if session.unread is not None and heartbeat.stamp >= session.unread[0]:
-            self._slow_workers.on_echo(session, session.unread[0])
+            self._slow_workers.on_echo(session, session.unread[1])
             session.unread = None
         if session.takes_shards and not session.has_joined:
             # Not at the hello, which may arrive late from a connection that the worker has given
@@ -327,6 +327,7 @@ class Reign:
                 raise SessionError(EndReason.BAD_MESSAGE, "a heartbeat must follow the welcome")
             session.has_joined = True
             LOGGER.info("worker %s of release %s has joined", session.name, session.version)
+            self._slow_workers.on_joined(session)
             self.queues.on_joined(session)
             self.leases.join(session)
             self.outages.on_joined(session)

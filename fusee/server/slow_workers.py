@@ -15,8 +15,11 @@ if TYPE_CHECKING:
     from fusee.server.session import Session
 
 LOGGER = logger("fusee.server")
+PROMPT_LEASES: Final = 0.25
+"""A prompt worker echoes a stamp in its next heartbeat, within this part of a lease period."""
 OVERDUE_LEASES: Final = 0.4
-"""A prompt worker echoes a stamp in its next heartbeat, within a quarter of a lease period."""
+WELCOME_OVERDUE_LEASES: Final = 0.05
+"""A prompt worker echoes the stamp of the welcome at once."""
 REST_LEASES: Final = 12
 """For how many lease periods a slow worker gets no shards."""
 
@@ -28,15 +31,20 @@ class SlowWorkers:
         self._leases = leases
         self._lease_ns = lease_ns
         self._late: dict[Session, tuple[int, bool]] = {}
-        """Each worker's last overdue stamp, and whether the one before it was overdue too."""
+        """Each worker's last overdue stamp since a prompt echo, and whether there was another."""
 
-    def on_echo(self, session: Session, stamp: int) -> None:
-        """Note that a session has echoed the stamp that it owed."""
-        if session in self._late and self._late[session][0] != stamp:
-            del self._late[session]
+    def on_joined(self, session: Session) -> None:
+        """Judge the echo of the welcome, with which a worker joins."""
+        if session.heartbeat_ns - session.began_ns > WELCOME_OVERDUE_LEASES * self._lease_ns:
+            self._late[session] = session.stamp, False
+
+    def on_echo(self, session: Session, sent_ns: int) -> None:
+        """Note that a session has echoed the stamp that it has owed since `sent_ns`."""
+        if session.heartbeat_ns - sent_ns <= PROMPT_LEASES * self._lease_ns:
+            self._late.pop(session, None)
 
     def tick(self, now_ns: int) -> None:
-        """Rest the workers with two overdue stamps in a row, and end the rests that are over."""
+        """Rest the workers with two overdue stamps, and end the rests that are over."""
         leases, resting = self._leases, self._leases.resting
         self._late = late = {one: last for one, last in self._late.items() if not one.is_ended}
         for session in [one for one, until_ns in resting.items() if until_ns <= now_ns]:
