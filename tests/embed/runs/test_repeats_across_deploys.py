@@ -38,7 +38,7 @@ async def test_an_empty_field_is_reported_but_not_refused(default, is_rollback):
         assert await send_all(engine, first) == (False, False, "changed")
 
 
-@pytest.mark.parametrize(
+other_differences = pytest.mark.parametrize(
     ("first", "second"),
     [
         ({}, {"note": "gift"}),
@@ -48,6 +48,18 @@ async def test_an_empty_field_is_reported_but_not_refused(default, is_rollback):
         ([1], [1, 0]),
     ],
 )
+
+
+@other_differences
+@in_loop
+async def test_any_other_difference_is_reported(first, second):
+    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+        await send_all(engine, first)
+
+        assert await send_all(engine, second) == (True, True, "changed")
+
+
+@other_differences
 @in_loop
 async def test_strict_refuses_any_other_difference(first, second):
     async with fusee.Engine.open(":memory:", workflows=[order], strict=True) as engine:
@@ -73,6 +85,15 @@ async def test_a_further_key_of_a_map_is_another_input(caplog):
 
 @in_loop
 async def test_a_further_argument_is_another_input():
+    async with fusee.Engine.open(":memory:", workflows=[order]) as engine:
+        once = engine.options(request_id="click")
+        await once.start(order, "order", 1)
+
+        assert (await once.start(order, "order", 1, notify=False)).input_differs
+
+
+@in_loop
+async def test_strict_refuses_a_further_argument():
     async with fusee.Engine.open(":memory:", workflows=[order], strict=True) as engine:
         once = engine.options(request_id="click")
         await once.start(order, "order", 1)
