@@ -52,7 +52,7 @@ OF_A_REPLICA = {
     "missing_code": "fusee_problem",
     "deploy_check": "fusee_problem",
     "certificate_expired_at_s": "fusee_problem",
-    "key_id": "fusee_problem",  # Only `grow` and `replace` read it. A lacked key is `keys_differ`.
+    "key_id": "fusee_problem",  # A lacked key is `keys_differ`.
     "key_ids": "fusee_encryption_key_info",
     "mode": "fusee_problem",  # Replicas in different modes have `settings_differ`.
     "unconnected": "fusee_peer_connected",
