@@ -274,11 +274,12 @@ async def test_calls_that_find_no_primary_have_a_bound(loop: LoopAhead):
         group.depose()
         run = third.engine.get(waiter, "a")
         asking: list[asyncio.Future[object]] = []
-        while len(asking) < WAITING_CALLS_MAX:
-            asking += [asyncio.ensure_future(run.describe()) for _ in range(500)]
-            await spin()
-        with pytest.raises(Overloaded, match="wait for a primary"):
-            await run.describe()
+        with loop.stopped_clock():  # A call that retries leaves the queue for a moment.
+            while len(asking) < WAITING_CALLS_MAX:
+                asking += [asyncio.ensure_future(run.describe()) for _ in range(500)]
+                await spin()
+            with pytest.raises(Overloaded, match="wait for a primary"):
+                await run.describe()
         loop.ahead_s += 31
         found = await asyncio.gather(*asking, return_exceptions=True)
         assert {type(error) for error in found} == {NoQuorum}
