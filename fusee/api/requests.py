@@ -930,6 +930,8 @@ class MessagesRequest(Request[list[Receipt]], frozen=True, tag="messages"):
     messages: Annotated[list[AnyMessage], Meta(min_length=1, max_length=MESSAGES_PER_CALL_MAX)]
     is_repeat: bool = False
     """Whether any of them may have been delivered before."""
+    at_us: Annotated[int, Meta(ge=0)] = 0
+    """The sender's time (WK-6). Release 0.4.0 neither sends nor reads it."""
 
     traits = Traits(
         changes=True,

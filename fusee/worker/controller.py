@@ -61,7 +61,7 @@ class WorkerController:
         self._takes_shards = hello.takes_shards
         self._generation = fork.generation
         self.local = local = parts.create_dispatcher(self._check_usable, link.confirm)
-        handlers = WorkerHandlers(local, parts.registry)
+        handlers = WorkerHandlers(local, parts.registry, log)
         handlers.register()
         with_runs = handlers.with_runs
         router_class = WorkerRouter if hello.takes_shards else ClientRouter

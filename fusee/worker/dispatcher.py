@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.outbox.messages import Receipt
     from fusee.sdk.registry import Registry
+    from fusee.worker.commit_log import RemoteCommitLog
 
 T = TypeVar("T")
 
@@ -39,7 +40,8 @@ class WorkerHandlers:
     raises `NotPrimary`.
     """
 
-    def __init__(self, local: LocalDispatcher, registry: Registry) -> None:
+    def __init__(self, local: LocalDispatcher, registry: Registry, log: RemoteCommitLog) -> None:
+        self._log = log
         self._local = local
         self._core = local.core
         self._registry = registry
@@ -88,7 +90,8 @@ class WorkerHandlers:
     async def _receive(self, request: MessagesRequest) -> list[Receipt]:
         """Apply the messages of another run. Their receipts leave once that is committed."""
         await self._local.admit()
-        log = self._core.log
+        log = self._log
+        log.advance_time(request.at_us)
         log.now_us()
         before = log.appended
         receipts = await self._local.call_or_refuse(

@@ -90,6 +90,7 @@ class MessageSender:
         messages: list[AnyMessage] = await self._with_runs(partial(self._outbox.prepare, channel))
         if not messages:
             return []
+        request = MessagesRequest(channel.receiver, messages, channel.is_repeat, core.log.recent_us)
         size_bytes = sum(map(size_of, messages))
         self._bytes_in_flight += size_bytes
         try:
@@ -97,7 +98,7 @@ class MessageSender:
             committed = asyncio.Event()
             core.gate.when(core.log.appended, asyncio.Event.set, committed)
             await committed.wait()
-            return await self._call(MessagesRequest(channel.receiver, messages, channel.is_repeat))
+            return await self._call(request)
         finally:
             self._bytes_in_flight -= size_bytes
             self._has_room.set()
