@@ -100,6 +100,10 @@ class ClockHarness(ClusterHarness):
         """The true time."""
         return self.group.world.now_us
 
+    def _is_at_end(self) -> bool:
+        # Runs expire at any moment here, and a store deletes them only when it reaches the mark.
+        return self.group.is_stored() if len(self.group.machines) > 1 else self.group.is_over()
+
     async def _await_primary(self) -> None:
         while self.group.primary is None:
             await self.sleep(STEP_S)

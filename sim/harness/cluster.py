@@ -113,9 +113,12 @@ class ClusterHarness:
         if wrong := [*group.ledger.violations, *map(repr, group.world.bugs)]:
             raise ScenarioFailed("\n  ".join(dict.fromkeys(wrong)))
 
+    def _is_at_end(self) -> bool:
+        return self.group.is_over()
+
     async def _come_to_the_end(self) -> None:
         for _ in range(STEPS_MAX):
-            if self.group.is_over():
+            if self._is_at_end():
                 return
             await self.sleep(STEP_S)
         raise ScenarioFailed(f"some work does not finish: {self.group.describe()}")
