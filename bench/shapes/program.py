@@ -58,6 +58,8 @@ class Rounds:
         shape = PYTHON[name]
         if isinstance(shape, Wakes) and shape.is_cold and shape not in self._restarted:
             self._restarted.add(shape)
+            # The restart would replay the runs that other shapes have woken, beside this one's.
+            await self._driver.until_parked()
             await self._driver.restart()
         cpu_s, began_s = time.process_time(), time.perf_counter()
         match shape:
