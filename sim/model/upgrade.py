@@ -50,6 +50,8 @@ class Upgrade:
         self._machines = machines
         self._operator = operator
         self._workers = workers
+        self.ends_sessions = operator is not None and bool(workers)
+        """Whether workers may never learn of their last commits before the upgrade (SV-16)."""
 
     async def carry_out(self, pause: Callable[[float], Awaitable[object]]) -> None:
         """Raise the level, and call `pause` until every process that runs knows it."""
@@ -102,6 +104,8 @@ class UpgradeClient:
         """How many records were durable when every running process had the newest level."""
         self.done_us = 0
         """A record up to this time may have been on its way to the disk then."""
+        self.unacknowledged = range(0)
+        """The indexes of the records whose workers the upgrade may have cut off."""
         self._upgrade = upgrade
         self._caller = caller
         self._clients = clients
@@ -118,8 +122,11 @@ class UpgradeClient:
         for workflow_id in ids:
             await self._start(workflow_id)
         await caller.gateway.sleep(random.choice([0.01, 0.3, 1.0]) * random.random())
+        first_index = caller.ledger.facts.record_count
         await self._upgrade.carry_out(self._pause)
         self.done_index = caller.ledger.facts.record_count
+        if self._upgrade.ends_sessions:
+            self.unacknowledged = range(first_index + 1, self.done_index + 1)
         self.done_us = self._upgrade.stamped_us()
         for workflow_id in ids:
             for action in random.choices(ACTIONS, k=random.randint(1, 3)):

@@ -158,6 +158,8 @@ class ModelWorkload:
         """Compare the finished seed with the model. The ledger gets the first difference."""
         events, requests = events_of(self._ledger.facts), self.caller.requests
         reports = Reports(list(self._application.service.world.log), self.caller.calm_periods())
+        if self._upgrade_client:
+            reports.unacknowledged = self._upgrade_client.unacknowledged
         if has_workers and self.keys:
             restore_reasons(events, requests, reports.lines)
         rules = self._schedule_client.rules() if self._schedule_client else ScheduleRules()

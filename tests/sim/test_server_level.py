@@ -32,6 +32,13 @@ def test_seeds_with_workers_are_clean_and_move_shards(level):
 
 
 @pytest.mark.slow
+def test_an_upgrade_may_cut_a_worker_off_before_it_logs_its_last_commit():
+    seed = model_server.Seed(1740801117, server.Options())
+
+    assert seed.run().verdict is SeedVerdict.CLEAN
+
+
+@pytest.mark.slow
 @pytest.mark.real
 def test_a_seed_with_workers_leaves_the_same_trace_under_another_hash_seed():
     def traces(hash_seed: str) -> bytes:

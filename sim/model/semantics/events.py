@@ -266,10 +266,14 @@ class Reports:
 
     lines: list[str]
     reliable: list[range]
-    """The periods, as indexes, in which no line was lost."""
+    """The periods without faults, as indexes."""
+    unacknowledged: range = range(0)
+    """The indexes at which an upgrade may have lost lines all the same."""
 
     def may_have(self, event: Event, text: str) -> bool:
         """Return whether a line about an event's run has this text, or may have been lost."""
+        if event.index in self.unacknowledged:
+            return True
         if not any(event.batch.start in one and event.batch.stop in one for one in self.reliable):
             return True
         return any(f" {event.run} " in line and text in line for line in self.lines)
