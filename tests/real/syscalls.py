@@ -67,10 +67,14 @@ class Setup:
     """Whether there is no directory yet: it is made, and its disk measured."""
 
     def __str__(self) -> str:
-        where = "inline" if self.flush_ns == INLINE_NS else "thread"
         size = " 4 MiB" if self.is_product_size else ""
         age = "absent" if self.is_absent else "used" if self.is_used else "new"
-        return f"{self.method}/{where}/{age}{size}"
+        return f"{self.method}/{self.submit_mode}/{age}{size}"
+
+    @property
+    def submit_mode(self) -> str:
+        """Where frames are written. strace counts by thread, so a slow disk must not move them."""
+        return "inline" if self.flush_ns == INLINE_NS else "thread"
 
     @property
     def sizes(self) -> tuple[int, int] | None:
@@ -180,7 +184,12 @@ class Place:
         """Count the calls of a life without faults."""
         file = self.base / "trace"
         file.unlink(missing_ok=True)
-        self.bench.live(path, sizes=setup.sizes, tracer=lambda pid: traced(pid, file, WATCHED))
+        self.bench.live(
+            path,
+            sizes=setup.sizes,
+            submit_mode=setup.submit_mode,
+            tracer=lambda pid: traced(pid, file, WATCHED),
+        )
         return Trace(file)
 
     def close(self) -> None:
@@ -196,6 +205,7 @@ def run_one(place: Place, setup: Setup, injection: Injection, work: Work = SHOP)
     life = place.bench.live(
         path,
         sizes=setup.sizes,
+        submit_mode=setup.submit_mode,
         tracer=lambda pid: traced(pid, file, WATCHED, injection),
         **work.faulty,
     )

@@ -106,6 +106,18 @@ def test_a_call_is_known_by_its_file_though_another_thread_spoke_in_its_middle(t
     assert Trace(tmp_path / "trace").hit_a_frame()
 
 
+def test_a_lost_frame_is_seen_after_a_hit_in_another_thread(tmp_path):
+    (tmp_path / "trace").write_text(
+        '7 pwrite64(8</d/superblock>, ""..., 4096, 0) = 4096 (INJECTED)\n'
+        '8 pwrite64(9</d/segment-000000000001>, ""..., 4096, 8192) = 4096\n'
+        '8 pwrite64(9</d/segment-000000000001>, ""..., 4096, 12288) = 4096 (INJECTED)\n'
+    )
+    trace = Trace(tmp_path / "trace")
+
+    assert trace.hit_a_frame()
+    assert trace.frames_after() == 0
+
+
 def test_a_spread_has_both_ends():
     assert spread(3, 5) == [1, 2, 3]
     assert spread(101, 3) == [1, 51, 101]

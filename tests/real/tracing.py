@@ -54,7 +54,10 @@ class Trace:
 
     def __init__(self, file: Path) -> None:
         self.lines = _whole_calls(file.read_text(errors="replace") if file.exists() else "")
-        self._at = next((n for n, line in enumerate(self.lines) if "(INJECTED)" in line), -1)
+        hits = [n for n, line in enumerate(self.lines) if "(INJECTED)" in line]
+        self._at = hits[0] if hits else -1
+        # Each thread has its own N-th call, so the first hit need not be the frame's.
+        self._frame_at = next((n for n in hits if _frame(self.lines[n])), -1)
 
     @property
     def has_injected(self) -> bool:
@@ -71,12 +74,12 @@ class Trace:
         return _LOG_FILE.search(self.hit) is not None
 
     def hit_a_frame(self) -> bool:
-        """Whether it was the write of a frame."""
-        return _frame(self.hit) is not None
+        """Whether the write of a frame was hit, in any thread."""
+        return self._frame_at >= 0
 
     def frames_after(self) -> int:
         """How many writes of frames came later, all in the order of the log."""
-        return sum(_frame(line) is not None for line in self.lines[self._at + 1 :])
+        return sum(_frame(line) is not None for line in self.lines[self._frame_at + 1 :])
 
     def writes_after(self) -> list[str]:
         """Writes to the log behind the injected call that succeeded."""

@@ -7,12 +7,11 @@ moment when it leaves. The exit code says how the process ended.
 from __future__ import annotations
 
 import asyncio
-import functools
 import os
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 from fusee import Engine, EngineStopped, StorageFull
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
@@ -52,6 +51,8 @@ class Options:
     """Of segments; None is what the product does."""
     device: str = "file"
     """The product's, or one of `BROKEN`, for tests of the checkers."""
+    submit_mode: Literal["inline", "thread"] | None = None
+    """Where all frames are written. With None, a slow write moves the next ones to the thread."""
     details: dict[str, Any] = field(default_factory=dict)
 
     def as_json(self) -> dict[str, Any]:
@@ -142,12 +143,16 @@ class Victim:
 
     def open(self) -> Engine:
         """Return an engine, the product's way unless something is asked for that it has not."""
+        return Engine(self._open_backend, Registry(self._workflows), EngineConfig(drain=3.0))
+
+    async def _open_backend(self, clock: Any, wake: Any) -> StandaloneBackend:
         options = self.options
         if options.sizes is None and options.device == "file":
-            assemble = functools.partial(open_directory_backend, Path(options.directory))
+            backend = await open_directory_backend(Path(options.directory), clock, wake)
         else:
-            assemble = self._assemble
-        return Engine(assemble, Registry(self._workflows), EngineConfig(drain=3.0))
+            backend = self._assemble(clock, wake)
+        backend.submitter.mode.forced = options.submit_mode
+        return backend
 
     def _assemble(self, clock: Any, wake: Any) -> StandaloneBackend:
         options = self.options
