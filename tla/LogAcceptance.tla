@@ -55,6 +55,7 @@ Init ==
 
 Submit(batches, isSeal) ==
     /\ isUp /\ next.place <= PlaceMax /\ Len(flights) < FlightsMax
+    /\ \A i \in 1..Len(flights) : ~flights[i].frame.isSeal \* S-7
     /\ LET f == Frame(superblock.boot, next.seq, next.prev, batches, isSeal, Len(acked))
        IN /\ flights' = Append(flights, [frame |-> f, place |-> next.place, isDone |-> FALSE])
           /\ next' = [place |-> next.place + 1, seq |-> next.seq + 1, prev |-> <<f.boot, f.seq>>]
@@ -141,9 +142,13 @@ Scan ==
         isWitnessed == \E f \in later : f.durable > Len(last.log)
         isBatchBehind == ~superblock.doubt /\ \E f \in later :
             ~f.isSeal /\ Len(f.log) = Len(last.log) + 1 /\ f.boot >= last.boot
+        isSealLost == \E f \in later :
+            /\ ~f.isSeal /\ Len(f.log) = Len(last.log) + 1 /\ f.boot = superblock.boot
+            /\ f.durable = Len(last.log) /\ f.durable > 0
+            /\ f.seq > last.seq + 1 /\ f.prev # <<last.boot, last.seq>>
     IN [place |-> walk.place, last |-> last,
         seqMax |-> Max({last.seq} \cup {f.seq : f \in later}),
-        isRefused |-> isWitnessed \/ (isBatchBehind /\ cause = 5),
+        isRefused |-> isWitnessed \/ isSealLost \/ (isBatchBehind /\ cause = 5),
         isCertain |-> isOlder]
 
 (* See `next_boot`. The new seqs start above all that were ever written.     *)

@@ -201,6 +201,7 @@ def _chain(
         witness = witness or f"the superblock vouches for op {vouched_op}"
     if superblock.unknown is None:
         witness = witness or _next_batch(frames[broken:], files, head + 1)
+    witness = witness or _after_seal(frames[broken:], files, head + 1, superblock.boot_count)
     if witness:
         return Forecast(must_refuse=f"op {head + 1} is damaged, and {witness}", stored=stored)
     return Forecast(
@@ -249,11 +250,21 @@ def _witness(later: list[WrittenFrame], files: dict[int, File], op: int) -> str:
 def _next_batch(rest: list[WrittenFrame], files: dict[int, File], op: int) -> str:
     """Return the location of the next batch if it is intact and only damaged seals precede it.
 
-    If the first seal looks unwritten, the disk has lost a write, and the log may end there.
+    If the first seal looks unwritten, only a batch of the newest boot counts: see `_after_seal`.
     """
     if not rest or rest[0].batch_op or _looks_unwritten(rest[0], files):
         return ""
     return _whole_batch(rest, rest[0].segment, files, op)
+
+
+def _after_seal(rest: list[WrittenFrame], files: dict[int, File], op: int, boot_count: int) -> str:
+    """Return the location of the next batch if the newest boot wrote it after a missing seal."""
+    for frame in rest[1:]:
+        is_next = frame.batch_op == op and frame.envelope.boot_count == boot_count
+        follows_batch = frame.envelope.durable_op == op - 1 > 0
+        if is_next and follows_batch and frame.has_envelope(files[frame.segment]):
+            return f"the batch in segment {frame.segment} at {frame.offset} follows a missing seal"
+    return ""
 
 
 def _left_behind(

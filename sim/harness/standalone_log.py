@@ -155,6 +155,13 @@ class StandaloneLogHarness:
                 "no place for a seal"
             )
 
+    def lose_seal(self) -> None:
+        """Write a seal that the disk reports as durable, but does not store."""
+        file, unit = self.log._writer.file, self.log._writer.offset // UNIT_SIZE
+        before = self.disk.names[file].unit(unit)
+        self.seal()
+        self.disk.lose(file, unit, before)
+
     def fill(self, size: int = 3_000) -> None:
         """Append until the next segment is entered."""
         segment = self.log._writer.file

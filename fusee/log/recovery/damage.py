@@ -82,6 +82,8 @@ class Evidence(msgspec.Struct, frozen=True):
     seq_max: int
     next_batch: LogPosition | None = None
     """The position of the next batch, if found. The damaged frame before it is then a seal."""
+    after_lost_seal: LogPosition | None = None
+    """The position of the next batch, if its own envelope proves that a seal before it is gone."""
 
 
 def end_class(finding: DamageFinding, evidence: Evidence) -> tuple[EndClass, int, str]:
@@ -96,6 +98,9 @@ def end_class(finding: DamageFinding, evidence: Evidence) -> tuple[EndClass, int
         # A frame is written only after the previous one is durable, so that batch may have been
         # acknowledged. Ending the log here would drop it although it is readable.
         text = f"{finding.reason}; the next batch follows it intact"
+        return EndClass.FAULTY, 6, text
+    if evidence.after_lost_seal is not None:
+        text = f"{finding.reason}; the disk lost a seal that was durable before the next batch"
         return EndClass.FAULTY, 6, text
     if evidence.is_later_frame and finding.case != 7:
         text = f"{finding.reason}; a frame that was in flight with it is intact"
@@ -227,6 +232,7 @@ def find_evidence(
     """
     witness: LogPosition | None = None
     next_batch: LogPosition | None = None
+    after_lost_seal: LogPosition | None = None
     is_later_frame = False
     seq_max = chain.local_seq
     for place, envelope in later_envelopes(read, segments, offset, chain):
@@ -241,7 +247,22 @@ def find_evidence(
         # A frame of an older boot is a leftover from an uncertain end that was abandoned.
         if is_batch and envelope.op == chain.op + 1 and envelope.boot_count >= chain.boot_count:
             next_batch = next_batch or place
-    return Evidence(witness, is_later_frame, seq_max, next_batch)
+            if _follows_lost_seal(envelope, chain):
+                after_lost_seal = place
+    return Evidence(witness, is_later_frame, seq_max, next_batch, after_lost_seal)
+
+
+def _follows_lost_seal(next_batch: Envelope, chain: Chain) -> bool:
+    """Return whether the next batch proves that a seal before it was durable, and is gone (S-7).
+
+    Only a frame of the newest boot is proof, because an open may have abandoned any other.
+    """
+    return (
+        next_batch.boot_count == chain.boot_count_max
+        and next_batch.durable_op == chain.op > 0
+        and next_batch.local_seq > chain.local_seq + 1
+        and next_batch.prev_local != chain.prev_local
+    )
 
 
 def later_envelopes(

@@ -194,7 +194,7 @@ class LogScan:
             case=case,
             reason=reason,
             identity=finding.identity,
-            witness=evidence.witness or evidence.next_batch,
+            witness=evidence.witness or evidence.after_lost_seal or evidence.next_batch,
         )
         durable_op = max(self._superblock.vouch.op, self._superblock.checkpoint.op)
         if durable_op > chain.op:
