@@ -35,11 +35,7 @@ COMMANDS = {
     "queue_rates": "python -m bench.engines.queues {}",
     "agent_times": "python -m bench.engines.agents {}",
     "rival_shapes": "python -m bench.engines.shapes {}",
-    **{
-        name: f"python -m bench.engines.{name} --only fusee-{name} --only restate-{name} {{}}"
-        for name in RUNTIMES
-    },
-    **{f"{name}_others": f"python -m bench.engines.{name} {{}}" for name in RUNTIMES},
+    **{name: f"python -m bench.engines.{name} {{}}" for name in RUNTIMES},
     "host_gains": "python -m bench.engines.host_gains {}",
     "costs": 'make bench-costs ARGS="{}"',
     "server": 'make bench-server ARGS="{}"',
@@ -53,8 +49,6 @@ COMMANDS = {
     "full_load": 'make bench ARGS="--only full_load {}"',
 }
 """By the name of a file of results, the command that saves it."""
-OTHER_ROWS = re.compile(r"_over_(?!restate)|^parked")
-"""What is published from an SDK's complete run. The short run with Restate supplies the rest."""
 PLOTS = {"docs/images/chain.svg": plots.chain_plot, "docs/images/load.svg": plots.load_plot}
 CHAIN_PLOT = "![The time from one step to the next, for each engine]({}images/chain.svg)"
 LOAD_PLOT = "![Open-loop latency against offered load, for each engine](images/load.svg)"
@@ -84,8 +78,6 @@ def load(path: Path) -> Results | Rows:
         raise ReportError(f"{path} has no engine with figures")
     if text := warning(document.machine["foreign_cpu_during"]):
         print(f"{path}: {text}", file=sys.stderr)
-    if isinstance(document, Rows) and path.stem.endswith("_others"):
-        document.rows = [row for row in document.rows if OTHER_ROWS.search(row.name)]
     return document
 
 
@@ -146,8 +138,6 @@ def sdks(runtime: str, results: Rows) -> str:
     facts = results.machine
     others = " and ".join(f"`{text}`" for key, text in facts.items() if key.endswith("_sdk"))
     versions = f"{runtime} was `{facts[runtime.lower()]}`" + (others and f", with {others}")
-    if "window_s" not in facts:
-        versions += ". The lengths of this run's phases differ from those of the present method"
     return f"{tables.plain_table(results.rows)}\n\n{versions}."
 
 
@@ -193,11 +183,7 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "streams": ("features", _picked("features", "stream")),
         "agents": ("features", _picked("features", "agent")),
         "agent_times": ("agent_times", _of_rows(tables.plain_table)),
-        **{
-            name: (name, partial(sdks, runtime))
-            for language, runtime in RUNTIMES.items()
-            for name in (language, f"{language}_others")
-        },
+        **{name: (name, partial(sdks, runtime)) for name, runtime in RUNTIMES.items()},
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
