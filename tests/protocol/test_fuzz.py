@@ -98,7 +98,7 @@ def test_real_hosts_survive_extreme_values_in_each_field():
 @pytest.mark.parametrize(
     ("arguments", "fault"),
     [
-        (["uncaught"], "traceback|exited with|does not say"),
+        (["uncaught"], "traceback|exception in a turn|exited with|does not say"),
         (["stuck", "--hang", "3"], "it hangs"),
         (["destructive"], "the directory is damaged"),
     ],

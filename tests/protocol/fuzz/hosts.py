@@ -105,6 +105,9 @@ class Host:
             raise Fault(f"it has sent a line that is no JSON in UTF-8: {error}") from None
         if message["type"] == "reply" and message["status"] == 500:
             raise Fault("it has answered a call with 500")
+        # An exception during a turn reaches the run's loop, which logs no traceback.
+        if message["type"] == "log" and "Exception in callback" in message["text"]:
+            raise Fault("it has raised an exception in a turn")
         return message
 
     def _write(self):
