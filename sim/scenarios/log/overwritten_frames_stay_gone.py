@@ -17,5 +17,6 @@ def play(play: StandaloneLogHarness) -> None:
     play.expect_opening()
     play.append(200)
     play.append(200)
+    play.expect_opening()  # S-7 would also detect a frame of the newest boot.
     play.disk.names[name].put(unit * UNIT_SIZE, given_up)
     play.expect_refusal(AcknowledgedDataLost)
