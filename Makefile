@@ -55,7 +55,7 @@ run_io = $(run_engine); code=$$?; $(run_system) && exit $$code
 # Takes the name of an SDK's folder.
 test_libraries = .ci/postgresql $(BIN)/python -q 'tests/integrations/sdk_checks.py::test_libraries[$(1)]'
 
-include typescript/targets.mk go/targets.mk java/targets.mk rust/targets.mk
+include typescript/targets.mk go/targets.mk java/targets.mk rust/targets.mk tests/compat/targets.mk
 
 # Every target with a plain name is a command, not a file.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))

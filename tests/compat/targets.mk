@@ -1,0 +1,1 @@
+# The targets that compare this tree with the releases. The root Makefile includes this file.
