@@ -10,6 +10,8 @@ import pytest
 
 import fusee
 
+pytestmark = pytest.mark.manual
+
 ROOT = Path(__file__).parent.parent
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 PAGES += [ROOT / folder / "README.md" for folder in ("tests", "bench", "sim", "tla", "cluster")]

@@ -45,6 +45,7 @@ def test_only_messages_for_engines_without_peers_advise_a_backup():
     assert found == WITHOUT_PEERS
 
 
+@pytest.mark.manual
 def test_no_page_advises_a_backup_without_saying_for_which_engines():
     patterns = "*.md", "docs/**/*.md", "ansible/**/*.md", "cluster/prometheus/*.yml"
     pages = [path for pattern in (*patterns, "fusee/**/*.html") for path in ROOT.glob(pattern)]

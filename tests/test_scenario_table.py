@@ -5,8 +5,12 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
 import sim.bugs
 from sim.scenario_index import PAGE, RULES_WITHOUT_A_BUG, bugs_by_rule, render
+
+pytestmark = pytest.mark.manual
 
 RULE_DEFINED = re.compile(r"^(?:\| |- \*\*)([A-Z]+-\d+)(?: \||\.\*\*)", re.MULTILINE)
 RULES_WITH_A_BUG = set(bugs_by_rule(map(sim.bugs.load, sim.bugs.names())))

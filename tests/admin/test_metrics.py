@@ -232,6 +232,7 @@ def test_without_the_extra_probes_answer_and_metrics_say_what_to_install():
     ]
 
 
+@pytest.mark.manual
 def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
     page = (ROOT / "docs/metrics.md").read_text()
     rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
@@ -247,6 +248,7 @@ def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
         assert set(words.split("|")) <= known, name
 
 
+@pytest.mark.manual
 def test_each_alert_has_a_test_and_links_to_its_section_of_the_runbook():
     rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
     tests = (ROOT / "cluster/prometheus/fusee.rules.test.yml").read_text()

@@ -19,6 +19,7 @@ def test_each_program_compiles_and_only_a_deploy_changes_it(engine):
         assert (before != after) == (name in DEPLOYS)
 
 
+@pytest.mark.manual
 def test_the_manual_shows_the_saved_outcomes_and_they_reach_the_bound():
     saved = results.saved()
 

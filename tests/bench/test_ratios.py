@@ -60,6 +60,7 @@ def test_a_cpu_row_reports_the_round_with_the_median_gain() -> None:
     assert cpu.median_round(rounds) is rounds[0]
 
 
+@pytest.mark.manual
 def test_the_readme_names_every_row() -> None:
     readme = (ROOT / "bench" / "README.md").read_text()
 

@@ -21,6 +21,8 @@ from bench.rows import Limit, Row, failed_row
 from bench.tables import duration
 from tests.bench.samples import trial
 
+pytestmark = pytest.mark.manual
+
 MACHINE = {
     "commit": "abc1234",
     "taken_at": "2026-01-02T03:04:05Z",

@@ -31,6 +31,7 @@ def test_a_go_module_from_git_has_the_licences_and_requires_this_version(folder)
 
 
 @pytest.mark.parametrize("readme", ["typescript/README.md", "rust/README.md"])
+@pytest.mark.manual
 def test_a_readme_that_a_registry_shows_links_to_files_of_the_repository(readme):
     for link in re.findall(r"\]\(([^)#]+)", (ROOT / readme).read_text()):
         assert link.startswith("https://")

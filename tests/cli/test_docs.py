@@ -6,10 +6,13 @@ import re
 from pathlib import Path
 
 import click
+import pytest
 
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.main import cli
 from fusee.cli.runs.list import STATUSES
+
+pytestmark = pytest.mark.manual
 
 PAGE = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
 

@@ -102,6 +102,7 @@ def test_the_scenarios_use_every_instruction_and_every_operation_of_the_host():
     assert {INSTRUCTION_OF_OPERATION.get(tag, tag) for tag in tags} <= used
 
 
+@pytest.mark.manual
 def test_the_readme_defines_every_instruction_and_every_call():
     calls = {call["call"] for one in SCENARIOS for call in one.calls}
 

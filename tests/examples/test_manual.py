@@ -25,6 +25,8 @@ import fusee
 import fusee.testing
 from tests.support.children import ROOT, environment
 
+pytestmark = pytest.mark.manual
+
 BLOCK = re.compile(
     r"^(?P<fragment><!-- fragment -->\n)?```python\n(?P<code>(?s:.*?))^```\n"
     r"(?:\nIt prints:\n\n(?P<output>(?:    .*\n)+))?",

@@ -24,6 +24,8 @@ import fusee.testing
 from tests.examples.test_manual import EXAMPLES, SCRIPTS, SHOP, Example
 from tests.support.children import ROOT
 
+pytestmark = pytest.mark.manual
+
 PLAIN_LIST = """\
 from fusee import Context, Engine, workflow
 from fusee.testing import Replayer, Simulator

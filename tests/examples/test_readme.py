@@ -11,6 +11,8 @@ import pytest
 
 from tests.examples.test_tutorial import output_of
 
+pytestmark = pytest.mark.manual
+
 ROOT = Path(__file__).parents[2]
 
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator
     from pathlib import Path
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.manual, pytest.mark.real]
 SECTIONS = re.split(r"^## ", (ROOT / "docs/tutorial.md").read_text(), flags=re.MULTILINE)
 FIRST_SHOP, SHOP, TEST, APPLICATION = TUTORIAL
 REPLICA = re.compile(r"FUSEE_CLUSTER_ME=(\w) FUSEE_DIR=(\S+) (.*) & (\w)=\$!")

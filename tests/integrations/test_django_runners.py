@@ -12,7 +12,7 @@ import pytest
 from tests.integrations.apps import HAS_POSTGRESQL, django_database
 from tests.support import children
 
-pytestmark = [pytest.mark.real, pytest.mark.slow]
+pytestmark = [pytest.mark.manual, pytest.mark.real, pytest.mark.slow]
 
 PAGE = (children.ROOT / "docs/database.md").read_text()
 IMPORTS = """\

@@ -16,6 +16,8 @@ from tests.support.aio import in_loop
 from tests.support.children import ROOT
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.manual
+
 PAGE = (ROOT / "docs/guide/changing-code.md").read_text()
 TABLE = dict(re.findall(r"^\| ([A-Z].*?) \| \**(.*?)\** \|", PAGE, re.MULTILINE))
 EDITS = []

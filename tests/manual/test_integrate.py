@@ -9,7 +9,7 @@ from tests.manual.reader import page_in, reading
 from tests.support.children import ROOT
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.real
+pytestmark = [pytest.mark.manual, pytest.mark.real]
 
 VISIT = """
 import warnings

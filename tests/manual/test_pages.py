@@ -9,6 +9,8 @@ from docs import tabs
 from tests.support.children import ROOT
 from tests.support.release import FIVE_LANGUAGES_RELEASE as RELEASE
 
+pytestmark = pytest.mark.manual
+
 PAGES = sorted([*ROOT.glob("docs/start/*.md"), *ROOT.glob("docs/guide/*.md")])
 REGIONS = tabs.read_regions()
 

@@ -25,6 +25,7 @@ def model():
     return read_model(host_schema(), api_document(), error_list())
 
 
+@pytest.mark.manual
 def test_no_generated_file_is_stale(files):
     assert stale_paths(files) == [], "run `python -m protocol`, and commit what it writes"
 

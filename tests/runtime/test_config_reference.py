@@ -7,9 +7,13 @@ import json
 import re
 from pathlib import Path
 
+import pytest
+
 from fusee import Cluster, Engine
 from fusee.runtime.config import SETTINGS, TABLES, json_schema
 from fusee.runtime.config_loader import load_config
+
+pytestmark = pytest.mark.manual
 
 PAGE = (Path(__file__).parents[2] / "docs" / "configuration.md").read_text()
 

@@ -49,6 +49,7 @@ def test_each_setting_is_decided_exactly_once():
 
 
 @pytest.mark.parametrize("key", COMPARED)
+@pytest.mark.manual
 def test_a_difference_in_a_compared_setting_is_found_and_the_manual_lists_it(key):
     other = announced(**{key: OTHER_VALUES.get(key, 77)})
 

@@ -20,6 +20,8 @@ from fusee.wire import worker_messages as m
 from tests.server.page_worker import PageWorker
 from tests.support.aio import in_loop
 
+pytestmark = pytest.mark.manual
+
 PAGE = (Path(__file__).parents[2] / "docs" / "internals" / "worker-protocol.md").read_text()
 
 

@@ -11,6 +11,8 @@ import pytest
 from tests.examples.test_manual import SHOP
 from tests.testing.test_docs import PAGE, ROOT, programs
 
+pytestmark = pytest.mark.manual
+
 PLANTED = """
 import sys
 import sim.bugs, sim.bug_injection

@@ -14,6 +14,8 @@ from fusee import testing
 from fusee.testing import Faults
 from tests.examples.test_manual import SHOP, run_script
 
+pytestmark = pytest.mark.manual
+
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "testing.md").read_text()
 RECORD_A_RUN = """

@@ -33,6 +33,7 @@ def run(*command, cwd=None):
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
+@pytest.mark.manual
 def test_the_curl_commands_of_the_manual_print_what_it_shows():
     page = (ROOT / "docs" / "http-api.md").read_text()
     block = textwrap.dedent(re.search(r"(?m)^    \$ API=.*\n(    .*\n)+", page)[0]).splitlines()

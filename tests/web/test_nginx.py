@@ -22,7 +22,11 @@ from tests.support.waiting import wait_until
 from tests.support.web import TEA, WORKFLOWS, Client, completion_urls, run_path
 
 NGINX = shutil.which("nginx", path=f"{os.environ['PATH']}:{ROOT}/.venv-nginx/usr/sbin")
-pytestmark = [pytest.mark.real, pytest.mark.skipif(not NGINX, reason="run .ci/nginx for nginx")]
+pytestmark = [
+    pytest.mark.manual,
+    pytest.mark.real,
+    pytest.mark.skipif(not NGINX, reason="run .ci/nginx for nginx"),
+]
 TOKEN = "0123456789abcdef0123"
 SIGNED_IN = {"Authorization": f"Bearer {TOKEN}"}
 KINDS_OF_BUFFER = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")

@@ -20,6 +20,7 @@ from tests.support.web import Client
 from tests.web.test_nginx import KINDS_OF_BUFFER, NGINX
 
 pytestmark = [
+    pytest.mark.manual,
     *(pytest.mark.real, pytest.mark.slow),
     pytest.mark.skipif(not NGINX, reason="run .ci/nginx for nginx"),
 ]

@@ -437,6 +437,7 @@ def flask_client(engine, chat, tokens):
     return app.test_client()
 
 
+@pytest.mark.manual
 def test_the_manuals_view_for_flask_sends_the_same_events(served):
     engine, api = served
     client, workflow_id = (
@@ -450,6 +451,7 @@ def test_the_manuals_view_for_flask_sends_the_same_events(served):
     assert events_in(reply.data) == [*events, (*end[:2], {})]
 
 
+@pytest.mark.manual
 def test_the_manuals_view_for_flask_has_its_status_before_the_first_item():
     with Engine.open(":memory:", workflows=[paying]) as engine:
         client, run = flask_client(engine.sync, paying, payments), engine.sync.start(paying, "a")
@@ -465,6 +467,7 @@ def test_the_manuals_view_for_flask_has_its_status_before_the_first_item():
         assert summary(events_in(replies[0].data)) == [PAID, "<end>"]
 
 
+@pytest.mark.manual
 def test_the_manuals_view_for_flask_has_a_browser_try_again_in_an_outage():
     with Engine.open(":memory:", workflows=[paying]) as engine:
         client = flask_client(engine.sync, paying, payments)

@@ -60,6 +60,7 @@ def test_each_problem_raises_its_metric(code):
 
 
 @pytest.mark.parametrize("code", sorted(ReasonCode))
+@pytest.mark.manual
 def test_each_problem_has_the_alert_that_the_manual_names(code):
     rules = RULES.read_text()
     row = re.search(rf"^\| `{code}` \|.*\| \[(\w+)\]\(#\w+\) \|$", RUNBOOK.read_text(), re.M)

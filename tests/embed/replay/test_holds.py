@@ -437,6 +437,7 @@ def test_every_reason_has_a_case():
 
 
 @pytest.mark.parametrize("page", ["troubleshooting.md", "internals/journal.md"])
+@pytest.mark.manual
 def test_every_reason_has_a_row_in_the_manual(page):
     table = (ROOT / "docs" / page).read_text().partition("| reason |")[2].partition("\n\n")[0]
     cells = " ".join(row.split("|")[1] for row in table.splitlines())
