@@ -199,6 +199,15 @@ ENTRIES = (
         is_strict=True,
     ),
     Diagnostic(
+        "lossy-value",
+        "The stored copy of a value differs from it: a field is gone, or the copy has another"
+        " variant or class. The code that receives the value always gets the copy.",
+        "Change the type as the message says, or exclude the field explicitly. Give this code the"
+        ' action "error", so that no run goes on with such a copy.',
+        stops="run",
+        per="type and field",
+    ),
+    Diagnostic(
         "inexact-error-copy",
         "The recorded copy of an error lacks a field of the original, or answers a test"
         " differently. Workflow code always gets the copy.",
