@@ -13,6 +13,7 @@ from fusee.api.step_documents import GIVEN_BACK
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError, EngineStopped, FuseeError, PayloadError, StepCancelled
 from fusee.base.limits import STEP_SLOTS_MAX
+from fusee.base.logging import PROCESS
 from fusee.base.names import check_name
 from fusee.host.attempts import value_of
 from fusee.host.diagnostics import report
@@ -98,7 +99,8 @@ class HostedStepWorker:
     # ------------------------------------------------------------ in the step worker's threads
 
     def _on_ready(self) -> None:
-        self._pipe.loop.call_soon_threadsafe(self._pipe.send, outgoing.Opened())
+        opened = outgoing.Opened(dict(PROCESS.policy.actions))
+        self._pipe.loop.call_soon_threadsafe(self._pipe.send, opened)
 
     def _fail(self, error: Exception) -> None:
         self._pipe.loop.call_soon_threadsafe(self._end, error)
