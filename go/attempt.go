@@ -42,6 +42,7 @@ type attempt struct {
 	cancel   context.CancelCauseFunc
 
 	isClosing, hasSeenClosing atomic.Bool
+	hasLoss                   atomic.Bool // The host may discard the outcome, so it gets no early turn.
 
 	writeLock sync.Mutex // One write at a time waits for its answer.
 	written   chan error
@@ -214,7 +215,7 @@ func (a *attempt) outcomeOfPanic(recovered any) *wire.FinishMessage {
 
 func (a *attempt) finish(finish *wire.FinishMessage, took time.Duration) {
 	s, m := a.session, a.message
-	isUndisturbed := a.ctx.Err() == nil && !a.isClosing.Load() && took < earlyMax
+	isUndisturbed := a.ctx.Err() == nil && !a.isClosing.Load() && !a.hasLoss.Load() && took < earlyMax
 	a.cancel(nil)
 	a.writeLock.Lock()
 	a.mu.Lock()

@@ -88,7 +88,7 @@ func newSearch(route, query string, match Search) request {
 	r := newRequest("GET", nil, route)
 	r.query = url.Values{"query": {query}}
 	if len(match) > 0 {
-		data, err := encoded(values.Encode(nil, match.tagged()))
+		data, err := encoded(values.Encode(nil, match.tagged(), nil))
 		r.query["match"], r.err = []string{string(data)}, err
 	}
 	return r
@@ -110,7 +110,7 @@ func (c *Client) Heartbeat(ctx context.Context, token string, details any) error
 }
 
 func (c *Client) sendValue(ctx context.Context, value any, path ...string) error {
-	data, err := encoded(values.EncodeDynamic(c.codec, value))
+	data, err := encoded(values.EncodeDynamic(c.codec, value, c.transport.reportLoss))
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,8 @@ type Config struct {
 	// Command starts the host, as in {"uv", "run", "fusee"}. The default is the first of: the variable
 	// FUSEE_COMMAND, the bundle in the folder fusee beside the program, and `fusee` on the PATH.
 	Command []string
-	// HostLog gets what the host logs besides its warnings and errors. The default is [os.Stderr].
+	// HostLog gets the host's log, with its warnings and errors. The default is [os.Stderr], which
+	// gets those only if you have set Logger, because the default logger writes there too.
 	HostLog io.Writer
 	// Logger gets the lines of [Context.Logger] and of the SDK, and the warnings and errors of the
 	// host, whose attribute "code" names their diagnostic. The default is [slog.Default].

@@ -229,7 +229,7 @@ func linkOf(err error) *wire.Error {
 	} else if own, ok := err.(*Error); ok {
 		link.Message, link.Stack = shortened(own.Message), shortened(own.Stack)
 		if own.Data != nil {
-			link.Data, loss = values.Encode(nil, own.Data)
+			link.Data, loss = values.Encode(nil, own.Data, nil)
 		}
 	} else if _, ok := registeredName(reflect.TypeOf(err)); ok {
 		link.Data, loss = values.EncodeError(err)

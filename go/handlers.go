@@ -35,7 +35,7 @@ func schemaOf[T any](x *execution, name string) int {
 func checkInput[T any](codec Codec, value json.RawMessage) (json.RawMessage, error) {
 	first, err := decode[T](codec, value)
 	if second, _ := decode[T](codec, value); err == nil && !reflect.DeepEqual(first, second) {
-		if filled, err := values.Encode(codec, first); err == nil {
+		if filled, err := values.Encode(codec, first, nil); err == nil {
 			return filled, nil
 		}
 	}
@@ -137,7 +137,7 @@ func callRecorded[I, O any](
 	if x := ctx.x; err != nil || x.next != nil && x.current == x.main.first {
 		return nil, err
 	}
-	result, err := values.Encode(ctx.x.codec, output)
+	result, err := values.Encode(ctx.x.codec, output, ctx.x.reportLoss)
 	ctx.x.require(err, "the result of", name)
 	return result, nil
 }

@@ -79,6 +79,7 @@ type httpTransport struct {
 	token    string
 	retryFor time.Duration
 	current  atomic.Int64
+	losses   loggedLosses
 }
 
 func (t *httpTransport) send(ctx context.Context, r request) (body json.RawMessage, err error) {

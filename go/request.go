@@ -31,6 +31,8 @@ type transport interface {
 	send(ctx context.Context, r request) (json.RawMessage, error)
 	// read passes entries to yield until that returns false or the run has ended.
 	read(ctx context.Context, from wire.ReadMessage, yield func(wire.StreamEntry) bool) error
+	// reportLoss reports that a call's value loses data. Its error refuses the call.
+	reportLoss(loss values.Loss) error
 }
 
 type request struct {

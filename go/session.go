@@ -6,15 +6,18 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"fusee.invalid/fusee/internal/bridge"
 	"fusee.invalid/fusee/internal/host"
+	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
 
@@ -23,6 +26,9 @@ const closeGrace = time.Second
 
 // exitTimeout is how long a closing host may take beyond the drain of its steps.
 var exitTimeout = 30 * time.Second
+
+// hostTimeLayout is that of the lines that the host writes itself.
+const hostTimeLayout = "2006-01-02 15:04:05,000"
 
 var hostLevels = map[string]slog.Level{"warning": slog.LevelWarn, "error": slog.LevelError}
 
@@ -47,9 +53,10 @@ type session struct {
 	tick     chan struct{} // It is closed at the watchdog's next tick, and nil if none is due.
 
 	opened, done   chan struct{}
-	actions        map[string]string // The setting `diagnostics`, from opened on.
-	hasDiagnostics bool              // The host has that feature. One of 0.4.0 does not.
-	keepsValues    bool              // The host has the feature kept_values.
+	actions        map[string]string // The setting `diagnostics`. Others may read it after opened.
+	losses         loggedLosses
+	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
+	keepsValues    bool // The host has the feature kept_values.
 	hasClosed      bool
 	err            error // Why the host has died. Others may read it after done.
 }
@@ -80,6 +87,7 @@ func openSession(
 	s.test, _ = ctx.Value(bridge.TestKey{}).(*bridge.Test)
 	if s.test != nil {
 		s.test.Ask = s.calls.askForBody
+		s.test.ReportLoss = func(ctx context.Context, loss values.Loss) error { return attemptIn(ctx).reportLoss(loss) }
 		s.test.Prepare(open)
 	}
 	go s.run()
@@ -157,10 +165,19 @@ func (s *session) receive(m *wire.HostMessage) {
 	case "reply", "page":
 		s.calls.receive(m)
 	case "log":
-		s.logger.Log(context.Background(), hostLevels[m.Level], "fusee: "+m.Text, "code", m.Code)
+		s.logOfHost(m)
 	case "idle":
 		s.spawn(s.calls.answerIdle)
 	}
+}
+
+// logOfHost passes a warning or an error of the host to Logger and to HostLog. By default both write
+// to standard error, so then only Logger gets it.
+func (s *session) logOfHost(m *wire.HostMessage) {
+	if s.config.Logger != nil || s.config.HostLog != io.Writer(os.Stderr) {
+		s.host.Log(time.Now().Format(hostTimeLayout) + " " + strings.ToUpper(m.Level) + " fusee: " + m.Text)
+	}
+	s.logger.Log(context.Background(), hostLevels[m.Level], "fusee: "+m.Text, "code", m.Code)
 }
 
 func (s *session) greet(hello *wire.HostMessage) {
@@ -218,9 +235,18 @@ func (s *session) close(drain string) error {
 	return s.err
 }
 
+// actionOf returns what the setting `diagnostics` says of a code. An attempt may begin before the host
+// has sent that setting, which also includes the file and the variables.
+func (s *session) actionOf(code string) Action {
+	if isClosed(s.opened) {
+		return Action(s.actions[code])
+	}
+	return s.config.Diagnostics[code]
+}
+
 // logAlone logs a diagnostic that the host cannot take.
 func (s *session) logAlone(code, text string) {
-	switch text = "fusee: " + text + " [" + code + "]"; Action(s.actions[code]) {
+	switch text = "fusee: " + text + " [" + code + "]"; s.actionOf(code) {
 	case ActionIgnore:
 	case ActionError:
 		s.logger.Error(text, "code", code)

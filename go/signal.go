@@ -86,11 +86,11 @@ const ErrInputDiffers ErrorKind = "InputDiffers"
 
 // Send sends the signal from outside a workflow, and returns once it is durable.
 func (s Signal[T]) Send(ctx context.Context, run AnyRun, value T, options ...SignalOptions) error {
-	data, err := encoded(values.Encode(run.target().client.codec, value))
+	o, target := merged(options), run.target()
+	data, err := encoded(values.Encode(target.client.codec, value, target.client.transport.reportLoss))
 	if err != nil {
 		return err
 	}
-	o, target := merged(options), run.target()
 	r := target.request("POST", data, "signals", string(s))
 	r.key, r.withoutWorker = o.ID, o.WithoutWorker
 	sent, err := call[struct {

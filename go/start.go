@@ -35,7 +35,7 @@ func (w Workflow[I, O]) Get(c AnyClient, id string) *Run[O] {
 func SignalWithStart[I, O, T any](
 	ctx context.Context, c AnyClient, w Workflow[I, O], id string, input I, signal Signal[T], value T, options ...StartOptions,
 ) (*Run[O], error) {
-	data, err := encoded(values.Encode(c.client().codec, value))
+	data, err := encoded(values.Encode(c.client().codec, value, c.client().transport.reportLoss))
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func SignalWithStart[I, O, T any](
 func UpdateWithStart[I, O, T, R any](
 	ctx context.Context, c AnyClient, w Workflow[I, O], id string, input I, update Update[T, R], value T, options ...StartOptions,
 ) (run *Run[O], result R, err error) {
-	data, err := encoded(values.EncodeInput(c.client().codec, value))
+	data, err := encoded(values.EncodeInput(c.client().codec, value, c.client().transport.reportLoss))
 	if err != nil {
 		return nil, result, err
 	}
@@ -106,7 +106,7 @@ func (w Workflow[I, O]) start(
 		o.OnConflict = cmp.Or(o.OnConflict, OnConflictUseExisting)
 	}
 	o.Headers = c.headersOf(ctx, o.Headers)
-	data, err := encoded(values.EncodeInput(c.codec, input))
+	data, err := encoded(values.EncodeInput(c.codec, input, c.inputReport(o.NamedArguments)))
 	if err := cmp.Or(err, checkID(body.ID), toWire(&body.StartOptions, o)); err != nil {
 		return nil, nil, err
 	}

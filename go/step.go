@@ -63,20 +63,20 @@ func codeOf[I, O any](codec Codec, function func(context.Context, I) (O, error))
 		if err != nil {
 			return nil, err
 		}
-		return encodeResult(codec, output)
+		return encodeResult(codec, output, attemptIn(ctx))
 	}
 }
 
 // unstorable is the error of a step whose function has succeeded, but whose result cannot be stored.
 type unstorable struct{ error }
 
-func encodeResult[O any](codec Codec, output O) (data json.RawMessage, err error) {
+func encodeResult[O any](codec Codec, output O, a *attempt) (data json.RawMessage, err error) {
 	defer func() {
 		if recovered := recover(); recovered != nil {
 			err = unstorable{errorf(ErrEncode, "the codec or a method of %T has panicked: %v", output, recovered)}
 		}
 	}()
-	if data, err = values.Encode(codec, output); err != nil {
+	if data, err = values.Encode(codec, output, a.reportLoss); err != nil {
 		return nil, unstorable{errorf(ErrEncode, "%v", err)}
 	}
 	return data, nil

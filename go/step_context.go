@@ -39,14 +39,15 @@ func AttemptOf(ctx context.Context) Attempt {
 // Heartbeat reports that a step makes progress. Unless the details are nil, a later attempt can
 // resume from them. It does not wait, and fails only for details that cannot be stored in 16 KiB.
 func Heartbeat(ctx context.Context, details any) error {
-	data, err := encoded(values.EncodeDynamic(attemptIn(ctx).codec, details))
+	a := attemptIn(ctx)
+	data, err := encoded(values.EncodeDynamic(a.codec, details, a.reportLoss))
 	if len(data) > detailsBytesMax {
 		err = errorf(ErrPayloadTooLarge, "the details of a heartbeat may have at most 16 KiB")
 	}
 	if details == nil || err != nil {
 		data = nil
 	}
-	attemptIn(ctx).heartbeat(data)
+	a.heartbeat(data)
 	return NonRetryable(err)
 }
 

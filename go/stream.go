@@ -14,7 +14,7 @@ type Stream[T any] string
 // Write adds an item from workflow code. A replay does not repeat it.
 func (s Stream[T]) Write(ctx *Context, item T) {
 	x := ctx.act()
-	data, err := values.Encode(x.codec, item)
+	data, err := values.Encode(x.codec, item, x.reportLoss)
 	x.require(err, "an item of the stream", string(s))
 	x.give(&wire.WriteCommand{Stream: string(s), Value: data})
 }
@@ -22,11 +22,12 @@ func (s Stream[T]) Write(ctx *Context, item T) {
 // WriteFromStep adds an item from a step's function. It waits until the engine has room for more,
 // and not for the disk. If the step runs again, readers get a restart.
 func (s Stream[T]) WriteFromStep(ctx context.Context, item T) error {
-	data, err := encoded(values.Encode(attemptIn(ctx).codec, item))
+	a := attemptIn(ctx)
+	data, err := encoded(values.Encode(a.codec, item, a.reportLoss))
 	if err != nil {
 		return NonRetryable(err)
 	}
-	return attemptIn(ctx).write(string(s), data)
+	return a.write(string(s), data)
 }
 
 // An Entry is an item of a stream, or a restart, which takes earlier items back.

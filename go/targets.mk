@@ -47,6 +47,10 @@ go-checks: $(DEV)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
 
+test-manual-go: $(DEV) ## test only the code of docs/go.md
+	@cd go && $(GO_TEST) -run TestTheGuidesCode .
+	@cd go/fuseevet && $(GO_TEST) -run TestTheGuidesCode
+
 test-go-libraries: $(DEV) ## test how the SDK stores the values of real libraries
 	@$(call test_libraries,go)
 

@@ -26,17 +26,17 @@ func (q Query[I, O]) Handle(ctx *Context, handler func(I) (O, error)) {
 		if err != nil {
 			return nil, err
 		}
-		return encoded(values.Encode(x.codec, output))
+		return encoded(values.Encode(x.codec, output, x.session.calls.reportLoss)) // A query cannot hold its run.
 	}
 }
 
 // Call returns the answer of a run's handler. A run that has ended answers too.
 func (q Query[I, O]) Call(ctx context.Context, run AnyRun, input I) (zero O, _ error) {
-	data, err := encoded(values.EncodeInput(run.target().client.codec, input))
+	target := run.target()
+	data, err := encoded(values.EncodeInput(target.client.codec, input, target.client.transport.reportLoss))
 	if err != nil {
 		return zero, err
 	}
-	target := run.target()
 	return callForResult[O](ctx, target.client, target.request("POST", data, "queries", string(q)))
 }
 
@@ -75,11 +75,11 @@ func (u Update[I, O]) Call(ctx context.Context, run AnyRun, input I, options ...
 
 // Start sends the update, and waits only until the run accepts it.
 func (u Update[I, O]) Start(ctx context.Context, run AnyRun, input I, options ...UpdateOptions) (*AcceptedUpdate[O], error) {
-	data, err := values.EncodeInput(run.target().client.codec, input)
-	if _, err := encoded(data, cmp.Or(err, checkTypes[I, O](run.target().client.codec))); err != nil {
+	target := run.target()
+	data, err := values.EncodeInput(target.client.codec, input, target.client.transport.reportLoss)
+	if _, err := encoded(data, cmp.Or(err, checkTypes[I, O](target.client.codec))); err != nil {
 		return nil, err
 	}
-	target := run.target()
 	r := target.request("POST", data, "updates", string(u), "start")
 	r.key, r.waits = merged(options).ID, true
 	answer, err := call[struct {

@@ -81,7 +81,7 @@ func encodeCall[T any](x *execution, value T, isSignal bool) (json.RawMessage, e
 	if !isSignal && reflect.TypeFor[T]() == reflect.TypeFor[None]() {
 		return nil, nil
 	}
-	data, err := values.Encode(x.codec, value)
+	data, err := values.Encode(x.codec, value, x.reportLoss)
 	if err == nil && !x.acceptsEdits {
 		if refusal := values.FormerRefusal(value, isSignal); refusal != nil && !x.ctx.Patched("fusee-values") {
 			err = refusal
@@ -102,7 +102,7 @@ func decode[T any](codec Codec, data json.RawMessage) (T, error) {
 func encodeMap(items map[string]any) (_ map[string]json.RawMessage, err error) {
 	result := make(map[string]json.RawMessage, len(items))
 	for key, item := range items {
-		if result[key], err = values.EncodeDynamic(nil, item); err != nil {
+		if result[key], err = values.EncodeDynamic(nil, item, nil); err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 	}

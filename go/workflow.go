@@ -53,7 +53,7 @@ func (w Workflow[I, O]) ContinueAsNew(ctx *Context, input I, options ...Continue
 		x.refuse("a call of ContinueAsNew outside the function of the workflow %q", string(w))
 	}
 	x.refuseAfterContinue()
-	data, err := values.EncodeInput(x.codec, input)
+	data, err := values.EncodeInput(x.codec, input, x.reportLoss)
 	x.require(err, "the next input of", string(w))
 	if len(x.handlers) > 0 {
 		x.warn("handlers-at-continue", "handlers still run at ContinueAsNew, and the next input lacks what they change; first call"+

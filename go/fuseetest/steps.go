@@ -27,9 +27,12 @@ func Stub[I, O any](e *Engine, step string, function func(context.Context, I) (O
 		if err != nil {
 			return nil, err
 		}
-		if data, err = values.Encode(e.codec, output); err != nil {
+		if data, err = values.Encode(e.codec, output, nil); err != nil {
 			return nil, e.misuse("the result of the stub of %q cannot be stored: %v", step, err)
 		}
+		// The workflow reads the result as the step's type, even if the stub declares `any`.
+		// If a loss is an error, the host holds the run.
+		_, _ = values.EncodeDynamic(e.codec, output, func(loss values.Loss) error { return e.host.ReportLoss(ctx, loss) })
 		return data, nil
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"fusee.invalid/fusee/internal/values"
 	"fusee.invalid/fusee/internal/wire"
 )
 
@@ -33,7 +34,8 @@ type Test struct {
 	Stub    func(attempt *wire.HostMessage) StepCode // It returns nil for the step's own function.
 
 	// The engine sets these.
-	Ask      func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
-	Replayed *wire.HostMessage
-	Actions  map[string]string // The setting `diagnostics`.
+	Ask        func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
+	ReportLoss func(context.Context, values.Loss) error                 // It takes the context of an attempt.
+	Replayed   *wire.HostMessage
+	Actions    map[string]string // The setting `diagnostics`.
 }

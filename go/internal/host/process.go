@@ -101,6 +101,9 @@ func Start(command []string, stderr io.Writer) (*Process, error) {
 // PID returns the ID of the process.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
+// Log adds a line to the host's log.
+func (p *Process) Log(line string) { p.stderr.pass([]byte(line + "\n")) }
+
 // Kill ends the host as a crash would.
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill()
@@ -191,6 +194,7 @@ func (r flushingReader) Read(buffer []byte) (int, error) {
 
 // A logTail passes the host's log on, and keeps its end.
 type logTail struct {
+	mu   sync.Mutex // It guards the writes to `to`.
 	to   io.Writer
 	tail []byte
 }
@@ -198,8 +202,14 @@ type logTail struct {
 func (l *logTail) Write(text []byte) (int, error) {
 	l.tail = append(l.tail, text...)
 	l.tail = l.tail[max(0, len(l.tail)-lastWordsMax):]
-	_, _ = l.to.Write(text) // A broken log must not stop the host.
+	l.pass(text)
 	return len(text), nil
+}
+
+func (l *logTail) pass(text []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, _ = l.to.Write(text) // A broken log must not stop the host.
 }
 
 func (l *logTail) lastWords() string {

@@ -36,7 +36,7 @@ func isCustom(c Codec) bool {
 }
 
 // encodeCustom removes white space, because the engine compares inputs by their text.
-func encodeCustom(c Codec, v reflect.Value) (json.RawMessage, error) {
+func encodeCustom(c Codec, v reflect.Value, report Report) (json.RawMessage, error) {
 	data, err := c.Marshal(v.Interface())
 	if err != nil {
 		return nil, err
@@ -48,7 +48,11 @@ func encodeCustom(c Codec, v reflect.Value) (json.RawMessage, error) {
 	if err := scan(data); err != nil {
 		return nil, err
 	}
-	return compact.Bytes(), readBack(v.Type(), compact.Bytes(), c.Unmarshal)
+	restored, err := readBack(v.Type(), compact.Bytes(), c.Unmarshal)
+	if err == nil && report != nil && verdictOf(v.Type()).mayLose {
+		err = reportLosses(c, v, restored, report)
+	}
+	return compact.Bytes(), err
 }
 
 func decodeWith(c Codec, data []byte, target any) error {

@@ -1,7 +1,7 @@
 // Package values converts the application's values to JSON and back.
 //
 // It uses encoding/json or the application's codec, and refuses a value only if that cannot write it,
-// cannot read it back, or would lose its data.
+// cannot read it back, or would lose its data. It reports a lesser [Loss] to its caller.
 package values
 
 import (
@@ -32,20 +32,22 @@ var (
 )
 
 // Encode returns the JSON of a value that will be read as a T.
-func Encode[T any](c Codec, value T) (json.RawMessage, error) {
-	return encode(c, reflect.ValueOf(&value).Elem())
+func Encode[T any](c Codec, value T, report Report) (json.RawMessage, error) {
+	return encode(c, reflect.ValueOf(&value).Elem(), report)
 }
 
 // EncodeInput is like [Encode], but returns nothing for struct{}: a call without an argument.
-func EncodeInput[T any](c Codec, value T) (json.RawMessage, error) {
+func EncodeInput[T any](c Codec, value T, report Report) (json.RawMessage, error) {
 	if reflect.TypeFor[T]() == none {
 		return nil, nil
 	}
-	return Encode(c, value)
+	return Encode(c, value, report)
 }
 
 // EncodeDynamic returns the JSON of a value that will be read as its dynamic type.
-func EncodeDynamic(c Codec, value any) (json.RawMessage, error) { return encode(c, dynamic(value)) }
+func EncodeDynamic(c Codec, value any, report Report) (json.RawMessage, error) {
+	return encode(c, dynamic(value), report)
+}
 
 func dynamic(value any) reflect.Value {
 	if value == nil {
@@ -54,29 +56,39 @@ func dynamic(value any) reflect.Value {
 	return copyOf(reflect.ValueOf(value))
 }
 
-func encode(c Codec, v reflect.Value) (json.RawMessage, error) {
+func encode(c Codec, v reflect.Value, report Report) (json.RawMessage, error) {
 	if v.Type() == none {
 		return json.RawMessage("null"), nil
 	}
 	if isCustom(c) {
-		return encodeCustom(c, v)
+		return encodeCustom(c, v, report)
 	}
 	if err := Check(c, v.Type()); err != nil {
 		return nil, err
 	}
 	var found inspection
 	data, err := found.write(c, v)
-	if err == nil && found.doubtful != nil {
-		err = readBack(v.Type(), data, Unmarshal)
+	mayLose := found.mayLose && report != nil
+	if err != nil || found.doubtful == nil && !mayLose {
+		return data, err
+	}
+	restored, err := readBack(v.Type(), data, Unmarshal)
+	switch {
+	case err == nil && mayLose:
+		err = reportLosses(c, v, restored, report)
+	case found.doubtful == nil: // The search for a loss refuses no other value.
+		err = nil
 	}
 	return data, err
 }
 
-func readBack(t reflect.Type, data []byte, unmarshal func([]byte, any) error) error {
-	if err := unmarshal(data, reflect.New(t).Interface()); err != nil {
-		return fmt.Errorf("%v cannot be read back (%w); use a concrete type, an Unmarshal method or another Codec", t, err)
+func readBack(t reflect.Type, data []byte, unmarshal func([]byte, any) error) (reflect.Value, error) {
+	restored := reflect.New(t)
+	err := unmarshal(data, restored.Interface())
+	if err != nil {
+		err = fmt.Errorf("%v cannot be read back (%w); use a concrete type, an Unmarshal method or another Codec", t, err)
 	}
-	return nil
+	return restored.Elem(), err
 }
 
 // An inspection finds what the type of a value does not show.
@@ -84,6 +96,7 @@ type inspection struct {
 	isFormer  bool         // It is that of [FormerRefusal].
 	isInAny   bool         // The current part will be read as plain JSON, and not as its type.
 	doubtful  reflect.Type // A part that encoding/json may not read back.
+	mayLose   bool         // A part has a dropped field, or a type that `any` does not keep.
 	hasNil    bool         // A slice or a map is nil.
 	needsScan bool         // The value is deep, or a part of it writes its own JSON.
 }
@@ -112,6 +125,10 @@ func (found *inspection) visit(v reflect.Value, depth int) error {
 	lacksAddress := s.needsAddress && !v.CanAddr()
 	if s.isOneWay || s.inexact != nil || lacksAddress {
 		found.doubtful = v.Type()
+		found.mayLose = found.mayLose || s.dropped != nil
+	}
+	if found.isInAny && s.isNamed {
+		found.mayLose = true
 	}
 	switch {
 	case s.loss != nil && !v.IsZero():

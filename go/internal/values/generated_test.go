@@ -105,7 +105,7 @@ func compareWithJSON(v reflect.Value, codec values.Codec) error {
 	if err := decoder.Decode(want); err != nil {
 		return err
 	}
-	data, err := values.EncodeDynamic(codec, v.Interface())
+	data, err := values.EncodeDynamic(codec, v.Interface(), nil)
 	if err == nil {
 		err = values.Standard{}.Unmarshal(data, got)
 	}
@@ -133,7 +133,7 @@ func (binary) Marshal(any) ([]byte, error) { return []byte{8, 7}, nil }
 
 func TestACodecMustWriteJSONThatItReads(t *testing.T) {
 	for want, codec := range map[string]values.Codec{"must write JSON": binary{}, "read back": delegate{}} {
-		if _, err := values.Encode(codec, oneWay(1)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := values.Encode(codec, oneWay(1), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v", want, err)
 		}
 	}

@@ -17,8 +17,11 @@ type shape struct {
 	needsAddress bool // Only its pointer writes it.
 	isOneWay     bool // It only writes or only reads itself, so the two may not fit.
 	readsItself  bool
+	writesItself bool
+	isNamed      bool // A package defines the type and encoding/json writes it, so `any` does not keep it.
 	isLenient    bool // The struct has the tag that exempts it and its parts from checkFit.
 	fields       []field
+	dropped      []droppedField
 	isHidden     bool // The struct has data, and all of it is in unexported fields.
 
 	// These errors are about the type itself, whatever its parts are.
@@ -50,10 +53,15 @@ func shapeOf(t reflect.Type) *shape {
 	reads := implements[json.Unmarshaler](pointer) || implements[encoding.TextUnmarshaler](pointer)
 	s.readsItself, s.isOneWay = reads, reads != writesItself(pointer)
 	writes := writesItself(pointer)
+	s.writesItself = writes
+	s.isNamed = !writes && t.PkgPath() != "" && t.Kind() != reflect.Interface && t != reflect.TypeFor[json.Number]()
 	if t.Kind() == reflect.Struct {
 		s.addFields(t, nil, nil)
 		s.isHidden = s.isHidden && len(s.fields) == 0
 		s.dropShadowed(t)
+		if reads || writes { // Its methods decide which fields count.
+			s.dropped = nil
+		}
 		if writes {
 			s.loss = nil
 		} else if s.isHidden {
@@ -121,6 +129,9 @@ func (s *shape) addFields(t reflect.Type, path []int, outer []reflect.Type) {
 			s.isHidden = s.isHidden || isData(f) && !(f.Anonymous && key != "")
 			s.inexact = fmt.Errorf("JSON would drop the unexported field %v.%s; export it, tag it `json:\"-\"`,"+
 				" or give the type MarshalJSON and UnmarshalJSON", t, f.Name)
+			if !isMessage(t) {
+				s.drop(f, t, "which is unexported; export it, tag it `json:\"-\"`, or give the type MarshalJSON and UnmarshalJSON")
+			}
 		case key == "":
 			s.fields = append(s.fields, field{f, f.Name, strings.Contains(flags, "omit"), 2*len(path) + 1})
 		default:
@@ -156,6 +167,8 @@ func (s *shape) dropShadowed(t reflect.Type) {
 		if !isShadowed {
 			s.loss = s.inexact
 		}
+		s.drop(f.StructField, t, fmt.Sprintf("of an embedded struct, because another field has its key %q; give one of"+
+			" them another key with a tag, or give the embedded struct a name", f.key))
 	}
 }
 
@@ -174,6 +187,7 @@ func Check(c Codec, types ...reflect.Type) error {
 type verdict struct {
 	unusable, inexact error // As in a shape.
 	hasArray          bool  // encoding/json reads a part as a list of a fixed length.
+	mayLose           bool  // A part has a dropped field, or is an interface.
 }
 
 func verdictOf(t reflect.Type) *verdict {
@@ -198,6 +212,7 @@ func (v *verdict) add(t reflect.Type, seen map[reflect.Type]bool) {
 		return
 	}
 	seen[t], v.hasArray = true, v.hasArray || t.Kind() == reflect.Array
+	v.mayLose = v.mayLose || s.dropped != nil || t.Kind() == reflect.Interface
 	if hasItems(t) {
 		v.add(t.Elem(), seen)
 	}

@@ -76,7 +76,7 @@ func TestValuesThatCannotBeStoredOrWouldLoseDataAreRefused(t *testing.T) {
 			Cents int
 		}{Cents: 1},
 	} {
-		if data, err := values.EncodeDynamic(nil, value); err == nil || !strings.Contains(err.Error(), want) {
+		if data, err := values.EncodeDynamic(nil, value, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %s and %v", want, data, err)
 		}
 	}
@@ -93,7 +93,7 @@ func TestFormsOfValues(t *testing.T) {
 		`""`:                                              []byte(nil),
 		`null`:                                            struct{}{},
 	} {
-		if data, err := values.EncodeDynamic(nil, value); string(data) != want {
+		if data, err := values.EncodeDynamic(nil, value, nil); string(data) != want {
 			t.Errorf("got %s and %v, want %s", data, err, want)
 		}
 	}
