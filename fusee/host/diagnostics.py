@@ -22,7 +22,8 @@ def begin_diagnostics(pipe: Pipe, opening: incoming.Open) -> None:
     """Apply what `open` says about diagnostics. An engine later has a policy of its own."""
     PROCESS.policy = load_policy(opening.settings)
     if "diagnostics" in opening.features:
-        logging.getLogger("fusee").addHandler(LogForwarder(pipe))
+        forwarder = LogForwarder(pipe, keeps_copies="log_copies" in opening.features)
+        logging.getLogger("fusee").addHandler(forwarder)
         logging.getLogger("fusee").propagate = False
     for one in opening.diagnostics:
         diagnose_definition(one.code, one.text)
@@ -36,16 +37,19 @@ def report(message: incoming.Diagnostic) -> None:
 class LogForwarder(logging.Handler):
     """Sends warnings and errors to the program, and leaves other records to the root's handlers."""
 
-    def __init__(self, pipe: Pipe) -> None:
+    def __init__(self, pipe: Pipe, *, keeps_copies: bool) -> None:
         super().__init__()
         self._pipe = pipe
+        self._keeps_copies = keeps_copies
         self._thread_id = threading.get_ident()
 
     def emit(self, record: logging.LogRecord) -> None:
         """Any thread may call this."""
         code = getattr(record, CODE_FIELD, "")
-        if not _is_for_program(record, code) or self._pipe.is_congested:
+        is_sent = _is_for_program(record, code) and not self._pipe.is_congested
+        if self._keeps_copies or not is_sent:
             logging.getLogger().handle(record)
+        if not is_sent:
             return
         is_error = record.levelno >= logging.ERROR
         text = self.format(record).encode(errors="backslashreplace").decode()

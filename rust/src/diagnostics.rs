@@ -14,14 +14,16 @@ thread_local!(static PANIC_SITE: Cell<Option<String>> = const { Cell::new(None) 
 
 /// Logs a line. A program without a logger gets it on standard error, so that no warning is lost.
 pub(crate) fn log(level: Level, code: Option<&str>, text: Arguments) {
-    // A closed pipe makes `eprintln!` panic, which must not hold a run.
     _ = catch(|| match code {
-        _ if log::max_level() == log::LevelFilter::Off && level <= Level::Info => {
-            eprintln!("fusee {level}: {text}")
-        }
+        _ if log::max_level() == log::LevelFilter::Off && level <= Level::Info => print(level, text),
         Some(code) => log::log!(target: "fusee", level, code; "{text}"),
         None => log::log!(target: "fusee", level, "{text}"),
     });
+}
+
+/// Writes a line to standard error. A closed pipe makes `eprintln!` panic, which must not hold a run.
+pub(crate) fn print(level: Level, text: Arguments) {
+    _ = catch(|| eprintln!("fusee {level}: {text}"));
 }
 
 /// Adds a hook in front of the program's own, because only a hook learns the line of a panic.

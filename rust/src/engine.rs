@@ -163,6 +163,8 @@ impl<S> Config<S> {
     /// Sets the command that starts the host, with its variables and its standard error. The SDK adds the
     /// argument `host`. The default is the first of: the variable `FUSEE_COMMAND`, the bundle in the folder
     /// `fusee` beside the program, and `fusee` on the `PATH`.
+    ///
+    /// If you redirect its standard error, the host's warnings go both there and to the crate `log`.
     pub fn command(mut self, command: Command) -> Self {
         self.setup.command = Some(command);
         self

@@ -17,6 +17,7 @@ FEATURES = (
     "diagnostics",
     "kept_values",
     "loaded_max",
+    "log_copies",
     "plain_values",
     "read",
     "run_calls",

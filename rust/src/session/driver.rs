@@ -2,7 +2,7 @@
 
 use super::host::{BUFFER_BYTES, Output};
 use super::{Notice, Phase, Session, stopped};
-use crate::diagnostics::{catch, lock, log};
+use crate::diagnostics::{catch, lock, log, print};
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage};
 use crate::step::Attempt;
@@ -123,7 +123,11 @@ impl<'a> Driver<'a> {
             "log" => {
                 let level = if message.level == "error" { Level::Error } else { Level::Warn };
                 let code = Some(&*message.code).filter(|code| !code.is_empty());
-                log(level, code, format_args!("{}", message.text));
+                if log::log_enabled!(target: "fusee", level) || session.host.has_own_log {
+                    log(level, code, format_args!("{}", message.text));
+                } else {
+                    print(level, format_args!("{}", message.text)); // No filter may hide the host's warnings.
+                }
             }
             "idle" => self.idle = Some((Instant::now() + IDLE_GAP, lock(&session.calls).changes)),
             _ => {}
@@ -147,6 +151,9 @@ impl<'a> Driver<'a> {
         open.extend(setup.open.clone());
         self.keeps_values = hello.features.iter().any(|one| one == "kept_values");
         open = open.features(self.keeps_values.then(|| vec!["kept_values"]));
+        let wants_copies =
+            self.session.host.has_own_log && hello.features.iter().any(|one| one == "log_copies");
+        open = open.features(wants_copies.then(|| vec!["log_copies"]));
         let (code, text) =
             ("panic-abort", "with panic = \"abort\", a panic in one run ends the program at every start");
         if *self.session.diagnostics.get_or_init(|| hello.features.iter().any(|one| one == "diagnostics")) {

@@ -20,6 +20,8 @@ const OUTPUT: Token = Token(0);
 
 pub(crate) struct Host {
     pub pid: u32,
+    /// The program has given the host a standard error other than its own.
+    pub has_own_log: bool,
     process: Mutex<Child>,
     outbox: Mutex<Outbox>,
     waker: Waker,
@@ -74,6 +76,12 @@ fn default_program() -> OsString {
         .unwrap_or_else(|| "fusee".into())
 }
 
+/// A `Command` has no getter for its standard error, but shows it.
+fn redirects_stderr(command: &Command) -> bool {
+    let shown = format!("{command:#?}");
+    shown.split_once("\n    stderr: Some(").is_some_and(|(_, to)| !to.trim_start().starts_with("Inherit"))
+}
+
 impl Host {
     pub(super) fn start(command: Option<Command>) -> Result<(Self, Poll, Output), Failure> {
         let mut command = command.unwrap_or_else(|| Command::new(default_program()));
@@ -101,7 +109,8 @@ impl Host {
         poll.registry().register(&mut output, OUTPUT, Interest::READABLE)?;
         let outbox = Mutex::new(Outbox { pipe: Some(input), lines: Vec::new(), written: 0 });
         let output = Output { pipe: output, is_drained: false, is_closed: false };
-        Ok((Self { pid: process.id(), process: Mutex::new(process), outbox, waker }, poll, output))
+        let (pid, has_own_log) = (process.id(), redirects_stderr(command));
+        Ok((Self { pid, has_own_log, process: Mutex::new(process), outbox, waker }, poll, output))
     }
 
     /// Adds a message to the next write. It refuses one that would end the host.

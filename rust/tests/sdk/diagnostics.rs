@@ -78,6 +78,38 @@ async fn strict_holds_a_run_until_its_code_is_relaxed() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_redirected_standard_error_and_the_logger_both_get_a_warning() -> Result<()> {
+    let (dir, mut command) = (TempDir::new(), fusee(&[]));
+    command.stderr(std::fs::File::create(dir.path("log"))?);
+    let engine = Engine::open(config().command(command)).await?;
+    let run = start(&engine, leaves_a_task()).await?;
+    run.result().await?;
+    engine.close().await?;
+
+    assert_eq!(std::fs::read_to_string(dir.path("log"))?.matches("[unfinished-tasks]").count(), 1);
+    assert_eq!(logged(&run, "[unfinished-tasks]"), 1);
+    Ok(())
+}
+
+/// It runs itself in another process, because the level of the log is global.
+#[tokio::test]
+async fn standard_error_gets_a_warning_once_if_no_logger_takes_it() -> Result<()> {
+    if let Ok(level) = std::env::var("CHILD_LEVEL") {
+        let config = config().command(fusee(&[]));
+        log::set_max_level(level.parse().unwrap());
+        let engine = Engine::open(config).await?;
+        result_of(&engine, leaves_a_task()).await?;
+        return Ok(engine.close().await?);
+    }
+    for level in ["off", "error", "warn"] {
+        let mut child = Command::new(std::env::current_exe()?);
+        let output = child.args(["gets_a_warning_once", "--nocapture"]).env("CHILD_LEVEL", level).output()?;
+        assert_eq!(String::from_utf8(output.stderr)?.matches("[unfinished-tasks]").count(), 1, "{level}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_setting_silences_an_unused_stub() {
     testing::run(config().diagnostic("unused-stub", Action::Ignore), async |engine| {
         engine.stub("spare", echo::<u8>);

@@ -173,9 +173,20 @@ final class Session {
     }
 
     private void log(Wire.HostMessage message) {
-        setup.logger().log(message.level.equals("error") ? Level.ERROR : Level.WARNING, message.text);
+        Level level = message.level.equals("error") ? Level.ERROR : Level.WARNING;
+        setup.logger().log(level, message.text);
         if (hostLog != null) {
             message.text.lines().forEach(line -> HostProcess.pass(line, hostLog));
+        } else if (!isLoggable(level)) { // No level of a logger may hide the host's warnings.
+            System.err.println("fusee " + level + ": " + message.text);
+        }
+    }
+
+    private boolean isLoggable(Level level) {
+        try {
+            return setup.logger().isLoggable(level);
+        } catch (RuntimeException e) {
+            return true; // The guarded logger has printed the line.
         }
     }
 

@@ -84,6 +84,37 @@ class DiagnosticsTest extends Scripts {
         }
     }
 
+    /** It needs a process of its own, because it sets the level of the log. */
+    public static final class Quiet {
+        private static final java.util.logging.Logger LOGGER = java.util.logging.Logger.getLogger("quiet");
+
+        private Quiet() {}
+
+        public static void main(String[] level) {
+            LOGGER.setLevel(java.util.logging.Level.parse(level[0]));
+            var builder = Engine.builder().inMemory().logger(System.getLogger(LOGGER.getName()));
+            builder.workflow(
+                    SCRIPT,
+                    (ctx, none) -> String.valueOf(ctx.fork(() -> sleep(ctx)).isDone()));
+            try (Engine engine = builder.open()) {
+                engine.start(SCRIPT, "run", 0).result();
+            }
+        }
+    }
+
+    @Test
+    void standardErrorGetsAWarningOnceAtEachLevelOfTheLogger() throws Exception {
+        for (String level : List.of("SEVERE", "WARNING")) {
+            String text = output(0, new ProcessBuilder(java("", Quiet.class.getName(), level)));
+            assertEquals(
+                    1,
+                    text.lines()
+                            .filter(line -> line.endsWith("[unfinished-tasks]"))
+                            .count(),
+                    text);
+        }
+    }
+
     @Test
     void theDefaultBuildIsADigestOfTheClassPath() {
         Run<String> run = start(strict, ctx -> mark(ctx, "a"));
