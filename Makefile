@@ -1,4 +1,4 @@
-# The commands for working on Fusee. CONTRIBUTING.md says when to use each.
+# The commands for working on Fusee. `make check` chooses among them, by .ci/ci/stages.py.
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
@@ -61,7 +61,7 @@ include typescript/targets.mk go/targets.mk java/targets.mk rust/targets.mk test
 .PHONY: $(shell sed -n 's/^\([a-z][a-z0-9-]*\):.*/\1/p' $(MAKEFILE_LIST))
 
 # The help lists these first. Each other target with a description follows under its "##@" heading.
-MAIN_TARGETS := demo demo-cluster check-quick test test-all sim docs bench release clean
+MAIN_TARGETS := demo check test check-quick protocol docs sim-all bench release clean
 
 help:
 	@awk -F ':.*## ' -v main='$(MAIN_TARGETS)' ' \
@@ -99,11 +99,14 @@ demo-kubernetes: $(PROJECT) ## install, upgrade and repair a group with the Helm
 	@$(BIN)/python -m cluster.kubernetes_lab.demo $(ARGS)
 
 ##@ Python tests
+check: ## run the stages of CI that cover your changes, or those after SINCE=COMMIT; repeats only what has changed
+	@.ci/run --check $(addprefix --since=,$(SINCE))
+
 test: lint ## run lint, type checks, and the engine's quick tests
 	@$(MAKE) --no-print-directory -j 2 types unit-pure
 	@$(MAKE) --no-print-directory unit-io
 
-test-all: test test-addons test-real test-slow test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on other Pythons, the oldest dependencies and uvloop
+test-all: test test-addons test-real test-slow test-manual-python test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -113,7 +116,7 @@ lint: $(DEV) ## run ruff, and check the import layers and the purity of the core
 types: $(DEV) ## run pyright and mypy in strict mode, on the package and on sample user code
 	@$(BIN)/pyright --warnings & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
 
-tools: $(DEV) # Only install the development tools.
+tools: $(DEV) $(TLC) # Only install the development tools.
 
 unit: unit-pure unit-io test-addons
 
@@ -130,21 +133,33 @@ test-addons: $(DEV) ## run the quick tests of the command line, the web UI, back
 		code=$$?; $(PYTEST) -m 'not slow and not real' $(filter-out $(ENGINE_TESTS),$(ADDON_TESTS)) && exit $$code
 
 test-real: $(DEV) ## run the tests that start processes and are not slow
-	@$(call run_io,real and not slow)
+	@$(call run_io,real and not slow and not manual)
 
 test-slow: test-slow-engine test-slow-system ## run the tests that are marked slow
 
 test-slow-engine: $(DEV)
-	@$(call run_engine,slow)
+	@$(call run_engine,slow and not manual)
 
 test-slow-system: $(DEV)
-	@$(call run_system,slow)
+	@$(call run_system,slow and not manual)
+
+# Naming the files saves the collection of all the others.
+MANUAL_TESTS = $(shell grep -rl --include='test_*.py' 'pytest\.mark\.manual' tests)
+
+test-manual: $(DEV) ## build the manual, and run the quick tests that read its pages
+	@$(MAKE) --no-print-directory -j 2 docs unit-manual
+
+unit-manual: $(DEV)
+	@$(BIN)/python -m pytest -q -m 'manual and not slow and not real' $(MANUAL_TESTS)
+
+test-manual-python: $(DEV) ## run the Python programs and the commands of the manual
+	@$(PYTEST) -m 'manual and (slow or real)' $(MANUAL_TESTS)
 
 test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
 	@$(PYTEST) $(COMPAT_TESTS)
 
-# CI runs the two halves of test-compat: the first always, and the slow tests of older releases in rotation.
-QUICK_COMPAT := not slow or dbf1cead
+# CI runs test-compat as two stages. The second has the slow tests of the releases before the last.
+QUICK_COMPAT := not slow or dc66346a
 
 test-compat-quick: $(DEV)
 	@$(PYTEST) -k '$(QUICK_COMPAT)' $(COMPAT_TESTS)
@@ -156,7 +171,7 @@ test-sim: $(DEV) ## run the simulator's scenarios, and the quick tests of its le
 	@$(FAST_PYTEST) -m 'not slow' tests/sim
 
 test-sim-slow: $(DEV) ## run the remaining tests of the simulator and of the pure cores
-	@$(call run_pure,slow or real)
+	@$(call run_pure,(slow or real) and not manual)
 	@$(FAST_PYTEST) -m slow tests/sim --ignore tests/sim/test_bugs.py
 
 test-bugs: $(DEV) ## check that each deliberate bug is caught
@@ -364,7 +379,7 @@ dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrape
 	@PROMETHEUS=$(PROMETHEUS) $(BIN)/python -m pytest -q tests/metrics/test_dashboards.py
 
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
-	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
+	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder -p tests.support.durations ansible/tests
 
 ##@ The host and all SDKs
 test-released-sdks: $(DEV) $(NODE_MODULES) ## run the conformance suite with the four SDKs of the last release on this host; needs Node, Go, Maven and Rust

@@ -23,6 +23,10 @@ test-typescript-slow: $(DEV) docs-typescript $(SHOP)/dist/main.js ## run the Typ
 test-typescript-frameworks: $(DEV) typescript/tools/frameworks/node_modules/.package-lock.json ## run the manual's programs for Fastify, NestJS and Next.js on the packed SDK
 	@cd typescript && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm run --silent test:frameworks
 
+test-manual-typescript: $(DEV) typescript/tools/runners/node_modules/.package-lock.json ## test only the code of the TypeScript pages
+	@cd typescript && npm run --silent pretest && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" \
+		node --test --test-reporter=spec --test-timeout=300000 build/test/manual.test.js build/test/tools.test.js
+
 test-typescript-libraries: $(DEV) ## test how the SDK stores the values of real libraries
 	@$(call test_libraries,typescript)
 

@@ -1,69 +1,87 @@
-"""Run the stages that every change needs, and one share of the others."""
+"""Run `make test` and the demo, and then the stages that cover the change."""
 
 from __future__ import annotations
 
 import argparse
-import os
+import json
+import math
 import sys
+from typing import TYPE_CHECKING
 
-from ci.changes import LATEST_HOURS, GitError, changed_paths, count_commits
+from ci.changes import GitError, find_change
 from ci.execution import run_stages
-from ci.plan import choose_share
-from ci.stages import ALWAYS, ON_REQUEST, ROTATING, SETUP, SHARE_MINUTES, Stage
+from ci.plan import find_covering, order_by_priority
+from ci.stages import ALWAYS, SETUP, STAGES
 
-STAGES = {stage.name: stage for stage in (SETUP, *ALWAYS, *ROTATING, *ON_REQUEST)}
+if TYPE_CHECKING:
+    from ci.stage import Stage
+
+MINUTES_MAX = 60.0
+BY_NAME = {stage.name: stage for stage in (SETUP, *STAGES)}
 
 
 def main() -> int:
     """Run or list the stages that the command line asks for, and return the exit code."""
     parser = _create_parser()
     options = parser.parse_args()
-    if unknown := [name for name in options.stages if name not in ("all", *STAGES)]:
-        parser.error(f"there is no stage {unknown[0]!r}; choose from: all, {', '.join(STAGES)}")
-    omitted: list[str] = []
+    if unknown := [name for name in options.stages if name not in ("all", *BY_NAME)]:
+        parser.error(f"there is no stage {unknown[0]!r}; choose from: all, {', '.join(BY_NAME)}")
+    minutes = math.inf if options.stages or options.check else options.minutes
+    try:
+        required, others = _choose_stages(options, minutes)
+    except GitError as error:
+        parser.error(f"git cannot list the changes ({error}); check --since, or name stages")
+    required = list(dict.fromkeys([SETUP, *required]))
+    stages = required + [stage for stage in others if stage not in required]
+    if options.matrix:
+        print(json.dumps([{"stage": one.name, "tools": one.tools.split()} for one in stages[1:]]))
+        return 0
+    for stage in stages:
+        print(f"{stage.name:<20} {stage.minutes:4.1f} min  {stage.command}")
+    return 0 if options.list or run_stages(stages, required, minutes) else 1
+
+
+def _choose_stages(options: argparse.Namespace, minutes: float) -> tuple[list[Stage], list[Stage]]:
+    """Return the stages that run in any case, and those that an earlier pass can replace."""
     if "all" in options.stages:
-        stages = list(STAGES.values())
-        os.environ["CI_NEEDS_ALL_TOOLS"] = "1"  # See .ci/missing.
-    elif options.stages:
-        stages = [STAGES[name] for name in dict.fromkeys([SETUP.name, *options.stages])]
-    else:
-        try:
-            changed = changed_paths(options.since)
-            rotation = count_commits() if options.rotation is None else options.rotation
-        except GitError as error:
-            parser.error(f"git cannot list the changes ({error}); check --since, or name stages")
-        stages = [SETUP, *ALWAYS, *choose_share(ROTATING, changed, rotation, SHARE_MINUTES)]
-        omitted = [each.name for each in ROTATING if each.covers(changed) and each not in stages]
-    _print_plan(stages)
-    has_passed = options.list or run_stages(stages)
-    if omitted:
-        print("These stages also cover the changes, but do not fit: .ci/run", *omitted)
-    return 0 if has_passed else 1
+        return [], list(STAGES)
+    if options.stages:
+        return [BY_NAME[name] for name in options.stages], []
+    change = find_change(options.since)
+    print(f"Checking {change.description} (files: {len(change.ages)}).", file=sys.stderr)
+    covering = find_covering(STAGES, change.ages)
+    if options.check:
+        return [], sorted(covering, key=lambda stage: stage.minutes)
+    minutes -= sum(stage.minutes for stage in (SETUP, *ALWAYS))
+    others = [stage for stage in covering if stage not in ALWAYS]
+    return list(ALWAYS), order_by_priority(STAGES, others, minutes)
 
 
 def _create_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog=".ci/run", description=__doc__)
     parser.add_argument(
-        "stages", nargs="*", metavar="STAGE", help=f"run these instead: all, {', '.join(STAGES)}"
+        "stages", nargs="*", metavar="STAGE", help=f"run these instead: all, {', '.join(BY_NAME)}"
     )
-    parser.add_argument("--list", action="store_true", help="print the stages, and run none")
+    parser.add_argument(
+        "--check",
+        action="store_true",
+        help="run only the covering stages, the quickest first and without a limit: `make check`",
+    )
     parser.add_argument(
         "--since",
         metavar="COMMIT",
-        help=f"cover the changes after this commit (default: the {LATEST_HOURS} hours up to HEAD)",
+        help="cover the changes after this commit (default: the upstream branch, or else HEAD;"
+        " if nothing differs from that, the last release)",
     )
     parser.add_argument(
-        "--rotation",
-        type=int,
-        metavar="N",
-        help="start the share at this index of the rotation (default: the number of commits)",
+        "--minutes",
+        type=float,
+        default=MINUTES_MAX,
+        help="start no covering stage that might end after this time (default: %(default).0f)",
     )
+    parser.add_argument("--list", action="store_true", help="print the stages, and run none")
+    parser.add_argument("--matrix", action="store_true", help="print them as a matrix for GitHub")
     return parser
-
-
-def _print_plan(stages: list[Stage]) -> None:
-    for stage in stages:
-        print(f"{stage.name:<16} {stage.minutes:4.1f} min  {stage.command}")
 
 
 if __name__ == "__main__":

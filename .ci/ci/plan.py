@@ -1,32 +1,39 @@
-"""Choose the share of the rotating stages that one run takes."""
+"""Choose the stages of one run, and their order."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
-    from ci.stages import Stage
+    from ci.stage import Stage
+
+MARGIN = 1.2
+"""A stage starts only if it may take this many times as long as expected."""
 
 
-def choose_share(
-    stages: Sequence[Stage], changed: Sequence[str], rotation: int, minutes: float
+def find_covering(stages: Sequence[Stage], ages: Mapping[str, int]) -> list[Stage]:
+    """Return the stages that cover a changed file, those of the newest changes first."""
+    newest = {
+        stage: min((age for path, age in ages.items() if stage.covers(path)), default=None)
+        for stage in stages
+    }
+    found = {stage: age for stage, age in newest.items() if age is not None}
+    return sorted(found, key=found.__getitem__)
+
+
+def order_by_priority(
+    stages: Sequence[Stage], covering: Sequence[Stage], minutes: float
 ) -> list[Stage]:
-    """Return stages that fit into `minutes`: those that cover a changed path, then the others.
-
-    Both kinds are taken in the order of `stages`, starting at the index `rotation`. The stage at
-    that index always runs, even if it does not fit. Otherwise, steady changes to one part could
-    keep it out for ever.
-    """
-    start = rotation % len(stages)
-    due, *others = [*stages[start:], *stages[:start]]
-    share = [due]
-    for stage in _covering_first(others, changed):
-        if sum(each.minutes for each in share) + stage.minutes <= minutes:
-            share.append(stage)
-    return _covering_first(share, changed)
+    """Move those of `covering` that usually fit into `minutes` to the front, in `stages`' order."""
+    fitting: list[Stage] = []
+    for stage in covering:
+        if sum(each.minutes for each in fitting) + stage.minutes * MARGIN <= minutes:
+            fitting.append(stage)
+    return sorted(fitting, key=stages.index) + [each for each in covering if each not in fitting]
 
 
-def _covering_first(stages: Sequence[Stage], changed: Sequence[str]) -> list[Stage]:
-    return sorted(stages, key=lambda stage: not stage.covers(changed))
+def expect_minutes(stage: Stage, elapsed: float, usual: float) -> float:
+    """Return the time to allow for a stage, if earlier ones took `elapsed` instead of `usual`."""
+    return stage.minutes * MARGIN * max(1.0, elapsed / usual if usual else 1.0)

@@ -1,160 +1,489 @@
-"""The stages of CI. Each one needs only `SETUP` before it."""
+"""The stages of CI, in the order of their priority. Each one needs only `SETUP` before it."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+from ci.stage import Stage
 
 
-class Stage(NamedTuple):
-    """One check, which has the machine to itself while it runs."""
-
-    name: str
-    minutes: float
-    """Its usual time in a clean clone on two cores. The summary of a run shows both times."""
-    command: str
-    paths: str = ""
-    """The files and folders whose changes it is most likely to find a fault in."""
-
-    def covers(self, changed: Sequence[str]) -> bool:
-        """Return whether one of the changed paths is, or is below, one of `paths`."""
-        prefixes = tuple(f"{path}/" for path in self.paths.split())
-        return any(f"{path}/".startswith(prefixes) for path in changed)
+def _below(folder: str, names: str) -> str:
+    return " ".join(f"{folder}/{name}" for name in names.split())
 
 
-SHARE_MINUTES = 4.0
-"""The time that one run fills with rotating stages. The one that is due may take longer."""
+_PAGES = "*.md docs"
+_BOTH_SIDES = "bench cluster examples go java protocol rust typescript"
+_REPLAY = _below("fusee", "base engine journal loop sdk") + " tests/embed"
+_DURABILITY = _below("fusee", "io log node store vr wire")
+_SIMULATED = f"sim tests/sim {_DURABILITY} " + _below(
+    "fusee", "api archive client engine journal replay runtime server testing worker"
+)
+_SIMULATOR = "fusee sim"
+_INTERPRETER = "fusee/loop fusee/record fusee/sdk tests/loop tests/record .ci/other-pythons"
+_LOOPS = f"{_INTERPRETER} fusee/embed fusee/executor fusee/io fusee/runtime"
+_HOSTED = "conformance fusee/host fusee/step_worker fusee/web/api protocol"
+_PUBLIC = "tests/support/release.py tests/compat/targets.mk"
+_STARTER = "java/spring-boot-starter"
+_MAVEN = "java examples/pom.xml examples/*/pom.xml"
+_CARGO = "rust examples/Cargo.* examples/rust_shop examples/*/rust"
+_TYPESCRIPT_PAGES = "docs/typescript*.md"
+_SDK_PAGES = f"docs/go.md docs/java.md docs/rust.md {_TYPESCRIPT_PAGES}"
+_SPRING_PAGE = "docs/integrate/spring-boot.md"
+_ENGINE_TESTS = _below(
+    "tests",
+    "across_workers admin agents api cli client embed encryption engine executor loop offline"
+    " runtime sdk store worker",
+)
+_ADDON_TESTS = _below(
+    "tests", "admin agents archive bench cli cluster integrations metrics offline telemetry web"
+)
+_OWN_STAGES = "!tests/compat !tests/sim !tests/*_checks.py"
+"""The tests that only stages of their own run."""
 
-STAGE_MINUTES_MAX = 7.0
-"""The most that a rotating stage may take."""
-
-SETUP = Stage("setup", 1.5, ".ci/setup")
-
+_GO, _JAVA, _ALL_SDKS = "go cc", "java maven", "node go cc java maven rust"
+_BROWSER = "chromium nginx"
+_POSTGRESQL = "postgresql .venv-conda-postgresql/* .venv-pgbouncer"
 _ONE_KILL = "CONFORMANCE_ONE_KILL=1"
 """Each SDK's slow stage checks all kill points of the conformance suite."""
+_SDK_TOOLS = {"typescript": "node", "go": _GO, "java": _JAVA, "rust": "rust cc"}
+
+
+def _api(sdk: str, minutes: float) -> Stage:
+    paths = f"{sdk} {_PUBLIC} tests/compat/api"
+    return Stage(f"api-{sdk}", minutes, f"make test-api-{sdk}", paths, "", _SDK_TOOLS[sdk])
+
+
+def _previous(sdk: str, minutes: float) -> Stage:
+    command = f"make test-previous-{sdk}"
+    paths = f"{sdk} {_HOSTED} {_PUBLIC} tests/compat/previous"
+    return Stage(f"previous-{sdk}", minutes, command, paths, "fusee", _SDK_TOOLS[sdk])
+
+
+def _libraries(sdk: str, minutes: float) -> Stage:
+    return Stage(
+        f"{sdk}-libraries",
+        minutes,
+        f"make test-{sdk}-libraries",
+        f"{sdk} tests/integrations/sdk_checks.py",
+        "fusee bench .ci/postgresql .ci/pgbouncer",
+        f"{_SDK_TOOLS[sdk]} {_POSTGRESQL}",
+    )
+
+
+def _python(version: str, minutes: float, targets: str = "test-pythons") -> Stage:
+    return Stage(
+        f"python-{version}",
+        minutes,
+        f"make {targets} VERSIONS={version}",
+        _INTERPRETER,
+        f"{_ENGINE_TESTS} {_PAGES} cluster/prometheus "
+        + _below("tests", "budgets compat io node telemetry testing"),
+        f".venv-{version}",
+    )
+
+
+def _loops(part: str, minutes: float) -> Stage:
+    return Stage(
+        f"loops-{part}",
+        minutes,
+        f"make test-pythons VERSIONS=3.14 SET_UP_ONLY=1 && make test-loops-{part}",
+        _LOOPS,
+        f"{_ENGINE_TESTS} {_PAGES} cluster/prometheus "
+        + _below("tests", "compat io node telemetry test_loop_option.py"),
+        ".venv-3.14",
+    )
+
+
+SETUP = Stage("setup", 1.3, ".ci/setup", "")
 
 ALWAYS = (
-    Stage("test", 7.0, "make test"),
-    Stage("addons", 4.0, "make test-addons"),
-    Stage("compat", 2.9, "make test-compat-quick"),
-    Stage("fixed-seeds", 2.7, "make sim-quick"),
-    Stage("typescript", 4.0, f"make test-typescript {_ONE_KILL}"),
-    Stage("go", 1.9, f"make test-go {_ONE_KILL}"),
-    Stage("java", 2.3, f"make test-java {_ONE_KILL}"),
-    Stage("rust", 2.3, f"make test-rust {_ONE_KILL}"),
-    Stage("processes", 6.9, "make test-real"),
-    Stage("demo", 0.2, "make demo"),
+    # Its linters read all Python code, and its tests compare the SDKs with the engine's lists.
+    Stage(
+        "test",
+        7.0,
+        "make test",
+        "*.py fusee tests protocol Makefile pyproject.toml .gitignore LICENSE-* .ci/ci",
+        "*",
+    ),
+    Stage("demo", 0.2, "make demo", "fusee examples/checkout"),
 )
 
-_REPLAY = "fusee/engine fusee/journal fusee/loop fusee/sdk tests/embed"
-_INTERPRETER = "fusee/loop fusee/record tests/loop tests/record .ci/other-pythons"
-_LOOPS = f"{_INTERPRETER} fusee/io fusee/runtime"
-_SET_UP_LOOPS = "make test-pythons VERSIONS=3.14 SET_UP_ONLY=1"
-_DURABILITY = "fusee/io fusee/log fusee/node fusee/store fusee/vr"
-_SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worker {_DURABILITY}"
-_SPRING_PAGE = "docs/integrate/spring-boot.md"
-_HOSTED = "bench/engines conformance fusee/host protocol"
+_REAL_PROCESSES = (
+    Stage(
+        "processes",
+        6.0,
+        "make test-real",
+        f"fusee tests {_OWN_STAGES} bench cluster/crashtest cluster/local conformance examples"
+        " Makefile .ci/ci .ci/run .ci/setup .ci/missing .ci/chromium .ci/nginx"
+        " .ci/optimized-python !examples/*_shop !examples/manual",
+        f"{_PAGES} {_BOTH_SIDES} .ci .github .gitignore",
+        f"cc curl node strace {_BROWSER}",
+    ),
+)
 
-ROTATING = (
-    Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
-    Stage("more-seeds", 2.7, "make sim-quick SEEDS=1002:1004", _SIMULATED),
-    Stage("older-releases", 2.5, "make test-compat-slow", f"tests/compat fusee/wire {_DURABILITY}"),
-    Stage("manual", 0.8, "make docs", "docs mkdocs.yml"),
-    Stage("actionlint", 0.3, ".ci/actionlint", ".github .ci/actionlint"),
-    Stage("slow-engine", 6.4, "make test-slow-engine", f"{_REPLAY} fusee/store tests/engine"),
+_COMPATIBILITY = (
+    Stage("compat", 2.9, "make test-compat-quick", "fusee tests/compat tests/agents/journals"),
+    Stage("api-python", 0.5, "make test-api-python", f"fusee {_PUBLIC} tests/compat/api"),
+    _api("typescript", 0.5),
+    _api("go", 0.5),
+    _api("java", 1.0),
+    _api("rust", 5.0),
+    Stage(
+        "previous-python",
+        5.0,
+        "make test-previous-python",
+        f"fusee {_PUBLIC} tests/compat/previous",
+    ),
+    Stage(
+        "older-releases",
+        2.5,
+        "make test-compat-slow",
+        f"tests/compat tests/agents/journals fusee/record fusee/server fusee/worker {_DURABILITY}",
+    ),
+    _previous("typescript", 3.0),
+    _previous("go", 2.0),
+    _previous("java", 2.0),
+    _previous("rust", 2.5),
+    Stage(
+        "released-sdks",
+        5.0,
+        "make test-released-sdks",
+        f"{_HOSTED} tests/compat/sdk_checks.py",
+        "typescript/package*.json",
+        _ALL_SDKS,
+    ),
+)
+
+_PARTS = (
+    Stage(
+        "addons",
+        4.0,
+        "make test-addons",
+        f"fusee {_ADDON_TESTS} tests/support tests/conftest.py bench cluster/*.py cluster/grafana"
+        " cluster/prometheus",
+        f"{_PAGES} {_BOTH_SIDES}",
+        "cc",
+    ),
+    Stage("fixed-seeds", 2.7, "make sim-quick", _SIMULATOR),
+    Stage(
+        "typescript",
+        4.0,
+        f"make test-typescript {_ONE_KILL}",
+        f"typescript examples/typescript_shop examples/manual/typescript {_HOSTED}",
+        _TYPESCRIPT_PAGES,
+        "node",
+    ),
+    Stage(
+        "go",
+        1.9,
+        f"make test-go {_ONE_KILL}",
+        f"go examples/go_shop examples/*/go {_HOSTED}",
+        "docs/go.md",
+        _GO,
+    ),
+    Stage(
+        "java",
+        2.3,
+        f"make test-java {_ONE_KILL}",
+        f"{_MAVEN} examples/manual/java {_HOSTED}",
+        "docs/java.md",
+        _JAVA,
+    ),
+    Stage(
+        "rust",
+        2.3,
+        f"make test-rust {_ONE_KILL}",
+        f"{_CARGO} tests/rust {_HOSTED}",
+        "docs/rust.md",
+        "rust cc",
+    ),
+)
+
+_MANUAL = (
+    Stage(
+        "manual",
+        1.0,
+        "make test-manual",
+        f"{_PAGES} mkdocs.yml examples/manual fusee/embed fusee/sdk fusee/testing bench/results",
+        "*",
+        ".venv-docs",
+    ),
+    Stage(
+        "manual-python",
+        2.0,
+        "make test-manual-python",
+        "fusee examples/manual/python README.md docs/*.md !docs/internals/*.md !docs/start/*.md"
+        f" !{_SPRING_PAGE} {' '.join(f'!{page}' for page in _SDK_PAGES.split())} "
+        + _below("tests", "examples integrations manual testing web support"),
+        f"{_PAGES} examples",
+        f"curl {_BROWSER}",
+    ),
+    Stage(
+        "manual-typescript",
+        1.5,
+        "make test-manual-typescript",
+        _TYPESCRIPT_PAGES,
+        "fusee typescript examples/manual/typescript",
+        "node",
+    ),
+    Stage("manual-go", 0.7, "make test-manual-go", "docs/go.md", "fusee go", _GO),
+    Stage("manual-java", 0.7, "make test-manual-java", "docs/java.md", "fusee java", _JAVA),
+    Stage("manual-rust", 0.1, "make test-manual-rust", "docs/rust.md", "rust tests/rust"),
+    Stage(
+        "start",
+        4.0,
+        "make test-start",
+        "docs/start/*.md tests/manual examples/manual",
+        f"fusee {_BOTH_SIDES} README.md bundle",
+        _ALL_SDKS,
+    ),
+)
+
+_ENGINE = (
     Stage("eviction", 0.4, "make test-evict", _REPLAY),
     Stage("server", 0.5, "make test-server", "fusee/client fusee/server fusee/worker tests/embed"),
-    Stage("levels", 0.6, "make test-levels", f"{_REPLAY} fusee/base/format_levels.py"),
-    Stage("bugs", 3.7, "make test-bugs", _SIMULATED),
+    Stage("levels", 0.6, "make test-levels", _REPLAY, "tests/test_run_level_option.py"),
+    Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
+    Stage("bugs", 3.7, "make test-bugs", _SIMULATOR, "tests/sim"),
+    Stage(
+        "slow-engine",
+        6.4,
+        "make test-slow-engine",
+        f"{_REPLAY} {_ENGINE_TESTS} "
+        + _below("fusee", "cli embed executor replay runtime server step_worker store worker"),
+    ),
+    Stage(
+        "slow-system",
+        6.5,
+        "make test-slow-system",
+        f"{_DURABILITY} fusee/archive fusee/cli fusee/host fusee/web bench cluster/crashtest"
+        f" cluster/local conformance examples/*.py tests {_OWN_STAGES} "
+        + " ".join(f"!{folder}" for folder in _ENGINE_TESTS.split()),
+        f"{_PAGES} {_BOTH_SIDES}",
+        f"cc node strace {_BROWSER}",
+    ),
+    Stage(
+        "simulator",
+        4.2,
+        "make test-sim-slow",
+        f"{_SIMULATED} fusee/lint fusee/record fusee/search "
+        + _below("tests", "base journal lint log programs record search testing vr wire"),
+        f"{_PAGES} examples tla tests/test_*.py",
+        "java",
+    ),
+    Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED, is_repeatable=False),
+    Stage("more-seeds", 2.7, "make sim-quick SEEDS=1002:1004", _SIMULATED),
+    Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
+    Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
+    Stage("tla", 4.0, "make tla", "tla fusee/log fusee/vr", tools="java"),
+)
+
+_INTEGRATIONS = (
     Stage(
         "postgresql",
         4.0,
         "make test-postgresql",
         "fusee/integrations tests/integrations .ci/postgresql .ci/pgbouncer",
+        "bench docs/database.md examples/ledger",
+        _POSTGRESQL,
     ),
-    Stage("s3", 0.6, "make test-s3", "fusee/archive tests/archive .ci/s3"),
+    Stage(
+        "s3",
+        0.6,
+        "make test-s3",
+        "fusee/archive tests/archive .ci/s3",
+        tools="s3 .venv-conda-minio .venv-moto",
+    ),
     Stage(
         "alerts",
         1.2,
         ".ci/alerts",
         "fusee/admin cluster/grafana cluster/prometheus tests/metrics .ci/alerts",
+        "tests/admin/scrapes.py",
+        "prometheus .venv/prometheus",
     ),
-    Stage(
-        "demos",
-        2.0,
-        "make demo-cluster demo-server demo-agent demo-typescript demo-go",
-        "cluster/local examples go typescript fusee/host fusee/node fusee/server fusee/worker",
-    ),
-    Stage(
-        "node-frameworks",
-        1.4,
-        "make test-typescript-frameworks",
-        "typescript/src typescript/tools/frameworks docs/typescript-tools.md",
-    ),
-    Stage("typescript-slow", 4.0, "make test-typescript-slow", f"typescript {_HOSTED}"),
-    Stage("go-slow", 4.0, "make test-go-slow", f"go examples/go_shop examples/manual/go {_HOSTED}"),
-    Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
-    Stage(
-        "slow-system",
-        6.5,
-        "make test-slow-system",
-        f"{_DURABILITY} fusee/host fusee/web bench examples tests/cluster tests/real tests/support",
-    ),
-    Stage("python-3.11", 0.5, "make test-pythons test-traced VERSIONS=3.11", _INTERPRETER),
-    Stage("python-3.12", 4.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
-    Stage("java-slow", 5.0, "make test-java-slow", f"java {_HOSTED}"),
-    Stage("java-spring", 1.5, "make test-java-spring", f"java fusee/host {_SPRING_PAGE}"),
-    Stage("rust-slow", 6.0, "make test-rust-slow", f"rust tests/rust {_HOSTED}"),
-    Stage("typescript-libraries", 1.0, "make test-typescript-libraries", "typescript/libraries"),
-    Stage("go-libraries", 2.0, "make test-go-libraries", "go/libraries go/fuseeproto"),
-    Stage("java-libraries", 1.5, "make test-java-libraries", "java/libraries"),
-    Stage("rust-libraries", 3.0, "make test-rust-libraries", "rust/libraries"),
-    Stage("start", 4.0, "make test-start", "docs/start tests/manual"),
-    Stage("sdk-examples", 4.0, "make test-sdk-examples", "examples java rust"),
-    Stage("sdk-demos", 5.0, "make test-sdk-demos", "cluster/local examples fusee/host java rust"),
-    Stage("released-sdks", 5.0, "make test-released-sdks", "conformance fusee/host protocol"),
-    Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
-    Stage("python-3.13", 4.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
-    Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
     Stage(
         "helm",
         1.0,
         "make test-helm",
         "cluster/helm cluster/prometheus cluster/grafana tests/helm docs/kubernetes.md .ci/helm",
+        "docs/metrics.md",
+        "helm .venv-conda-helm-*",
     ),
-    Stage("ansible", 3.7, "make test-ansible", "ansible"),
     Stage(
-        "bundle",
-        6.5,
-        "if command -v micromamba && command -v cargo; then make test-bundle;"
-        " else .ci/missing 'it needs micromamba and Cargo'; fi",
-        "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
-        " go/internal/host docs/go.md docs/java.md docs/rust.md java/pom.xml rust/Cargo.toml"
-        f" java/spring-boot-starter {_SPRING_PAGE}",
+        "ansible",
+        3.7,
+        "make test-ansible",
+        "ansible cluster/compose cluster/kubernetes examples/shop",
+        "fusee docs/metrics.md README.md ansible/*.md bundle/description.py",
+        ".venv-ansible",
     ),
-    Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
-    Stage("loops-engine", 4.5, f"{_SET_UP_LOOPS} && make test-loops-engine", _LOOPS),
-    Stage("loops-system", 5.5, f"{_SET_UP_LOOPS} && make test-loops-system", _LOOPS),
-    Stage("floors", 5.4, "make test-core-floors", "pyproject.toml .ci/floors"),
-    Stage("agent-floors", 2.9, "make test-agent-floors", "pyproject.toml .ci/agent-floors"),
-    Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
-    Stage("python-3.15", 4.2, "make test-pythons VERSIONS=3.15", _INTERPRETER),
     Stage(
-        "tla",
-        4.0,
-        "if command -v java; then make tla; else .ci/missing 'there is no Java'; fi",
-        "tla fusee/log fusee/vr",
+        "actionlint",
+        0.3,
+        ".ci/actionlint",
+        ".github .ci/actionlint",
+        tools="actionlint .venv-conda-actionlint",
+    ),
+    Stage(
+        "demos",
+        2.0,
+        "make demo-cluster demo-server demo-agent demo-typescript demo-go",
+        "cluster/local go typescript fusee/host fusee/node fusee/server fusee/worker "
+        + _below("examples", "agent checkout go_shop shop typescript_shop"),
+        tools="node go",
     ),
 )
 
-ON_REQUEST = (
-    Stage("release", 10.0, "make release"),
-    Stage("rename", 18.0, "make test-rename"),
-    Stage("kubernetes", 20.0, ".ci/kubernetes"),
-    Stage("linearizable", 6.0, ".ci/linearizable"),
-    Stage("newest-agents", 1.5, "make test-newest-agents"),
+_SDKS = (
+    Stage(
+        "typescript-slow",
+        4.0,
+        "make test-typescript-slow",
+        f"typescript tests/*/typescript_*checks.py {_HOSTED}",
+        f"{_TYPESCRIPT_PAGES} examples/typescript_shop examples/manual/typescript",
+        "node",
+    ),
+    Stage(
+        "node-frameworks",
+        1.4,
+        "make test-typescript-frameworks",
+        "typescript docs/typescript-tools.md",
+        f"fusee {_TYPESCRIPT_PAGES} examples/manual/typescript",
+        "node",
+    ),
+    Stage(
+        "go-slow",
+        4.0,
+        "make test-go-slow",
+        f"go examples/go_shop examples/*/go tests/*/go_*checks.py bench/engines {_HOSTED}",
+        "docs/go.md",
+        _GO,
+    ),
+    Stage(
+        "java-slow",
+        5.0,
+        "make test-java-slow",
+        f"java tests/bench/java_checks.py bench/engines {_HOSTED}",
+        f"{_MAVEN} docs/java.md",
+        f"{_JAVA} micromamba build/jdk-*",
+    ),
+    Stage(
+        "java-spring",
+        1.5,
+        "make test-java-spring",
+        f"java fusee/host {_SPRING_PAGE}",
+        _MAVEN,
+        _JAVA,
+    ),
+    Stage(
+        "rust-slow",
+        6.0,
+        "make test-rust-slow",
+        f"rust tests/rust tests/bench/rust_checks.py bench/engines {_HOSTED}",
+        tools="rust cc",
+    ),
+    _libraries("typescript", 1.0),
+    _libraries("go", 2.0),
+    _libraries("java", 1.5),
+    _libraries("rust", 3.0),
+    Stage(
+        "sdk-examples",
+        4.0,
+        "make test-sdk-examples",
+        f"{_MAVEN} {_CARGO} examples/five_languages examples/java_shop",
+        "go typescript",
+        _ALL_SDKS,
+    ),
+    Stage(
+        "sdk-demos",
+        5.0,
+        "make test-sdk-demos",
+        f"{_MAVEN} {_CARGO} examples/java_shop cluster/local fusee/host"
+        " tests/cluster/java_demo_checks.py tests/cluster/rust_demo_checks.py",
+        "examples/five_languages",
+        f"{_JAVA} rust cc",
+    ),
 )
-"""Only `all` or their names run these. They take too long to rotate or need root, and a new
-release of another project can fail the last."""
+
+_PLATFORMS = (
+    _python("3.11", 0.5, "test-pythons test-traced"),
+    _python("3.12", 4.0),
+    _python("3.13", 4.0),
+    _python("3.14", 2.5),
+    _python("3.15", 4.2),
+    _loops("engine", 4.5),
+    _loops("system", 5.5),
+    Stage(
+        "floors",
+        5.4,
+        "make test-core-floors",
+        "pyproject.toml .ci/floors fusee/store",
+        f"tests {_PAGES} cluster/prometheus examples",
+        "micromamba .venv-floors .venv-conda-sqlite-*",
+    ),
+    Stage(
+        "agent-floors",
+        2.9,
+        "make test-agent-floors",
+        "pyproject.toml .ci/agent-floors fusee/integrations tests/agents",
+        tools=".venv-agent-floors",
+    ),
+    Stage(
+        "newest-agents",
+        1.5,
+        "make test-newest-agents",
+        ".ci/newest-agents fusee/integrations/frameworks.py",
+        "tests/agents",
+        is_repeatable=False,
+    ),
+    Stage(
+        "bundle",
+        6.5,
+        "make test-bundle",
+        "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
+        f" go/internal/host java/pom.xml rust/Cargo.toml {_STARTER}",
+        f"fusee {_BOTH_SIDES} {_PAGES} LICENSE-*",
+        f"{_ALL_SDKS} micromamba",
+    ),
+    Stage(
+        "linearizable",
+        6.0,
+        ".ci/linearizable",
+        "cluster/lab cluster/linearizable .ci/linearizable",
+        tools="go root",
+    ),
+    Stage(
+        "release",
+        10.0,
+        "make release",
+        "bundle/release.py tests/bundle/release_checks.py",
+        "*",
+        f"{_ALL_SDKS} micromamba .venv-docs .venv-ansible",
+    ),
+    Stage(
+        "rename",
+        18.0,
+        "make test-rename",
+        "bundle/rename.py bundle/replacements.py bundle/tag.py tests/bundle/rename_checks.py",
+        "*",
+        f"{_ALL_SDKS} micromamba",
+    ),
+    Stage(
+        "kubernetes",
+        20.0,
+        ".ci/kubernetes",
+        "cluster/kubernetes_lab cluster/helm fusee/cli/kubernetes .ci/kubernetes",
+        "examples/shop cluster README.md bundle/description.py",
+    ),
+)
+
+STAGES = (
+    *ALWAYS,
+    *_REAL_PROCESSES,
+    *_COMPATIBILITY,
+    *_PARTS,
+    *_MANUAL,
+    *_ENGINE,
+    *_INTEGRATIONS,
+    *_SDKS,
+    *_PLATFORMS,
+)

@@ -17,9 +17,35 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  linux:
+  plan:
     runs-on: ubuntu-24.04
-    timeout-minutes: 330
+    timeout-minutes: 10
+    outputs:
+      stages: ${{ steps.choose.outputs.stages }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - name: Choose the stages that cover the change, or all of them if there is no base
+        id: choose
+        env:
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+        run: |
+          choice=all
+          if git rev-parse --quiet --verify "$BASE^{commit}"; then choice=--since=$BASE; fi
+          stages=$(.ci/run --matrix "$choice")
+          echo "stages=$stages" >> "$GITHUB_OUTPUT"
+
+  stage:
+    needs: plan
+    name: ${{ matrix.stage }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include: ${{ fromJSON(needs.plan.outputs.stages) }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -28,33 +54,68 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v2
       - uses: actions/setup-node@v5
+        if: contains(matrix.tools, 'node')
         with:
           node-version: "20"
       - uses: actions/setup-go@v6
+        if: contains(matrix.tools, 'go')
         with:
           go-version: "1.26"
           cache-dependency-path: go/*/go.sum
       - uses: actions/setup-java@v5
+        if: contains(matrix.tools, 'java')
         with:
           distribution: temurin
           java-version: "17"
-      - uses: mamba-org/setup-micromamba@v2
       - name: Install Rust
+        if: contains(matrix.tools, 'rust')
         run: |
           rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt
           rustup default 1.95
-      - name: Update the list of packages
-        run: sudo apt-get -qq update
-      - name: Check the change
-        if: github.event_name == 'push' || github.event_name == 'pull_request'
-        timeout-minutes: 90
-        run: .ci/run
-      - name: Run every stage
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: .ci/run all
+      - name: Install strace and Maven, allow user namespaces, and let kind watch enough files
+        run: |
+          sudo apt-get -qq update
+          sudo apt-get -qq install --no-install-recommends strace
+          command -v mvn || sudo apt-get -qq install --no-install-recommends maven
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+          sudo sysctl fs.inotify.max_user_instances=1024 fs.inotify.max_user_watches=524288
+      # The lab of `make demo-kubernetes` needs cgroup v1, which this runner lacks.
+      - uses: helm/kind-action@v1
+        id: kind
+        if: matrix.stage == 'kubernetes'
+        with:
+          cluster_name: fusee
+          config: .github/kind.yml
+          registry: true
+      - uses: azure/setup-helm@v4
+        if: matrix.stage == 'kubernetes'
+      - name: Give the demo that cluster
+        if: matrix.stage == 'kubernetes'
+        env:
+          REGISTRY: ${{ steps.kind.outputs.LOCAL_REGISTRY }}
+        run: echo "ARGS=--context kind-fusee --registry $REGISTRY" >> "$GITHUB_ENV"
+      - name: Run the stage
+        env:
+          STAGE: ${{ matrix.stage }}
+          # The stages that use strace also mount file systems, and skip those tests without root.
+          AS_ROOT: ${{ contains(matrix.tools, 'root') || contains(matrix.tools, 'strace') }}
+        run: |
+          if [ "$AS_ROOT" = true ]; then
+            sudo chown -R root: .
+            sudo --preserve-env --set-home env PATH="$PATH" .ci/run "$STAGE"
+          else
+            .ci/run "$STAGE"
+          fi
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: times-${{ matrix.stage }}
+          path: build/ci/times
+          if-no-files-found: ignore
 
-  # The set-up of .ci/run needs apt, so this job runs the README's two commands.
+  # Many stages need Linux, so this job runs the README's two commands.
   macos:
     runs-on: macos-15
     timeout-minutes: 90
