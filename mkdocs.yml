@@ -191,6 +191,8 @@ nav:
       - docs/roadmap.md
   - Contribute:
       - CONTRIBUTING.md
+      - docs/internals/adding.md
+      - docs/internals/ci.md
       - ARCHITECTURE.md
       - Protocols:
           - docs/host-protocol.md

@@ -2,8 +2,8 @@
 
 A request declares its result type and its `Traits`. Every transport has one method,
 `Caller.call(request)`, and takes what it needs to know from that declaration: the local engine, the
-router of a group, a server, a worker, the command and the simulator. CONTRIBUTING.md lists the
-steps to add a call.
+router of a group, a server, a worker, the command and the simulator. docs/internals/adding.md
+lists the steps to add a call.
 
 Requests are sent as msgpack arrays. Tags are never reused, and fields are only appended, with a
 default; an older release ignores them. A request may be carried out more than once, because its
