@@ -26,10 +26,11 @@ func equal(t *testing.T, got, want any) {
 }
 
 // passed returns a value after it has been the result of a step, and the input and the result of a
-// child. The test engine replays both runs at the end of the test.
+// child. The test engine replays both runs at the end of the test, and fails it for a reported loss.
 func passed[T any](t *testing.T, codec fusee.Codec, value T) T {
 	parent, child := fusee.Workflow[int, T]("parent"), fusee.Workflow[T, T]("child")
-	engine := fuseetest.Open(t, fusee.Config{Strict: true, Codec: codec, Workflows: []fusee.Definition{
+	actions := map[string]fusee.Action{"lossy-value": fusee.ActionError}
+	engine := fuseetest.Open(t, fusee.Config{Strict: true, Diagnostics: actions, Codec: codec, Workflows: []fusee.Definition{
 		child.Define(func(_ *fusee.Context, input T) (T, error) { return input, nil }),
 		parent.Define(func(ctx *fusee.Context, _ int) (T, error) {
 			load := func(context.Context, int) (T, error) { return value, nil }

@@ -55,6 +55,14 @@ func TestMessagesComeBackEqual(t *testing.T) {
 	equal(t, fmt.Sprint(got.Name, got.Stats.Mean.GetValue()), "a+Inf")
 }
 
+func TestTheStateOfAMessageIsNoLoss(t *testing.T) {
+	message := &logpb.Message{Data: []byte{255}}
+	must(proto.Marshal(message)) // This fills its unexported fields.
+
+	equal(t, proto.Equal(passed(t, fusee.StandardCodec(), message), message), true)
+	equal(t, proto.Equal(passed(t, codec, message), message), true)
+}
+
 func TestTheFormOfMessages(t *testing.T) {
 	equal(t, string(must(codec.Marshal([]*logpb.GrpcLogEntry{entry}))),
 		`[{"timestamp":"1970-01-01T00:00:07Z","callId":"18446744073709551615","message":{"data":"/w=="}}]`)
