@@ -27,7 +27,10 @@ async function check<T>(value: T, view: (value: T) => unknown = (same) => same):
   const flow = workflow("flow", async (ctx) => {
     seen.push((await ctx.step("load", () => value)) as T);
   });
-  await simulate({ workflows: [flow], strict: true, seeds: 1 }, (sim) => sim.run(flow, "run"));
+  const diagnostics = { "lossy-value": "error" } as const;
+  await simulate({ workflows: [flow], strict: true, diagnostics, seeds: 1 }, (sim) =>
+    sim.run(flow, "run"),
+  );
   assert.ok(seen.length > 1);
   for (const copy of seen) assert.deepEqual(view(copy), view(value));
 }

@@ -40,6 +40,20 @@ export function printAlone(code: string, text: string, action = "warn"): void {
   print({ level: action === "error" ? "error" : "warning", text: `${text} [${code}]`, code });
 }
 
+/** Like `printAlone`, but once for each text. */
+export function printOnce(code: string, text: string, action?: string): void {
+  if (isFirst(text)) printAlone(code, text, action);
+}
+
+/** Returns the action that `FUSEE_DIAGNOSTICS` gives a code, for a process without a host. */
+export function actionOfVariable(code: string): string | undefined {
+  const pairs = (process.env.FUSEE_DIAGNOSTICS ?? "").split(/[,;]/).map((one) => one.split("="));
+  return pairs
+    .find(([name]) => name?.trim() === code)?.[1]
+    ?.trim()
+    .toLowerCase();
+}
+
 /** Reports a diagnostic that belongs to no particular engine to the newest one. */
 export function diagnose(code: string, text: string): void {
   const send = [...hosts].at(-1);

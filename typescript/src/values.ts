@@ -10,6 +10,7 @@
 import { types } from "node:util";
 import { readerOf, registrationOf, writers } from "./converters.js";
 import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
+import { type LossReporter, lossOfArrayClass, lossOfMethod, lossOfProperties } from "./losses.js";
 import { builtinOf, isPlainDate } from "./realms.js";
 
 /** What `JSON.parse` can return. */
@@ -25,10 +26,15 @@ const EXPONENT_FROM = 1e21;
 /** Twice what the engine stores. A far larger value would not even fit in a message to the host. */
 const CHARACTERS_MAX = 8 * 1024 * 1024;
 
+/** How many losses of one value are reported. */
+const LOSSES_MAX = 8;
+
 /** At most the length of the JSON of what the present `encode` has seen. */
 let characters = 0;
 /** Whether the present `encode` has called a converter. */
 let hasConverted = false;
+/** What the copy of the present `encode` lacks. */
+let losses: readonly string[] | undefined;
 /** Whether the caller is inside `withFormerRules`. */
 let isFormer = false;
 
@@ -40,13 +46,19 @@ const hasOwn = Object.prototype.hasOwnProperty;
 
 const tag = (...parts: Json[]): Json => ({ [TAG]: parts });
 
-/** Returns a copy of a value as JSON. Throws an `EncodeError` with the path of a refused field. */
-export function encode(value: unknown, where = "value"): Json {
+/**
+ * Returns a copy of a value as JSON, and tells the reporter what that copy lacks.
+ *
+ * Throws an `EncodeError` with the path of a refused field.
+ */
+export function encode(value: unknown, where = "value", reporter?: LossReporter): Json {
   try {
     characters = 0;
     hasConverted = false;
+    losses = undefined;
     const json = lower(value, [], 0);
     if (hasConverted) decode(json); // The journal must get no value that a replay cannot read.
+    if (losses) reportLosses(losses, where, reporter);
     return json;
   } catch (error) {
     if (isConverterError(error)) throw new EncodeError(`cannot store ${where}: ${error.message}`);
@@ -56,6 +68,10 @@ export function encode(value: unknown, where = "value"): Json {
     if (!(error instanceof Refusal)) throw error;
     throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
   }
+}
+
+function reportLosses(found: readonly string[], where: string, reporter?: LossReporter): void {
+  for (const loss of found) reporter?.reportLoss(`the stored copy of ${where} ${loss}`);
 }
 
 /** Returns a lower bound of the length of the JSON that the latest `encode` has returned. */
@@ -97,6 +113,20 @@ class TooLarge extends Error {}
 function count(length: number): void {
   characters += length;
   if (characters > CHARACTERS_MAX) throw new TooLarge();
+}
+
+function note(loss: string): void {
+  if (!loss) return;
+  const known = losses ?? [];
+  if (known.length < LOSSES_MAX && !known.includes(loss)) losses = [...known, loss];
+}
+
+/** Lowers what a converter or `toJSON` has returned. Its author has chosen what that keeps. */
+function lowerOwnForm(form: unknown, parents: object[], depth: number): Json {
+  const known = losses;
+  const json = lower(form, parents, depth);
+  losses = known;
+  return json;
 }
 
 function checkedText(text: string): string {
@@ -161,11 +191,12 @@ function lowerFields(value: object, parents: object[], depth: number): Json {
     typeof value.toJSON === "function" &&
     isEnumerable(value, "toJSON")
   ) {
-    return lower(value.toJSON(), parents, depth + 1);
+    return lowerOwnForm(value.toJSON(), parents, depth + 1);
   }
   const symbols = Object.getOwnPropertySymbols(value);
   for (const symbol of symbols) {
     if (isData(value, symbol)) throw new Refusal("it has a symbol as a key; use a string");
+    if (isEnumerable(value, symbol)) note(lossOfMethod(symbol));
   }
   const isReserved =
     (TAG in value && Object.hasOwn(value, TAG)) ||
@@ -223,12 +254,14 @@ function lowerInstance(
       throw new Refusal(`the converter "${converter.name}" has thrown ${error}`);
     }
     hasConverted = true;
-    return tag("class", converter.name, lower(stored, parents, depth + 2));
+    return tag("class", converter.name, lowerOwnForm(stored, parents, depth + 2));
   }
   if (Array.isArray(value) && (builtin === "Array" || !isFormer)) {
+    note(lossOfArrayClass(value));
     return lowerArray(value, parents, depth);
   }
   if (isPlainDate(value)) {
+    note(lossOfProperties(value, "Date"));
     if (!Number.isNaN(value.getTime())) return tag("date", value.toISOString());
     if (isFormer) throw new Refusal("it is an invalid Date");
     return tag("date", "Invalid Date");
@@ -238,6 +271,7 @@ function lowerInstance(
     count((value as Uint8Array).length);
     return tag(name, Buffer.from(value as Uint8Array).toString("base64"));
   }
+  if (builtin === "Set" || builtin === "Map") note(lossOfProperties(value, builtin));
   if (builtin === "Set") {
     const items = Array.from(value as Set<unknown>, (item, at) => child(item, at, 3, ".values()"));
     return tag("set", items);

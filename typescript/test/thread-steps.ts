@@ -59,6 +59,10 @@ const actions = {
     return attempt;
   },
   unstorable: () => () => {},
+  lossy: () => Object.assign(new Set(), { total: 5 }),
+  async lossyItems({ write }: StepContext) {
+    for (;;) await write(stream<Set<number>>("rows"), Object.assign(new Set([1]), { total: 5 }));
+  },
   exit: () => process.exit(7),
   crash: () => new Promise(() => setImmediate(() => JSON.parse("{"))),
   resume({ details, heartbeat }: StepContext) {

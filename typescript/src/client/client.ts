@@ -131,7 +131,9 @@ export class Client {
     signal: Signal<Value>,
     ...rest: Arguments<NoInfer<Value>, StartOptions>
   ): Promise<StartedRun<Output>> {
-    const message = { signal: { name: nameOf(signal, "signal"), value: messageOf(signal, rest) } };
+    const message = {
+      signal: { name: nameOf(signal, "signal"), value: messageOf(signal, rest, this.#api) },
+    };
     return (await this.#start(workflow, id, input, joining(rest[1]), message)).run;
   }
 
@@ -144,7 +146,7 @@ export class Client {
     ...rest: Arguments<NoInfer<Value>, StartOptions>
   ): Promise<{ run: StartedRun<Output>; result: Result }> {
     const message = {
-      update: { name: nameOf(update, "update"), value: messageOf(update, [rest[0]]) },
+      update: { name: nameOf(update, "update"), value: messageOf(update, [rest[0]], this.#api) },
     };
     const { run, result } = await this.#start(workflow, id, input, joining(rest[1]), message);
     return { run, result: decode(result) as Result };
@@ -157,7 +159,7 @@ export class Client {
     { requestId, waitForWorker, ...options }: StartOptions = {},
     message: object = {},
   ) {
-    const start = startOf(workflow, input);
+    const start = startOf(workflow, input, this.#api);
     if (typeof id !== "string") {
       throw new TypeError(
         "a start takes the run's ID, a string, after the workflow and before the input",
@@ -217,7 +219,9 @@ export class Client {
 
   /** Gives a `ctx.awaitCompletion` its result. */
   async complete(token: string, value: unknown): Promise<void> {
-    await this.#api.call("POST", path`/completions/${token}`, { body: encode(value) });
+    await this.#api.call("POST", path`/completions/${token}`, {
+      body: encode(value, "value", this.#api.transport),
+    });
   }
 
   /** Makes a `ctx.awaitCompletion` throw `CompletionFailed`. */
@@ -229,7 +233,8 @@ export class Client {
 
   /** Reports that the work of a completion token continues. */
   async heartbeat(token: string, details?: unknown): Promise<void> {
-    const body = details === undefined ? undefined : encode(details, "details");
+    const body =
+      details === undefined ? undefined : encode(details, "details", this.#api.transport);
     await this.#api.call("POST", path`/completions/${token}/heartbeat`, { body });
   }
 }

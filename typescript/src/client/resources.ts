@@ -15,12 +15,13 @@ import { type Api, path } from "./api.js";
 import type { LimitInfo, QueueInfo, ScheduleInfo, ScheduleSummary } from "./reports.js";
 
 /** Returns the fields of a request that name a workflow and give its checked input. */
-export function startOf(workflow: WorkflowRef<never, unknown>, given: unknown): object {
+export function startOf(workflow: WorkflowRef<never, unknown>, given: unknown, api: Api): object {
   const name = nameOf(workflow, "workflow");
   // Python code has no schema to apply, so it gets the result of this one.
   const value = (workflow.hasNamedArguments ? check : storable)(workflow.schema, given, "input");
   if (value === undefined) return { workflow: name };
-  const input = encode(value, "input");
+  // Another language reads its own types, so it misses no class or method of this one.
+  const input = encode(value, "input", workflow.hasNamedArguments ? undefined : api.transport);
   return {
     workflow: name,
     input: workflow.hasNamedArguments ? forOtherLanguage(input) : { input },
@@ -82,7 +83,7 @@ export class Schedules extends Resource {
     ...[input, options]: Arguments<NoInfer<Input>, ScheduleOptions>
   ): Promise<boolean> {
     if (options?.jitter !== undefined) durationOf(options.jitter, "jitter"); // A retry's is a number.
-    const body = { ...wireOptions({ when, ...options }), ...startOf(workflow, input) };
+    const body = { ...wireOptions({ when, ...options }), ...startOf(workflow, input, this.api) };
     return (await this.api.call<{ created: boolean }>("PUT", path`/schedules/${name}`, { body }))
       .created;
   }

@@ -101,10 +101,13 @@ const RUN_OFFSETS = 100_000_000;
 export function messageOf(
   { kind, name, schema }: { kind: string; name: string; schema?: Schema<unknown> | undefined },
   given: readonly unknown[],
+  api: Api,
 ): Json | undefined {
   const where = `the input of ${kind} ${name}`;
   const value = storable(schema, given[0], where);
-  return given.length === 0 && value === undefined ? undefined : encode(value, where);
+  return given.length === 0 && value === undefined
+    ? undefined
+    : encode(value, where, api.transport);
 }
 
 /** An older engine would pass the tag of `undefined` on to Python code, but it ignores this header. */
@@ -155,7 +158,7 @@ export class Run<Output = unknown> {
   ): Promise<SentSignal> {
     const route = this.#path + path`/signals/${nameOf(signal, "signal")}`;
     checkOptions("signal", rest[1], ["signalId"]);
-    const call = { body: messageOf(signal, rest), key: rest[1]?.signalId };
+    const call = { body: messageOf(signal, rest, this.#api), key: rest[1]?.signalId };
     const query = { run: this.ordinal };
     const sent = await this.#api.report<SentSignal>("POST", route, { ...call, query });
     return { inputDiffers: sent.inputDiffers, warning: sent.warning ?? null };
@@ -168,7 +171,11 @@ export class Run<Output = unknown> {
   ): Promise<Result> {
     const route = this.#path + path`/queries/${nameOf(query, "query")}`;
     const signal = signalOf("query", rest[1]);
-    const call = { query: { run: this.ordinal }, ...inputOf(messageOf(query, rest)), signal };
+    const call = {
+      query: { run: this.ordinal },
+      ...inputOf(messageOf(query, rest, this.#api)),
+      signal,
+    };
     return decode((await this.#api.call<{ result: Json }>("POST", route, call)).result) as Result;
   }
 
@@ -193,7 +200,7 @@ export class Run<Output = unknown> {
       {
         query: { run: this.ordinal },
         waits: true,
-        ...inputOf(messageOf(update, rest)),
+        ...inputOf(messageOf(update, rest, this.#api)),
         key: rest[1]?.updateId,
         signal: rest[1]?.signal,
       },

@@ -2,7 +2,9 @@
 
 import http from "node:http";
 import https from "node:https";
+import { printOnce } from "../diagnostics.js";
 import { ConfigError, EngineError, OutcomeUnknown } from "../errors.js";
+import { LOSSY_VALUE, type LossReporter } from "../losses.js";
 import { nextTurn, now, sleep } from "../timers.js";
 import { parseJson } from "../values.js";
 
@@ -26,7 +28,7 @@ export interface Response {
   body: unknown;
 }
 
-export interface Transport {
+export interface Transport extends LossReporter {
   /** Returns the whole answer to a request. */
   send(request: Request): Promise<Response>;
   /** Returns an answer whose body arrives in pieces. The body may end early. */
@@ -69,6 +71,11 @@ export class HttpTransport implements Transport {
     this.#urls = urls.map((one) => new URL(one));
     this.#headers = token ? { authorization: `Bearer ${token.trim()}` } : {};
     this.#retryMs = retrySeconds * 1000;
+  }
+
+  /** It only warns, because a client over HTTP has no settings. */
+  reportLoss(text: string): void {
+    printOnce(LOSSY_VALUE, text);
   }
 
   /** If `check` throws, the answer counts as a broken connection. */

@@ -18,6 +18,10 @@ interface Running {
   writes: Deferred<void>[];
 }
 
+interface AttemptLosses {
+  reportLoss(text: string, token: number): void;
+}
+
 /** Gives a step's value to its run, and then calls `finish`. `now` is the time of that turn. */
 export type TakeEarly = (value: Json, now: number, finish: () => void) => void;
 
@@ -28,11 +32,13 @@ export class Attempts {
   /** Whether the program has sent `close`. The engine begins to close a little later. */
   isClosing = false;
   readonly #send: (message: ProgramMessage) => void;
+  readonly #losses: AttemptLosses;
   readonly #running = new Map<number, Running>();
   readonly #threads: ThreadPool;
   #error: Error | undefined;
 
-  constructor(send: (message: ProgramMessage) => void, threads?: number) {
+  constructor(send: (message: ProgramMessage) => void, losses: AttemptLosses, threads?: number) {
+    this.#losses = losses;
     this.#send = send;
     this.#threads = new ThreadPool(threads);
   }
@@ -59,6 +65,7 @@ export class Attempts {
       message,
       {
         heartbeat: (details) => this.#heartbeat(token, details),
+        reportLoss: (text) => this.#losses.reportLoss(`in step ${message.name}, ${text}`, token),
         write: async (items) => {
           if (this.#error) throw this.#error;
           const answers = items.map((item) => {
@@ -88,7 +95,9 @@ export class Attempts {
       }
     };
     const tookMs = now() - clock;
-    const isUndisturbed = !attempt.isStopped && !attempt.isClosing && tookMs < EARLY_MS_MAX;
+    // After a loss, the host may discard the outcome.
+    const isUndisturbed =
+      !attempt.isStopped && !attempt.isClosing && !attempt.hasLoss && tookMs < EARLY_MS_MAX;
     if (early === undefined || fields.value === undefined || !isUndisturbed) {
       if (attempt.isStopped && "value" in outcome) code.onLateReturn?.(message.name);
       finish();
@@ -128,7 +137,8 @@ export class Attempts {
 
 function fieldsOf(outcome: Outcome, attempt: Attempt): { value?: Json; [field: string]: unknown } {
   try {
-    if ("value" in outcome) return { value: encode(outcome.value, "result"), readable: true };
+    if ("value" in outcome)
+      return { value: encode(outcome.value, "result", attempt), readable: true };
     if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };
     const verdict = verdictOf(outcome.thrown);
     if (attempt.hasGivenUp(verdict)) return { stopped: true, partial: undefined };

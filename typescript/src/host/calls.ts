@@ -2,6 +2,7 @@
 
 import type { Request, Response, Transport } from "../client/transport.js";
 import { type Deferred, deferred } from "../deferred.js";
+import type { LossReporter } from "../losses.js";
 import type { Json } from "../values.js";
 import type { CallNews, ProgramMessage, Question } from "./protocol.js";
 
@@ -27,12 +28,18 @@ export class Calls implements Transport {
   /** Counts the calls and the parts of their answers. */
   traffic = 0;
   readonly #send: (message: ProgramMessage) => void;
+  readonly #losses: LossReporter;
   readonly #open = new Map<number, OpenCall>();
   #lastId = 0;
   #error: Error | undefined;
 
-  constructor(send: (message: ProgramMessage) => void) {
+  constructor(send: (message: ProgramMessage) => void, losses: LossReporter) {
     this.#send = send;
+    this.#losses = losses;
+  }
+
+  reportLoss(text: string): void {
+    this.#losses.reportLoss(text);
   }
 
   /** The calls that have no complete answer yet. */

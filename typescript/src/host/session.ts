@@ -3,10 +3,11 @@
 import type { AsyncResource } from "node:async_hooks";
 import { deferred } from "../deferred.js";
 import { type AnyWorkflow, nameOf } from "../definitions.js";
-import { collected, hosts, print, printAlone } from "../diagnostics.js";
+import { collected, hosts, print, printAlone, printOnce } from "../diagnostics.js";
 import { registeredNames } from "../error-classes.js";
 import { ConfigError, EngineStopped } from "../errors.js";
 import { errorOfApi } from "../failures.js";
+import { LOSSY_VALUE, refuseLoss } from "../losses.js";
 import { wireOptions } from "../options.js";
 import { type ContextPropagator, inContext, type Propagating } from "../propagator.js";
 import { storable } from "../schema.js";
@@ -68,7 +69,7 @@ const keyOf = (name: string, version: string): string => JSON.stringify([name, v
 
 export class Session {
   readonly earlyErrors = registeredNames();
-  readonly calls = new Calls((message) => this.host.send(message));
+  readonly calls = new Calls((message) => this.host.send(message), this);
   readonly host: HostProcess;
   /** Resolves when the engine is open, or when a replay has its report. */
   readonly ready = deferred<Replayed | undefined>();
@@ -92,7 +93,8 @@ export class Session {
   #openTurn: Promise<void> | undefined;
   #fatal: Error | undefined;
   #hasEnded = false;
-  #actions: Record<string, string> = {};
+  /** The setting `diagnostics`. Until the host has opened, it lacks the file and the variables. */
+  #actions: Record<string, string>;
 
   /** Starts a host. `open` has the fields of that message, except for the workflows. */
   constructor(
@@ -119,11 +121,12 @@ export class Session {
     const checked = workflows?.flatMap((one, index) => (one.schema ? [index] : []));
     // The copy makes options that have no JSON form fail here, before a process is started.
     this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
+    this.#actions = Object(Object(this.#open).settings?.diagnostics);
     this.inherited = inheritAsyncContext ? capture() : undefined;
     this.propagator = contextPropagator;
     const isUndecided = inheritAsyncContext === undefined && !!workflows?.length && hasValues();
     this.#found = isUndecided ? [UNINHERITED_CONTEXT] : [];
-    this.#attempts = new Attempts((message) => this.host.send(message), threads);
+    this.#attempts = new Attempts((message) => this.host.send(message), this, threads);
     this.host = new HostProcess(command, (messages) => this.#receive(messages));
     this.#answers = new Answers(this.host, (run) => this.#executions.get(run)?.evict());
     void this.host.ended.then((error) => this.#end(error));
@@ -141,6 +144,14 @@ export class Session {
   diagnose(code: string, text: string, subject?: string): void {
     if (this.hasDiagnostics) this.host.send({ type: "diagnostic", code, text, subject });
     else this.printAlone(code, text);
+  }
+
+  /** Reports a loss outside a turn. With an attempt's token, an error also holds its run. */
+  reportLoss(text: string, token?: number): void {
+    const action = this.#actions[LOSSY_VALUE];
+    if (this.hasDiagnostics) this.host.send({ type: "diagnostic", code: LOSSY_VALUE, text, token });
+    else printOnce(LOSSY_VALUE, text, action);
+    refuseLoss(text, action);
   }
 
   /** Prints a diagnostic that the host cannot take, as the setting `diagnostics` says. */

@@ -105,6 +105,10 @@ export class Trial implements Transport, Tester {
     return this.#inTime(() => this.#calls.open(request));
   }
 
+  reportLoss(text: string): void {
+    if (!this.#hasEnded) this.#calls.reportLoss(text);
+  }
+
   ask(message: Question): Promise<Response> {
     if (message.type !== "skip") this.#noteCaller();
     return this.#inTime(() => this.#calls.ask(message));

@@ -2,6 +2,7 @@
 
 import { nameOf, type Stream } from "../definitions.js";
 import { Backlogged, PayloadTooLarge, StepCancelled } from "../errors.js";
+import type { LossReporter } from "../losses.js";
 import { clearTimeout, setTimeout } from "../timers.js";
 import { decode, encode, type Json } from "../values.js";
 import type { ThreadPool } from "./threads/pool.js";
@@ -46,7 +47,7 @@ export interface Item {
 }
 
 /** Takes an attempt's reports to the engine. An attempt has one call of each method open at most. */
-export interface Reporter {
+export interface Reporter extends Partial<LossReporter> {
   heartbeat(details: Json | undefined): Promise<void> | void;
   write(items: Item[]): Promise<void>;
 }
@@ -68,8 +69,8 @@ const BATCH_CHARACTERS_MAX = 500_000;
 const WAITING_ITEMS_MAX = 100_000;
 
 /** Returns the stored form of a heartbeat's details. */
-export function detailsOf(details: unknown): Json {
-  const json = encode(details, "details");
+export function detailsOf(details: unknown, reporter: LossReporter): Json {
+  const json = encode(details, "details", reporter);
   if (Buffer.byteLength(JSON.stringify(json)) <= DETAILS_BYTES_MAX) return json;
   throw new PayloadTooLarge("the details of a heartbeat may have at most 16 KiB");
 }
@@ -96,6 +97,7 @@ export class Attempt implements StepContext {
   /** The newest details whose earlier items the engine has all taken. */
   newestDetails: Json | undefined;
   isClosing = false;
+  hasLoss = false;
   /** An async context may outlive the attempt, so it refers only to this part. */
   readonly life = { hasEnded: false };
 
@@ -158,12 +160,17 @@ export class Attempt implements StepContext {
     return isAbort && (this.isStopped || this.isClosing);
   }
 
+  reportLoss(text: string): void {
+    this.hasLoss = true;
+    this.#reporter.reportLoss?.(text);
+  }
+
   // These two are bound, so that a function can destructure its context.
   readonly heartbeat = (details?: unknown): void =>
-    this.takeHeartbeat(details === undefined ? undefined : detailsOf(details));
+    this.takeHeartbeat(details === undefined ? undefined : detailsOf(details, this));
 
   readonly write = <T>(stream: Stream<T>, item: T): Promise<void> =>
-    this.takeItem({ stream: nameOf(stream, "stream"), value: encode(item, "item") });
+    this.takeItem({ stream: nameOf(stream, "stream"), value: encode(item, "item", this) });
 
   /** Like `heartbeat`, for details in their stored form. */
   takeHeartbeat(details: Json | undefined): void {

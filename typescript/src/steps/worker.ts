@@ -10,9 +10,10 @@ import {
 } from "../client/transport.js";
 import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
-import { printAlone } from "../diagnostics.js";
+import { actionOfVariable, printAlone, printOnce } from "../diagnostics.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
+import { LOSSY_VALUE, refuseLoss } from "../losses.js";
 import { checkOptions, durationOf } from "../options.js";
 import { checkPropagator, inContext, type Propagating } from "../propagator.js";
 import { drainOnSignal } from "../shutdown.js";
@@ -239,6 +240,7 @@ export class StepWorker {
       {
         // The finish reports a lasting error, and carries the newest details again.
         heartbeat: (details) => this.#post("heartbeat", { token, details }).then(ignore, ignore),
+        reportLoss: (text) => reportLoss(`in step ${call.step}, ${text}`),
         write: async (given) => {
           const items = given.map((item) => ({ ...item, value: forCaller(item.value, call) }));
           if ((await this.#decided("write", { token, first: written, items })) === "refused") {
@@ -300,10 +302,10 @@ export class StepWorker {
     const send = (fields: object) =>
       this.#decided("finish", { token, outcome: { ...fields, written, partial } });
     try {
-      await send({ ...fieldsOf(ending, call), details: attempt.newestDetails });
+      await send({ ...fieldsOf(ending, call, attempt), details: attempt.newestDetails });
     } catch (error) {
       const refusal = refusalOf(error, TRACEBACK_BYTES_MAX);
-      await send(fieldsOf({ ...refusal, unstorable: "value" in ending }, call));
+      await send(fieldsOf({ ...refusal, unstorable: "value" in ending }, call, attempt));
     }
   }
 
@@ -375,13 +377,20 @@ export class StepWorker {
 
 function ignore(): void {}
 
+/** A step worker cannot hold a run, so a loss that is an error makes its value unstorable. */
+function reportLoss(text: string): void {
+  const action = actionOfVariable(LOSSY_VALUE);
+  printOnce(LOSSY_VALUE, text, action);
+  refuseLoss(text, action);
+}
+
 /** Only a workflow in TypeScript can read `undefined` and instances of classes. */
 function forCaller(value: Json, { hosted }: Call): Json {
   return hosted ? value : forOtherLanguage(value);
 }
 
-function fieldsOf(ending: { value: unknown } | Verdict, call: Call): object {
-  if ("value" in ending) return { value: forCaller(encode(ending.value, "result"), call) };
+function fieldsOf(ending: { value: unknown } | Verdict, call: Call, attempt: Attempt): object {
+  if ("value" in ending) return { value: forCaller(encode(ending.value, "result", attempt), call) };
   const { nonRetryable, retryAfter, unstorable } = ending;
   // The engine knows such a failure by these words.
   const opening = unstorable

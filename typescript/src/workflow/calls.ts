@@ -9,11 +9,12 @@ const VALUES_PATCH = "fusee-values";
 
 /** Encodes a value of a call. If release 0.4.0 has refused it in this run, a replay does so too. */
 export function encodeCall(execution: Execution, value: unknown, where: string): Json {
-  if (execution.acceptsEdits) return encode(value, where);
+  if (execution.acceptsEdits) return encode(value, where, execution);
   try {
-    return withFormerRules(() => encode(value, where));
+    return withFormerRules(() => encode(value, where, execution));
   } catch (refusal) {
-    if (isStorable(value) && execution.patchedAlone(VALUES_PATCH)) return encode(value, where);
+    if (isStorable(value) && execution.patchedAlone(VALUES_PATCH))
+      return encode(value, where, execution);
     throw refusal;
   }
 }

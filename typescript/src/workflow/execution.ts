@@ -13,6 +13,7 @@ import { isFirst } from "../diagnostics.js";
 import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
 import { classNamesOf, errorOf, failureOf } from "../failures.js";
 import type { Begin, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
+import { LOSSY_VALUE, type LossReporter } from "../losses.js";
 import type { ContextPropagator } from "../propagator.js";
 import { queueMicrotask, whenSettled } from "../timers.js";
 import { decode, encode, isConverterError, type Json } from "../values.js";
@@ -52,7 +53,7 @@ export interface Answer {
 }
 
 /** What an execution needs of its session. */
-interface Surroundings {
+interface Surroundings extends LossReporter {
   readonly inherited: AsyncResource | undefined;
   readonly propagator: ContextPropagator | undefined;
   readonly hasDiagnostics: boolean;
@@ -334,7 +335,7 @@ export class Execution {
       if (next && result !== next) {
         throw new CodeError("return the result of the call: `return ctx.continueAsNew(...)`");
       }
-      end = next ?? { type: "return", value: encode(result, "result") };
+      end = next ?? { type: "return", value: encode(result, "result", this) };
     } catch (thrown) {
       if (this.holdsFor(thrown)) return;
       const hold = isHeld(thrown, options.holdOn);
@@ -463,6 +464,16 @@ export class Execution {
       if (this.#commands) this.#commands.push(lineOf(level, `${text()} [${code}]`));
       else writeNow(this, level, `${text()} [${code}]`);
     }
+  }
+
+  /** If the loss is an error, the host discards the turn, so workflow code gets no exception. */
+  reportLoss(text: string): void {
+    this.warn(LOSSY_VALUE, () => text, `${this.workflow.name} ${text}`);
+  }
+
+  /** Reports the losses of values that no turn records. */
+  get outsideTurns(): LossReporter {
+    return this.#session;
   }
 
   reportUnhandled(errors: unknown[]): void {

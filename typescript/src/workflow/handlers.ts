@@ -88,7 +88,7 @@ export class Handlers {
     let outcome: object;
     try {
       const result = await this.#codes.get(`${type} ${name}`)?.(scope, decode(value ?? null));
-      outcome = type === "update" ? { value: encode(result, "result") } : {};
+      outcome = type === "update" ? { value: encode(result, "result", this.#execution) } : {};
     } catch (thrown) {
       if (this.#execution.holdsFor(thrown)) return;
       const stop = type === "signal" && this.#execution.scopes.stopOf(scope);
@@ -171,6 +171,7 @@ export class Handlers {
     const execution = this.#execution;
     const code = this.#codes.get(`${type} ${name}`);
     const result = execution.readOnly(() => code?.(execution.scopes.main, decode(value ?? null)));
-    return type === "query" ? encode(result, "result") : null;
+    // A query cannot hold its run, so a loss that is an error fails it.
+    return type === "query" ? encode(result, "result", execution.outsideTurns) : null;
   }
 }

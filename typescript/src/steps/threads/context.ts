@@ -76,7 +76,7 @@ export class ThreadContext implements StepContext {
 
   // These two are bound, so that a function can destructure its context.
   readonly heartbeat = (given?: unknown): void => {
-    const details = given === undefined ? this.#held?.details : detailsOf(given);
+    const details = given === undefined ? this.#held?.details : detailsOf(given, this);
     if (this.#hasEnded) return;
     const timer = this.#held?.timer ?? setTimeout(() => this.#beat(), HEARTBEAT_GAP_MS);
     this.#held = { details, timer };
@@ -87,13 +87,18 @@ export class ThreadContext implements StepContext {
     if (this.#hasEnded) throw new StepCancelled(`the attempt of step ${this.key} has ended`);
     if (this.#writeError) throw this.#writeError;
     checkBacklog(this.#untakenCount());
-    const item = { stream: nameOf(stream, "stream"), value: encode(value, "item") };
+    const item = { stream: nameOf(stream, "stream"), value: encode(value, "item", this) };
     this.#post({ type: "write", item });
     this.#addedCount += 1;
     if (this.#untakenCount() < UNTAKEN_ITEMS_MAX) return Promise.resolve();
     this.#room ??= deferred();
     return this.#room.promise;
   };
+
+  /** The main thread knows the settings, and drops a value that they refuse. */
+  reportLoss(text: string): void {
+    if (!this.#hasEnded) this.#post({ type: "loss", text });
+  }
 
   /** Acts on what the main thread has put into the shared memory. */
   refresh(): void {

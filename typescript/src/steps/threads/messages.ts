@@ -52,6 +52,8 @@ export type Ending =
 export type FromThread =
   | { type: "heartbeat"; details: Json | undefined }
   | { type: "write"; item: Item }
+  /** The value that follows has this loss. */
+  | { type: "loss"; text: string }
   /** The thread is about to die of an error that an earlier attempt has left behind. */
   | { type: "lateError"; step: string }
   | Ending;

@@ -150,8 +150,9 @@ class StepThread {
   readonly #worker: Worker;
   readonly #state = new Int32Array(new SharedArrayBuffer(STATE_BYTES));
   readonly #onFree: (hasExited: boolean) => void;
+  readonly #failureBytes: number | undefined;
   #task: Task | undefined;
-  /** Why an item of the present task was not written. */
+  /** Why an item or another value of the present task was not written. */
   #writeError: Error | undefined;
   #killTimer: NodeJS.Timeout | undefined;
   #isEnding = false;
@@ -160,6 +161,7 @@ class StepThread {
 
   constructor(failureBytes: number | undefined, onFree: (hasExited: boolean) => void) {
     this.#onFree = onFree;
+    this.#failureBytes = failureBytes;
     const workerData: ThreadData = { isFuseeStepThread: true, failureBytes, state: this.#state };
     this.#worker = new Worker(threadProgram(), { workerData, name: "fusee step" })
       .on("message", (message) => this.#receive(message))
@@ -214,6 +216,13 @@ class StepThread {
         // A later attempt must not resume behind an item that is lost.
         task.attempt.takeHeartbeat(this.#writeError ? undefined : message.details);
         break;
+      case "loss":
+        try {
+          task.attempt.reportLoss(message.text);
+        } catch (error) {
+          this.#failWrites(errorOfVerdict(refusalOf(error, this.#failureBytes)));
+        }
+        break;
       case "lateError":
         task.culprit = message.step;
         break;
@@ -239,9 +248,13 @@ class StepThread {
       const taken = Atomics.add(this.#state, TAKEN, 1) + 1;
       if (taken % ITEMS_PER_NEWS === 0) this.#post({ type: "news" });
     } catch (error) {
-      this.#writeError = error as Error;
-      this.#post({ type: "writeFailed", verdict: verdictOf(error) });
+      this.#failWrites(error as Error);
     }
+  }
+
+  #failWrites(error: Error): void {
+    this.#writeError = error;
+    this.#post({ type: "writeFailed", verdict: verdictOf(error) });
   }
 
   #release(): void {

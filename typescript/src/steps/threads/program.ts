@@ -48,7 +48,7 @@ async function endingOf(job: Job, context: ThreadContext): Promise<Ending> {
     if (typeof job.until === "number" && now() >= job.until) return { type: "expired" };
     const value = await inTrace(context.trace, () => code(input as never, context));
     hasReturned = true;
-    return { type: "returned", value: encode(value, "result") };
+    return { type: "returned", value: encode(value, "result", context) };
   } catch (thrown) {
     return { type: "threw", verdict: (hasReturned ? refusalOf : verdictOf)(thrown, failureBytes) };
   }
