@@ -3,12 +3,15 @@
 use crate::{Error, Failure, kind};
 use log::Level;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fmt::Arguments;
 use std::future::poll_fn;
 use std::panic::{self, AssertUnwindSafe};
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::task::Poll;
+
+const SUBJECTS_MAX: usize = 1000;
 
 thread_local!(static PANIC_SITE: Cell<Option<String>> = const { Cell::new(None) });
 
@@ -24,6 +27,16 @@ pub(crate) fn log(level: Level, code: Option<&str>, text: Arguments) {
 /// Writes a line to standard error. A closed pipe makes `eprintln!` panic, which must not hold a run.
 pub(crate) fn print(level: Level, text: Arguments) {
     _ = catch(|| eprintln!("fusee {level}: {text}"));
+}
+
+/// Reports whether a warning that no host can take still needs its line. Past a bound, the memory begins anew.
+pub(crate) fn is_new(subject: &str) -> bool {
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut logged = lock(&LOGGED);
+    if logged.len() > SUBJECTS_MAX {
+        logged.clear();
+    }
+    logged.insert(subject.into())
 }
 
 /// Adds a hook in front of the program's own, because only a hook learns the line of a panic.

@@ -47,7 +47,9 @@ impl Error {
     #[must_use]
     pub fn with_data<T: Payload>(self, data: &T) -> Self {
         Self(self.0.change(|link| {
-            match values::encode(data).and_then(|json| values::within(json, DATA_BYTES_MAX)) {
+            match values::encode(data, &crate::reporter::Caller)
+                .and_then(|json| values::within(json, DATA_BYTES_MAX))
+            {
                 Ok(json) => link.data = json,
                 Err(loss) => link.message += &format!(" (its data is not recorded: {loss})"),
             }

@@ -63,6 +63,7 @@ mod fields;
 mod names;
 pub mod options;
 mod propagator;
+mod reporter;
 mod session;
 mod step;
 pub mod testing;

@@ -3,6 +3,7 @@
 use crate::diagnostics::{catch, catch_async, lock};
 use crate::fields::{Fields, Json};
 use crate::incoming::HostMessage;
+use crate::reporter::{Reporter, report_to};
 use crate::session::{Notice, Session, stopped};
 use crate::{BoxFuture, Error, Failure, Payload, Result, Stream, kind, outgoing, trace, values};
 use serde::{Deserialize, Serialize};
@@ -38,7 +39,7 @@ pub(crate) fn step_code<S, I: Payload, O: Payload, F: Future<Output = Result<O>>
         let input = values::decode(&attempt.message.input).map_err(Failure::non_retryable)?;
         let output = function(Step::of(attempt.clone()), input);
         Ok(Box::pin(async move {
-            values::encode_result(&output.await?)
+            values::encode_result(&output.await?, &*attempt)
                 .inspect_err(|_| lock(&attempt.progress).is_unstorable = true)
         }))
     })
@@ -120,7 +121,8 @@ impl<S> Step<S> {
     /// Reports progress, with details of at most 16 KiB from which a later attempt can resume. The details
     /// `&()` keep the earlier ones. It does not wait, so a blocking thread can call it too.
     pub fn heartbeat<T: Payload>(&self, details: &T) -> Result<()> {
-        let details = values::encode_input(details).and_then(|json| values::within(json, DETAILS_BYTES_MAX));
+        let details = values::encode_input(details, &*self.attempt)
+            .and_then(|json| values::within(json, DETAILS_BYTES_MAX));
         self.attempt.heartbeat(details.clone().unwrap_or_default());
         details.map(drop).map_err(Error)
     }
@@ -138,7 +140,7 @@ impl<S> Step<S> {
         item: &T,
     ) -> impl Future<Output = Result<()>> + Send + use<'_, S, T> {
         let message = outgoing::write_message(self.attempt.message.token, stream.name());
-        self.attempt.write(values::encode(item).map(|item| message.value(item)))
+        self.attempt.write(values::encode(item, &*self.attempt).map(|item| message.value(item)))
     }
 
     /// Keeps the SDK from dropping this attempt at a stop, and returns a future that ends at that stop.
@@ -238,7 +240,18 @@ impl Drop for Registration {
     }
 }
 
+impl Reporter for Attempt {
+    fn report_loss(&self, text: &str) -> Result<(), Failure> {
+        report_to(self.session.as_deref(), Some(self.message.token), text)
+    }
+}
+
 impl Attempt {
+    /// Returns the attempt whose function is running on this thread.
+    pub fn current() -> Option<Arc<Self>> {
+        RUNNING.try_with(Arc::clone).ok()
+    }
+
     pub fn new(
         session: Option<Arc<Session>>,
         state: Arc<dyn Any + Send + Sync>,

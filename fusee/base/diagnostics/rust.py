@@ -12,4 +12,12 @@ ENTRIES: tuple[Diagnostic, ...] = (
         'Build it with `panic = "unwind"`, which is the default.',
         stops="opening",
     ),
+    Diagnostic(
+        "refused-after-cancel",
+        "A Rust task with several branches was cancelled, and the SDK has failed operations that"
+        " began afterwards. It cannot tell whether they are further work or cleanup.",
+        "Put any cleanup among them into `ctx.shield`, or use `ctx.map` for the branches.",
+        stops="run",
+        per="workflow",
+    ),
 )

@@ -1,6 +1,7 @@
 //! Passes the rows of two PostgreSQL drivers and the objects of a payment client through workflows.
 
 use chrono::{DateTime, NaiveDateTime, Utc};
+use fusee::options::Action;
 use fusee::{Config, Ctx, Payload, Result, Workflow, testing};
 use paypal_rs::{Client, PaypalEnv, api::orders::ShowOrderDetails};
 use rust_decimal::Decimal;
@@ -22,7 +23,8 @@ async fn assert_passes<T: Payload + Clone + Send + Sync>(value: T) {
             Ok((input, ctx.step("load", move |_, ()| std::future::ready(Ok(loaded.clone())), &()).await?))
         }
     };
-    testing::run(Config::new().strict(true).workflow(workflow().define(code)), async |engine| {
+    let config = Config::new().strict(true).diagnostic("lossy-value", Action::Error);
+    testing::run(config.workflow(workflow().define(code)), async |engine| {
         assert_eq!(
             json!(engine.start(workflow(), "run", &value).await?.result().await?),
             json!([value, value])

@@ -87,7 +87,8 @@ impl Schedules<'_> {
         input: &I,
     ) -> PutSchedule {
         let mut request = self.0.request("PUT", &["schedules", name]).field("workflow", workflow.name());
-        let input = Input { value: request.accept(values::encode_input(input)), is_named: false };
+        let json = values::encode_input(input, &request.client);
+        let input = Input { value: request.accept(json), is_named: false };
         PutSchedule { request, input }.also(when)
     }
 

@@ -198,6 +198,7 @@ impl Http {
         let (mut headers, mut body) = (request.headers(), Vec::new());
         request.body.write(&mut body);
         headers.insert("content-type".into(), "application/json".into());
+        headers.insert("fusee-sdk".into(), "rust".into());
         headers.extend(last_event.map(|id| ("last-event-id".into(), id.into())));
         let sent = self.client.request(request.method.parse().expect("the SDK names its methods"), url);
         let sent = headers.into_iter().fold(sent, |sent, (name, value)| sent.header(name, value));

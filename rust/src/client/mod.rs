@@ -60,6 +60,7 @@ pub use stream::{Entry, StreamReader};
 use crate::options::SearchValue;
 use crate::propagator::AnyPropagator;
 use crate::report::RunSummary;
+use crate::reporter::{Reporter, report_to};
 use crate::session::Session;
 use crate::{Failure, Payload, values};
 use request::Request;
@@ -78,6 +79,16 @@ enum Transport {
     Host(Arc<Session>),
     #[cfg(feature = "http")]
     Http(Arc<http::Http>),
+}
+
+impl Reporter for Client {
+    fn report_loss(&self, text: &str) -> Result<(), Failure> {
+        match &self.transport {
+            Transport::Host(session) => report_to(Some(session), None, text),
+            #[cfg(feature = "http")]
+            Transport::Http(_) => report_to(None, None, text),
+        }
+    }
 }
 
 impl Client {
@@ -120,7 +131,11 @@ impl Client {
 
     /// Gives a [completion](crate::Ctx::completion) its result.
     pub async fn complete<T: Payload>(&self, token: &str, value: &T) -> Result<(), Failure> {
-        self.request("POST", &["completions", token]).value(values::encode(value)).send().await.map(drop)
+        self.request("POST", &["completions", token])
+            .value(values::encode(value, self))
+            .send()
+            .await
+            .map(drop)
     }
 
     /// Makes a completion fail with [`kind::COMPLETION_FAILED`](crate::kind::COMPLETION_FAILED).
@@ -131,7 +146,7 @@ impl Client {
     /// Reports that the work of a completion continues. The details may be `&()`.
     pub async fn heartbeat<T: Payload>(&self, token: &str, details: &T) -> Result<(), Failure> {
         self.request("POST", &["completions", token, "heartbeat"])
-            .value(values::encode(details))
+            .value(values::encode(details, self))
             .send()
             .await
             .map(drop)

@@ -80,19 +80,25 @@ impl<T> Run<T> {
 
     /// Sends a signal.
     pub fn signal<V: Payload>(&self, signal: Signal<V>, value: &V) -> SendSignal {
-        SendSignal { request: self.request("POST", &["signals", signal.name()]).value(values::encode(value)) }
+        SendSignal {
+            request: self
+                .request("POST", &["signals", signal.name()])
+                .value(values::encode(value, &self.client)),
+        }
     }
 
     /// Returns the answer of a query's handler. A run that has ended answers too.
     pub async fn query<I: Payload, O: Payload>(&self, query: Query<I, O>, input: &I) -> Result<O, Failure> {
-        let request = self.request("POST", &["queries", query.name()]).value(values::encode_input(input));
+        let request =
+            self.request("POST", &["queries", query.name()]).value(values::encode_input(input, &self.client));
         values::decode(&request.send().await?.take("result"))
     }
 
     /// Sends an update, and waits for its result.
     pub fn update<I: Payload, O>(&self, update: Update<I, O>, input: &I) -> SendUpdate<O> {
-        let request =
-            self.request("POST", &["updates", update.name(), "start"]).value(values::encode_input(input));
+        let request = self
+            .request("POST", &["updates", update.name(), "start"])
+            .value(values::encode_input(input, &self.client));
         SendUpdate { request: request.waiting(), update: self.get_update(update, "") }
     }
 

@@ -43,7 +43,7 @@ impl Client {
     /// ```
     pub fn start<I: Payload, O>(&self, workflow: Workflow<I, O>, id: &str, input: &I) -> Start<O> {
         let mut request = self.request("POST", &["runs"]).field("id", id).field("workflow", workflow.name());
-        let input = Input { value: request.accept(values::encode_input(input)), is_named: false };
+        let input = Input { value: request.accept(values::encode_input(input, self)), is_named: false };
         Start { request, run: self.get(workflow, id), input }
     }
 }
@@ -75,7 +75,8 @@ impl<T> Start<T> {
 
     /// Sends a signal to the open run of the ID, and starts a run with it if there is none.
     pub async fn with_signal<V: Payload>(self, signal: Signal<V>, value: &V) -> Result<Run<T>, Failure> {
-        Ok(self.with_message("signal", signal.name(), values::encode(value)?).send().await?.0)
+        let value = values::encode(value, &self.request.client)?;
+        Ok(self.with_message("signal", signal.name(), value).send().await?.0)
     }
 
     /// Like [`Self::with_signal`] for an update, whose result it waits for. If the update is rejected or
@@ -86,8 +87,8 @@ impl<T> Start<T> {
         input: &I,
     ) -> Result<(Run<T>, O), Failure> {
         self.request.waits = true;
-        let (run, answer) =
-            self.with_message("update", update.name(), values::encode_input(input)?).send().await?;
+        let input = values::encode_input(input, &self.request.client)?;
+        let (run, answer) = self.with_message("update", update.name(), input).send().await?;
         Ok((run, values::decode(&answer.refuse_if("update_differs")?.take("result"))?))
     }
 

@@ -233,9 +233,14 @@ impl Session {
         self.diagnostics.get() == Some(&true)
     }
 
+    /// Returns what the setting `diagnostics` says about a code.
+    pub fn action(&self, code: &str) -> Option<&str> {
+        self.actions.get()?.get(code).map(String::as_str)
+    }
+
     /// Logs a diagnostic that the host cannot take.
     pub fn warn(&self, code: &str, text: &str) {
-        let level = match self.actions.get().and_then(|actions| actions.get(code)).map(String::as_str) {
+        let level = match self.action(code) {
             Some("ignore") => return,
             Some("error") => log::Level::Error,
             _ => log::Level::Warn,

@@ -1,9 +1,13 @@
 //! Writes and reads users' values, and refuses those that serde_json cannot read back or that would lose data.
 
+mod doubts;
 mod fingerprint;
 mod level6;
+mod losses;
+mod outline;
 mod portable;
 mod sorted;
+mod variants;
 mod verified;
 
 pub(crate) use level6::former_refusal;
@@ -11,7 +15,9 @@ pub use portable::{Bytes, IsoDuration, Timestamp};
 
 use crate::diagnostics::catch;
 use crate::fields::Json;
+use crate::reporter::Reporter;
 use crate::{Failure, kind};
+use doubts::Doubts;
 use fingerprint::fingerprint;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -27,6 +33,8 @@ const DIGITS_MAX: usize = 100;
 const EXPONENT_DIGITS_MAX: usize = 2;
 /// An object with more new keys is a map whose keys have another spelling, and no struct.
 const GAINED_MAX: usize = 100;
+/// JSON that only a type which takes anything can read.
+const NONSENSE: &str = "[[true],{},0.5]";
 
 /// A type that the engine can store as JSON. Derive `Debug`, `Serialize` and `Deserialize` to get it.
 ///
@@ -45,6 +53,17 @@ fn reread<T: Payload>(text: &str) -> serde_json::Result<u64> {
     fingerprint(&serde_json::from_str::<T>(text)?)
 }
 
+/// Reads a text as some type, and writes that copy if it can.
+type Rewrite = fn(&str) -> serde_json::Result<Option<String>>;
+
+fn rewrite<T: Payload>(text: &str) -> serde_json::Result<Option<String>> {
+    serde_json::from_str::<T>(text).map(|copy| serde_json::to_string(&Sorted(&copy)).ok())
+}
+
+fn pointer_below(pointer: &str, key: &str) -> String {
+    format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"))
+}
+
 fn is_unit<T: Payload>() -> bool {
     TypeId::of::<T>() == TypeId::of::<()>()
 }
@@ -55,23 +74,46 @@ pub(crate) fn check_of<T: Payload>() -> Option<Check> {
     (!takes_anything).then_some(|json, refuses_renames| read::<T>(json, refuses_renames).map(drop))
 }
 
-pub(crate) fn encode<T: Payload>(value: &T) -> Result<Json, Failure> {
-    write(value).map_err(|why| refusal::<T>(&why))
+pub(crate) fn encode<T: Payload>(value: &T, reporter: &dyn Reporter) -> Result<Json, Failure> {
+    report(write(value).map_err(|why| refusal::<T>(&why))?, reporter)
 }
 
 /// Like `encode`, but the error has only the reason, because the host adds that the step has run.
-pub(crate) fn encode_result<T: Payload>(value: &T) -> Result<Json, Failure> {
+pub(crate) fn encode_result<T: Payload>(value: &T, reporter: &dyn Reporter) -> Result<Json, Failure> {
     let written = catch(|| write(value)).unwrap_or_else(|panic| Err(panic.to_string()));
-    written.map_err(|why| Failure::new(kind::ENCODE, format!("{}: {why}", type_name::<T>())).non_retryable())
+    let refusal = |why| Failure::new(kind::ENCODE, format!("{}: {why}", type_name::<T>())).non_retryable();
+    report(written.map_err(refusal)?, reporter)
 }
 
-fn write<T: Payload>(value: &T) -> Result<Json, String> {
-    let rewrite =
-        |text: &str| serde_json::from_str::<T>(text).map(|copy| serde_json::to_string(&Sorted(&copy)).ok());
+fn report((json, losses): (Json, Vec<String>), reporter: &dyn Reporter) -> Result<Json, Failure> {
+    losses.iter().try_for_each(|loss| reporter.report_loss(loss)).map(|()| json)
+}
+
+/// Returns the JSON of a value, and how its copy differs from it.
+fn write<T: Payload>(value: &T) -> Result<(Json, Vec<String>), String> {
+    Doubts::clear();
     let text = serde_json::to_string(&Sorted(value)).map_err(|error| error.to_string())?;
-    verified::once(TypeId::of::<T>(), &text, || verify_written(&text, rewrite))?;
+    let (has_null_in_some, mut losses) = (Doubts::take().hides_variant, Vec::new());
+    // Two variants may have the same text, so only a value without doubts vouches for others.
+    let mut verify = || {
+        if is_too_deep(&text) {
+            return Err(format!("it has more than {DEPTH_MAX} levels"));
+        }
+        let copy: T =
+            doubts::read(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
+        let mut doubts = Doubts::take();
+        doubts.hides_variant |= has_null_in_some;
+        verify_written(&text, serde_json::to_string(&Sorted(&copy)).ok())?;
+        if !doubts.is_empty() {
+            // A panic in the user's `Debug` must not fail a value that can be stored.
+            losses =
+                catch(|| losses::between(value, &copy, &text, &doubts, rewrite::<T>)).unwrap_or_default();
+        }
+        Ok(!doubts.hides_variant && losses.is_empty())
+    };
+    if has_null_in_some { verify().map(drop) } else { verified::once(TypeId::of::<T>(), &text, verify) }?;
     // A `RawValue` may have a line break, which would end the message.
-    Ok(Json(if text.contains('\n') { text.replace('\n', " ") } else { text }))
+    Ok((Json(if text.contains('\n') { text.replace('\n', " ") } else { text }), losses))
 }
 
 fn refusal<T>(why: &str) -> Failure {
@@ -79,8 +121,8 @@ fn refusal<T>(why: &str) -> Failure {
 }
 
 /// Like `encode`, but `()` is an absent input, so that it can call a function without parameters.
-pub(crate) fn encode_input<T: Payload>(value: &T) -> Result<Json, Failure> {
-    if is_unit::<T>() { Ok(Json::default()) } else { encode(value) }
+pub(crate) fn encode_input<T: Payload>(value: &T, reporter: &dyn Reporter) -> Result<Json, Failure> {
+    if is_unit::<T>() { Ok(Json::default()) } else { encode(value, reporter) }
 }
 
 pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
@@ -92,13 +134,8 @@ pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
     Err(Failure::new(kind::PAYLOAD_TOO_LARGE, text).non_retryable())
 }
 
-/// `rewrite` reads a text as the value's type, and writes that copy if it can.
-fn verify_written(text: &str, rewrite: fn(&str) -> serde_json::Result<Option<String>>) -> Result<(), String> {
-    if is_too_deep(text) {
-        return Err(format!("it has more than {DEPTH_MAX} levels"));
-    }
-    let rewritten =
-        rewrite(text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
+/// `rewritten` is the text of the value's copy, if that can be written.
+fn verify_written(text: &str, rewritten: Option<String>) -> Result<(), String> {
     if let Some(rewritten) = rewritten.filter(|rewritten| *rewritten != text)
         && let (Ok(original), Ok(copy)) = (text.parse(), rewritten.parse())
         && count_fields(&copy) < count_fields(&original)
@@ -223,7 +260,7 @@ impl<'a> Renamings<'a> {
         let gained: Vec<_> = read.keys().filter(|key| !given.contains_key(*key)).collect();
         let (mut aliases, mut unknown) = (0, None);
         for (key, value) in given {
-            let pointer = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
+            let pointer = pointer_below(pointer, key);
             let probe = || is_ignored(self.whole, &pointer, self.reread);
             if let Some(kept) = read.get(key) {
                 self.refuse(value, kept, &pointer)?;
@@ -253,7 +290,7 @@ impl<'a> Renamings<'a> {
 fn is_ignored(whole: &Value, pointer: &str, reread: Reread) -> bool {
     let mut changed = whole.clone();
     if let Some(part) = changed.pointer_mut(pointer) {
-        *part = serde_json::json!([[true], {}, 0.5]);
+        *part = NONSENSE.parse().expect("it is JSON");
     }
     reread(&changed.to_string()).is_ok_and(|print| reread(&whole.to_string()).ok() == Some(print))
 }

@@ -2,7 +2,10 @@
 //!
 //! serde passes each standard collection to `collect_map` or `collect_seq`, where its type has a name.
 //! Every other collection keeps its order, which may have a meaning.
+//!
+//! The same pass tells the module `doubts` of each `Some` and each null.
 
+use super::doubts::{note_null, note_some};
 use serde::ser::{self, Serialize, Serializer};
 use std::any::type_name;
 
@@ -44,6 +47,12 @@ macro_rules! forward {
             self.0.$method($($name),*)
         }
     )+};
+    (nulls: $($method:ident($($name:ident: $kind:ty),*))+) => {$(
+        fn $method(self, $($name: $kind),*) -> Result<S::Ok, S::Error> {
+            note_null(true);
+            self.0.$method($($name),*)
+        }
+    )+};
     (wrappers: $($method:ident($($name:ident: $kind:ty),*))+) => {$(
         fn $method<T: Serialize + ?Sized>(self, $($name: $kind,)* value: &T) -> Result<S::Ok, S::Error> {
             self.0.$method($($name,)* &Sorted(value))
@@ -66,6 +75,7 @@ macro_rules! forward {
             })+
 
             fn end(self) -> Result<S::Ok, S::Error> {
+                note_null(false);
                 self.0.end()
             }
         }
@@ -78,10 +88,13 @@ impl<S: Serializer> Serializer for Sorted<S> {
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<S::Ok, S::Error> {
         let items = items.into_iter().map(Sorted);
-        if !is_hashed(type_name::<I>()) {
-            return self.0.collect_seq(items);
-        }
-        self.0.collect_seq(in_order(items, serde_json::to_string))
+        let written = if is_hashed(type_name::<I>()) {
+            self.0.collect_seq(in_order(items, serde_json::to_string))
+        } else {
+            self.0.collect_seq(items)
+        };
+        note_null(false);
+        written
     }
 
     fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
@@ -89,10 +102,18 @@ impl<S: Serializer> Serializer for Sorted<S> {
         entries: I,
     ) -> Result<S::Ok, S::Error> {
         let entries = entries.into_iter().map(|(key, value)| (key, Sorted(value)));
-        if !is_hashed(type_name::<I>()) {
-            return self.0.collect_map(entries);
-        }
-        self.0.collect_map(in_order(entries, |(key, _)| serde_json::to_string(key)))
+        let written = if is_hashed(type_name::<I>()) {
+            self.0.collect_map(in_order(entries, |(key, _)| serde_json::to_string(key)))
+        } else {
+            self.0.collect_map(entries)
+        };
+        note_null(false);
+        written
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
+        note_null(false);
+        self.0.serialize_some(&Sorted(value)).inspect(|_| note_some())
     }
 
     fn serialize_f32(self, number: f32) -> Result<S::Ok, S::Error> {
@@ -107,12 +128,13 @@ impl<S: Serializer> Serializer for Sorted<S> {
         serialize_i8(v: i8) serialize_i16(v: i16) serialize_i32(v: i32) serialize_i64(v: i64) serialize_i128(v: i128)
         serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64) serialize_u128(v: u128)
         serialize_bool(v: bool) serialize_char(v: char) serialize_str(v: &str) serialize_bytes(v: &[u8])
-        serialize_none() serialize_unit()
-        serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, index: u32, variant: Name)
+        serialize_unit_variant(name: Name, index: u32, variant: Name)
     }
 
+    forward! { nulls: serialize_none() serialize_unit() serialize_unit_struct(name: Name) }
+
     forward! { wrappers:
-        serialize_some() serialize_newtype_struct(name: Name)
+        serialize_newtype_struct(name: Name)
         serialize_newtype_variant(name: Name, index: u32, variant: Name)
     }
 

@@ -11,16 +11,15 @@ const SLOTS: usize = 4096;
 static HASHES: [AtomicU64; SLOTS] = [const { AtomicU64::new(0) }; SLOTS];
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// Calls `verify`, unless it has recently succeeded for the same type and text.
+/// Calls `verify`, unless it has recently returned true for the same type and text.
 pub(super) fn once(
     of: TypeId,
     text: &str,
-    verify: impl FnOnce() -> Result<(), String>,
+    verify: impl FnOnce() -> Result<bool, String>,
 ) -> Result<(), String> {
     let hash = HASHER.hash_one((of, text));
     let slot = &HASHES[hash as usize % SLOTS];
-    if slot.load(Relaxed) != hash {
-        verify()?;
+    if slot.load(Relaxed) != hash && verify()? {
         slot.store(hash, Relaxed);
     }
     Ok(())
@@ -33,7 +32,8 @@ mod tests {
     #[test]
     fn a_success_covers_no_other_type_or_text_and_a_failure_is_repeated() {
         let (one, other, refuse) = (TypeId::of::<u8>(), TypeId::of::<i8>(), || Err(String::new()));
-        assert!(once(one, "first", || Ok(())).is_ok());
+        assert!(once(one, "first", || Ok(true)).is_ok());
+        assert!(once(one, "second", || Ok(false)).is_ok());
         for (of, text) in [(other, "first"), (one, "second"), (one, "second")] {
             assert!(once(of, text, refuse).is_err());
         }

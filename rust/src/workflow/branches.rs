@@ -37,6 +37,11 @@ impl Branches {
         is_woken || self.resumed > 0 || may_be_member && self.has_resumed_member
     }
 
+    /// Reports whether a branch that is no member has resumed without the cancellation.
+    pub fn has_resumed(&self) -> bool {
+        self.resumed > 0
+    }
+
     /// Notes that the running branch knows of the cancellation.
     pub fn inform(&mut self) {
         (self.resumed, self.has_resumed_member, self.wakes) = (0, false, 0);
@@ -55,10 +60,12 @@ impl State {
 
     /// Notes the outcome that a branch takes.
     pub fn note_outcome(&mut self, id: Id, task: Id, waker: &Waker, is_cancellation: bool) {
+        let member = self.member_of(task, waker);
+        self.polls.resumed.extend(member);
         if self.tasks[&task].cancellation.is_none() {
             return;
         }
-        let (member, branches) = (self.member_of(task, waker), &mut self.task(task).branches);
+        let branches = &mut self.task(task).branches;
         match (member, is_cancellation, branches.awaited.contains(&id)) {
             (Some(address), true, _) => _ = branches.informed.insert(address, waker.clone()),
             (Some(_), false, true) => branches.has_resumed_member = true,
@@ -83,7 +90,7 @@ impl State {
     }
 
     /// Returns the address of a waker, unless it is the task's own.
-    fn member_of(&self, task: Id, waker: &Waker) -> Option<usize> {
+    pub fn member_of(&self, task: Id, waker: &Waker) -> Option<usize> {
         let own = Waker::from(self.tasks[&task].waker.clone());
         (waker.data() != own.data()).then(|| waker.data().addr())
     }

@@ -8,6 +8,7 @@ use super::scheduler::MAIN;
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, Recorded};
 use crate::options::SearchValue;
+use crate::reporter::Reporter;
 use crate::step::{StepCode, step_code};
 use crate::{
     CompletionToken, Error, Failure, Payload, RemoteStep, Result, Step, Stream, Timestamp, Workflow,
@@ -248,7 +249,7 @@ impl<S: 'static> Ctx<S> {
         if workflow.name() != execution.info.workflow {
             execution.refuse(&format!("a continuation as another workflow, {:?},", workflow.name()), site);
         }
-        let input = execution.require(values::encode_input(input), "the next run's input", site);
+        let input = execution.require(values::encode_input(input, &*execution), "the next run's input", site);
         ContinueAsNew::new(execution, outgoing::continue_command().input(input).site(site.to_string()), site)
     }
 
@@ -365,9 +366,9 @@ impl<S: 'static> Ctx<S> {
     pub(super) fn encode_call<T: Payload>(
         &self,
         value: &T,
-        encode: fn(&T) -> Result<Json, Failure>,
+        encode: fn(&T, &dyn Reporter) -> Result<Json, Failure>,
     ) -> Result<Json, Failure> {
-        let json = encode(value)?;
+        let json = encode(value, &*self.execution())?;
         let is_old = !self.execution().state().accepts_edits;
         match is_old.then(|| values::former_refusal(value, &json)) {
             Some(Some(refusal)) if !self.patched("fusee-values") => Err(refusal),
@@ -390,7 +391,9 @@ impl<S: 'static> Ctx<S> {
     /// Adds an item to a stream. A replay does not repeat it.
     #[track_caller]
     pub fn write<T: Payload>(&self, stream: Stream<T>, item: &T) {
-        let item = self.execution().require(values::encode(item), "an item of a stream", Location::caller());
+        let execution = self.execution();
+        let item =
+            execution.require(values::encode(item, &*execution), "an item of a stream", Location::caller());
         self.give(outgoing::write_command(stream.name()).value(item));
     }
 

@@ -4,10 +4,11 @@ use super::messages::Messages;
 use super::polls::{Plan, Polls, Rank};
 use super::scheduler::{Id, MAIN, Promise, Role, Task};
 use super::{Ctx, Info};
-use crate::diagnostics::{catch, log};
+use crate::diagnostics::{catch, is_new, log};
 use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, HostMessage, Recorded};
+use crate::reporter::{LOSSY_VALUE, Reporter, report_to};
 use crate::session::Session;
 use crate::step::StepCode;
 use crate::{Failure, Payload, Result, kind, outgoing, values};
@@ -60,6 +61,8 @@ pub(super) struct State {
     pub commands: Vec<Fields>,
     /// The code and the text of each diagnostic of the turn.
     pub warnings: Vec<(&'static str, String)>,
+    /// The operations of the turn that got a missed cancellation, and may be cleanup.
+    pub refused: BTreeSet<String>,
 
     /// The run is held or evicted.
     pub is_dead: bool,
@@ -148,13 +151,22 @@ impl Execution {
             self.enter(|| if is_answering { self.answer(&event) } else { self.apply(event) });
         }
         let mut state = self.state();
-        let (commands, warnings) = (take(&mut state.commands), take(&mut state.warnings));
+        let (mut commands, warnings) = (take(&mut state.commands), take(&mut state.warnings));
+        let refusals = state.take_refusals();
         match (&state.mistake, &state.panic) {
             (Some(mistake), _) => return Err(mistake.clone()),
             (_, Some(panic)) => {
                 return Ok([commands, vec![outgoing::fail_command(panic).hold(true)]].concat());
             }
             _ => drop(state),
+        }
+        if let Some(text) = refusals {
+            let (code, Info { id, ordinal, workflow, .. }) = ("refused-after-cancel", &*self.info);
+            if self.session.has_diagnostics() {
+                commands.insert(0, outgoing::diagnostic_command(code, text).subject(code));
+            } else if !self.is_quiet() && is_new(&format!("{code} {workflow}")) {
+                self.session.warn(code, &format!("run {id}/{ordinal}: {text}"));
+            }
         }
         if !warnings.is_empty() && self.session.has_diagnostics() {
             let warnings = warnings.into_iter().map(|(code, text)| outgoing::diagnostic_command(code, text));
@@ -284,6 +296,19 @@ impl Execution {
     }
 }
 
+/// Workflow code never gets an error, because a setting must not change a replay.
+impl Reporter for Execution {
+    fn report_loss(&self, text: &str) -> Result<(), Failure> {
+        // The answer to a query has no room for a command.
+        if self.session.has_diagnostics() && !self.state().is_answering {
+            self.state().commands.push(outgoing::diagnostic_command(LOSSY_VALUE, text));
+        } else if !self.is_quiet() {
+            _ = report_to(Some(&self.session), None, text);
+        }
+        Ok(())
+    }
+}
+
 impl State {
     pub fn refuse(&mut self, mistake: &str, site: Site) {
         if !self.is_dead {
@@ -362,6 +387,6 @@ pub(crate) fn code_of<S, I: Payload, O: Payload>(
             return pending().await;
         };
         let output = function(Ctx::of(&execution), input).await?;
-        Ok(execution.require(values::encode(&output), "a result", site).unwrap_or_default())
+        Ok(execution.require(values::encode(&output, &*execution), "a result", site).unwrap_or_default())
     })
 }

@@ -69,7 +69,9 @@ impl<S: 'static> Ctx<S> {
             self.add_reader(
                 "query",
                 query.name(),
-                Rc::new(move |input| values::encode(&handler(values::decode(input)?)?)),
+                Rc::new(move |input| {
+                    values::encode(&handler(values::decode(input)?)?, &crate::reporter::Caller)
+                }),
             );
         }
     }

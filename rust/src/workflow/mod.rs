@@ -10,6 +10,7 @@ mod map_limit;
 mod messages;
 pub mod operation;
 mod polls;
+mod refusals;
 mod scheduler;
 
 pub use context::{Ctx, Info, ScheduledStart};

@@ -39,6 +39,8 @@ pub(super) struct Polls {
     doubts_until: Option<Id>,
     /// The order of the outcome that it has taken last.
     pub taken: Option<u64>,
+    /// The address of the waker of each member of a combinator that has taken an outcome.
+    pub resumed: BTreeSet<usize>,
     /// The waits and finished promises that have returned `Pending` since it last took an outcome.
     unready: Vec<Id>,
 }
@@ -133,6 +135,13 @@ impl Execution {
         }
         state.set_owner(id, Some(task));
         let missed = state.missed_cancellation(id, task);
+        match &plan {
+            Plan::Command(command, _) => state.note_beginning(id, task, Some(command), missed.is_some()),
+            Plan::Task(Role::Spawned | Role::Group, _) => {
+                state.note_beginning(id, task, None, missed.is_some())
+            }
+            Plan::Task(..) => {}
+        }
         // An outcome that is there at once becomes due. A wake would send the task to the end of the queue.
         let waker = state.promise(id).waker.take();
         match plan {

@@ -14,6 +14,7 @@
 use super::branches::Branches;
 use super::execution::{Code, Execution, Outcome, Site, State, current};
 use super::polls::Polls;
+use super::refusals::Opening;
 use crate::diagnostics::catch;
 use crate::fields::{Fields, Json};
 use crate::session::{Notice, Session};
@@ -84,6 +85,8 @@ pub(super) struct Task {
     pub members: BTreeSet<Id>,
     pub cancellation: Option<Failure>,
     pub branches: Branches,
+    /// The calls with which its concurrent branches have begun.
+    pub openings: BTreeSet<Opening>,
 }
 
 pub(super) struct TaskWaker {
@@ -136,6 +139,7 @@ impl Execution {
             members,
             cancellation: None,
             branches: Branches::default(),
+            openings: BTreeSet::new(),
             has_acted: false,
         };
         state.tasks.insert(id, task);

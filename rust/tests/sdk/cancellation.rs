@@ -26,6 +26,7 @@ cases!(
     a_branch_that_has_missed_the_cancellation_gets_it_and_can_clean_up,
     a_cancelled_batch_begins_no_item_in_any_combinator,
     branches_that_know_of_the_cancellation_can_clean_up,
+    further_items_of_a_cancelled_batch_give_no_warning,
     a_loser_that_has_only_waited_ends_at_once,
     a_cancelled_workflow_gets_its_lock_after_the_steps_of_a_handler
 );
@@ -295,6 +296,82 @@ async fn a_cancelled_batch_begins_no_item_in_any_combinator(engine: &TestEngine)
             mark(ctx, "undo").await.and(Result::<()>::from_iter(outcomes))?
         });
         assert_eq!(cancelled(engine, script).await, "WorkflowCancelled: undo", "combinator {combinator}");
+    }
+    Ok(())
+}
+
+/// Charges in a batch, and refunds in a second batch whose members look like further items.
+fn refunds_in_a_batch(is_shielded: bool) -> Script {
+    script!(|ctx| {
+        let book = move |name| mark(ctx, name);
+        let charge = async |_| book("charge").await.and(hours(ctx, 1).await);
+        let outcomes: Vec<_> = stream::iter(0..2).map(charge).buffer_unordered(2).collect().await;
+        let refund = move || stream::iter(["refund"; 2]).map(book).buffer_unordered(2).count().map(Ok);
+        if is_shielded {
+            ctx.shield(refund).await?
+        } else {
+            refund().await?
+        };
+        Result::<()>::from_iter(outcomes)?
+    })
+}
+
+async fn cancel_after_charges(client: &Client, script: Script) -> Result<Run<Value>> {
+    let run = start(client, script).await?;
+    eventually(async || marks(&run).await == "charge charge").await;
+    run.cancel("").await?;
+    Ok(run)
+}
+
+#[tokio::test]
+async fn refused_cleanup_is_logged_once_for_each_workflow() -> Result<()> {
+    let engine = Engine::open(config().strict(true)).await?;
+    let mut lines = Vec::new();
+    for _ in 0..2 {
+        let run = cancel_after_charges(&engine, refunds_in_a_batch(false)).await?;
+        assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
+        lines.extend(log_lines(|line| line.starts_with(&format!("{}/", run.id()))));
+    }
+    engine.close().await?;
+
+    assert_eq!(lines.len(), 1, "{lines:?}");
+    assert_has(
+        &lines[0],
+        &["the step \"refund\" of tests/", "ctx.shield", "ctx.map", "[refused-after-cancel]"],
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn as_an_error_refused_cleanup_holds_its_run_until_it_has_a_shield() -> Result<()> {
+    let engine = Engine::open(config().diagnostic("refused-after-cancel", Action::Error)).await?;
+    let run = cancel_after_charges(&engine, refunds_in_a_batch(false)).await?;
+    assert_has(held_text(&run).await, &["refund", "refused-after-cancel"]);
+
+    deploy(run.id(), refunds_in_a_batch(true));
+    run.retry().await?;
+
+    assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
+    assert_eq!(marks(&run).await, "charge charge refund refund");
+    Ok(engine.close().await?)
+}
+
+async fn further_items_of_a_cancelled_batch_give_no_warning(engine: &TestEngine) -> Result<()> {
+    let script = script!(|ctx| {
+        let permits = &tokio::sync::Semaphore::new(2);
+        let item = async |index| (permits.acquire().await, ctx.sleep(&format!("item {index}"), HOUR).await).1;
+        let outcomes = match ctx.info().id.ends_with("+join") {
+            true => join_all((0..9).map(item)).await,
+            false => stream::iter(0..9).map(item).buffer_unordered(2).collect().await,
+        };
+        Result::<()>::from_iter(outcomes)?
+    });
+    deploy("items", script);
+    for id in ["items+stream", "items+join"] {
+        let run = engine.start(SCRIPT, id, &0).await?;
+        run.cancel("").await?;
+        assert_is(run.result().await, &[kind::WORKFLOW_CANCELLED]);
+        assert_eq!(logged(&run, ""), 0, "{id}");
     }
     Ok(())
 }

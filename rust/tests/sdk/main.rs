@@ -13,6 +13,7 @@ mod engine;
 mod errors;
 #[cfg(feature = "http")]
 mod http;
+mod losses;
 #[rustfmt::skip]
 #[allow(dead_code)] // The manual has functions that it never calls.
 mod manual;

@@ -156,6 +156,7 @@ use fusee::options::Action;
 fn careful(config: Config) -> Config {
     config
         .strict(true) // Each diagnostic that can mean a wrong result is an error.
+        .diagnostic("lossy-value", Action::Error)
         .diagnostic("unfinished-tasks", Action::Warn)
         .diagnostic("unread-signals", Action::Ignore)
 }
