@@ -172,6 +172,7 @@ func (t *httpTransport) try(ctx context.Context, address string, r request, cons
 		sent.Body = io.NopCloser(sent.Body)
 	}
 	sent.Header.Set("Content-Type", "application/json")
+	sent.Header.Set("Fusee-SDK", "go")
 	for name, value := range r.headers() {
 		sent.Header.Set(name, value)
 	}

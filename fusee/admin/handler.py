@@ -190,10 +190,14 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
             check_id(workflow_id)
             check_id(signal_id, what="signal's ID")
             check_name(name, what="signal's name")
-            signal = requests.SignalRequest(workflow_id, ordinal, name, payload, signal_id)
+            signal = requests.SignalRequest(
+                workflow_id, ordinal, name, payload, signal_id, is_external=request.is_external
+            )
             return messages.SignalAck(await call(signal.with_actor(by, reason)))
-        case messages.AskQuery(workflow_id, name, payload, ordinal):
-            asked = requests.QueryRequest(check_id(workflow_id), ordinal, name, payload)
+        case messages.AskQuery(workflow_id, name, payload, ordinal, is_external):
+            asked = requests.QueryRequest(
+                check_id(workflow_id), ordinal, name, payload, is_external
+            )
             return messages.QueryReply(await call(asked))
         case messages.DeleteRun(workflow_id, ordinal, by, reason):
             return messages.DeleteReply(

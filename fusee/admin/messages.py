@@ -69,6 +69,7 @@ class SendSignal(OwnerMessage, frozen=True, tag="signal"):
     ordinal: Ordinal | None = None
     by: By = ""
     reason: Reason = ""
+    is_external: bool = False
 
 
 class AskQuery(OwnerMessage, frozen=True, tag="query"):
@@ -78,6 +79,7 @@ class AskQuery(OwnerMessage, frozen=True, tag="query"):
     name: str
     payload: bytes
     ordinal: Ordinal | None = None
+    is_external: bool = False
 
 
 class DeleteRun(OwnerMessage, frozen=True, tag="delete"):

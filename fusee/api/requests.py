@@ -11,6 +11,7 @@ origin sends it again after a failover; the IDs in it ensure that it takes effec
 """
 
 from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
 from functools import cache
 from typing import (
     TYPE_CHECKING,
@@ -96,6 +97,8 @@ RetryForm = Literal["same", "same_run", "flagged", "since"]
 By = Annotated[str, Meta(max_length=NAME_BYTES_MAX)]
 """Who takes an operator's action; see `client.actor`."""
 Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
+NAN_TEXT = b'"NaN"'
+"""An external request is checked for this text; see `client.nan_check`."""
 _encode = msgspec.msgpack.Encoder().encode
 _decoder_of = cache(msgspec.msgpack.Decoder)
 
@@ -286,6 +289,20 @@ class Request(CallStruct, Generic[R], frozen=True):
         return result
 
 
+FROM_SDK: ContextVar[bool] = ContextVar("fusee_from_sdk", default=False)
+"""Whether an SDK has made the present call of the HTTP API."""
+
+
+def with_source(request: Request[R]) -> Request[R]:
+    """Mark a request of the command line, the UI or the HTTP API as external, unless an SDK's.
+
+    The mark needs no format level, because an older release only omits the check (CA-12).
+    """
+    if "is_external" not in request.__struct_fields__ or FROM_SDK.get():
+        return request
+    return replace(request, is_external=True)
+
+
 class Caller(Protocol):
     """A transport that takes requests to an engine."""
 
@@ -334,6 +351,7 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     is_repeat: bool = False
     """An attempt may have been made long ago, so a debounced start is searched in earlier runs.
     Both fields need format level 6 (K-4)."""
+    is_external: bool = False
 
     traits = Traits(
         changes=True,
@@ -407,6 +425,7 @@ class SignalRequest(Request[bool], frozen=True, tag="signal"):
     reason: Reason = ""
     call_id: Annotated[str, Meta(max_length=16)] = ""
     """Identifies a stored call, because several runs of an ID may get one signal ID (SQ-5)."""
+    is_external: bool = False
 
     traits = Traits(
         changes=True,
@@ -434,6 +453,7 @@ class QueryRequest(Request[bytes], frozen=True, tag="query"):
     ordinal: Ordinal | None
     name: Name
     payload: Payload
+    is_external: bool = False
 
     traits = Traits(
         changes=False, level=FormatLevel.INITIAL, user_data="returned", executor="owner"
@@ -456,6 +476,7 @@ class UpdateRequest(Request[UpdateReply], frozen=True, tag="update"):
     update_id: Id | None
     by: By = ""
     reason: Reason = ""
+    is_external: bool = False
 
     traits = Traits(
         changes=True,
@@ -727,6 +748,7 @@ class CompleteRequest(Request[None], frozen=True, tag="complete"):
     token: Token
     payload: Payload
     is_failure: bool = False
+    is_external: bool = False
 
     traits = Traits(
         changes=True,
@@ -976,6 +998,7 @@ class CheckStartRequest(Request[CheckedStart], frozen=True, tag="check-start"):
     """
     takes_bare_argument: bool = False
     """JSON that is no object is the first argument, as for a schedule."""
+    is_external: bool = False
 
     traits = Traits(
         changes=False, level=FormatLevel.SERVER_MODE, user_data="returned", executor="any_worker"

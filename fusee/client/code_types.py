@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 VISITED_MAX = 5_000
 """How many functions, classes and modules are searched for messages, the nearest first."""
+_CLASSES: dict[str, type] = {"signal": Signal, "update": Update, "query": Query}
 
 
 def code_types(registry: Registry) -> CodeTypes:
@@ -57,6 +58,17 @@ def code_types(registry: Registry) -> CodeTypes:
         _add(table, name, CallTypes(schema, builder.result_schema(result) if result else {}))
     found = replace(found, definitions=builder.definitions)
     return reduce(merged, registry.declared_types, found)
+
+
+def input_plans(workflow: Workflow[Any, Any], kind: str, name: str) -> list[Plan]:
+    """Return the input types of each "signal", "update" or "query" of a name that code reaches."""
+    plans: list[Plan] = []
+    for message in _messages_of([workflow]):
+        if message.name == name and isinstance(message, _CLASSES[kind]):
+            with suppress(EncodeError):
+                codec = message.codec if isinstance(message, Signal) else message.codecs[0]
+                plans.append(codec.plan)
+    return plans
 
 
 def merged(first: CodeTypes, second: CodeTypes) -> CodeTypes:

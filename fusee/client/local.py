@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from fusee.client.search import SearchService
     from fusee.engine.core import Core
     from fusee.engine.reports.journal_reader import JournalReader
+    from fusee.sdk.registry import Registry
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -69,6 +70,7 @@ class LocalDispatcher:
         *,
         handlers: HandlerTable,
         python: str,
+        registry: Registry,
         versions_of: Callable[[str], Sequence[str]],
         step_lease_s: float,
     ) -> None:
@@ -84,6 +86,8 @@ class LocalDispatcher:
         """Answers lists and counts; None if there is no run store."""
         self.group_id = b""
         """The ID of the run store's group; empty if there is no store."""
+        self.registry = registry
+        """The code of this engine. That of a server is empty."""
         self.versions_of = versions_of
         """Returns the versions of a workflow that this engine or another worker has."""
         self._step_lease_s = step_lease_s

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from fusee.api.requests import CheckedStart, CheckStartRequest
+from fusee.api.requests import NAN_TEXT, CheckedStart, CheckStartRequest
 from fusee.base.errors import DecodeError, PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.names import check_id
@@ -72,7 +72,9 @@ async def check_start(
         return request
     retention_s = request.retention_s
     if is_plain_json:
-        asked = CheckStartRequest(request.workflow, request.version, request.input)
+        asked = CheckStartRequest(
+            request.workflow, request.version, request.input, is_external=request.is_external
+        )
         checked = await check_arguments(code, asked)
         retention_s = checked.retention_s
         request = replace(
@@ -93,12 +95,10 @@ async def check_arguments(code: KnownCode, request: CheckStartRequest) -> Checke
             is_remote = bool(remote) and not code.registry.versions(request.workflow)
         if is_remote:
             return await code.others.caller.call(request)
-    return check_own_arguments(code.registry, request, code.core.log.format_level)
+    return check_own_arguments(code.core, code.registry, request)
 
 
-def check_own_arguments(
-    registry: Registry, request: CheckStartRequest, format_level: int
-) -> CheckedStart:
+def check_own_arguments(core: Core, registry: Registry, request: CheckStartRequest) -> CheckedStart:
     """Choose the version, and encode the arguments. Raises `UnknownWorkflow`, `PayloadMismatch`."""
     name, data = request.workflow, request.input or b""
     registry.check_known(name)
@@ -110,7 +110,11 @@ def check_own_arguments(
         )
     if request.takes_bare_argument:
         data = name_bare_argument(workflow, data)
-    payload = call_at_level(format_level, workflow.signature.check_json, data)
+    payload = call_at_level(core.log.format_level, workflow.signature.check_json, data)
+    if request.is_external and NAN_TEXT in data:
+        from fusee.client import nan_check  # A late import (LI-1).
+
+        nan_check.check_arguments(core, workflow, data)
     return CheckedStart(workflow.version, payload, workflow.retention_s)
 
 

@@ -10,6 +10,7 @@ from urllib.parse import unquote
 import msgspec
 from msgspec import Raw
 
+from fusee.api.requests import FROM_SDK
 from fusee.base.logging import logger
 from fusee.client.actor import HOSTED_PROGRAM
 from fusee.host.messages.incoming import AwaitResult, Call, Read, Start
@@ -88,6 +89,7 @@ class Calls:
         self._pipe.send(Reply(call_id, status, Raw(body)))
 
     async def _answer(self, call: Call) -> None:
+        FROM_SDK.set(True)
         pipe, report = self._pipe, self._codecs.report
         unread: list[Message] = [{"type": "http.request", "body": bytes(call.body)}]
         reply = Reply(call.id, 0)
@@ -120,6 +122,7 @@ class Calls:
             pipe.send(Chunk(call.id, done=True))
 
     async def _answer_directly(self, call: Start | AwaitResult | Read) -> None:
+        FROM_SDK.set(True)
         answer: msgspec.Struct
         try:
             await self._until_open()

@@ -82,6 +82,7 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
             confirm,
             handlers=HANDLERS,
             python=self.environment.python,
+            registry=self.registry,
             versions_of=lambda workflow: [*own(workflow), *remote(workflow)],
             step_lease_s=seconds(self.config.web.step_lease),
         )

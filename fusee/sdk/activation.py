@@ -34,6 +34,7 @@ from fusee.base.errors import (
 from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.language import is_host, worded
 from fusee.engine.commands.complete import CHECK_QUERY
+from fusee.engine.commands.query import NAN_QUERY
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
@@ -632,6 +633,10 @@ class Activation:
         if name.startswith(CHECK_QUERY):
             check_value(self, name, payload)
             return b""
+        if name.startswith(NAN_QUERY):
+            from fusee.sdk.ops.nan_query import answer_nan_query  # A late import (LI-1).
+
+            return answer_nan_query(self, name.removeprefix(NAN_QUERY), payload)
         return self.queries.answer(self._workflow.name, name, payload)
 
     @property

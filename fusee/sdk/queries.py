@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
     from fusee.loop.workflow_loop import WorkflowLoop
+    from fusee.record.codec.payload import Codec
     from fusee.sdk.messages import Query
 
 _IN_QUERY = "a query handler: a query reads, it changes nothing"
@@ -81,6 +82,10 @@ class Queries:
             raise QueryFailed(
                 f"query {name!r} gave an answer that cannot be sent: {error}"
             ) from error
+
+    def input_codec(self, name: str) -> Codec | None:
+        """Return the codec of a query's input, if the query has a handler."""
+        return self._handlers[name][0].codecs[0] if name in self._handlers else None
 
     def call_read_only(
         self, handler: Callable[..., Any], args: tuple[Any, ...], reader: str

@@ -15,6 +15,7 @@ from fusee.api.requests import (
     Caller,
     PollStepsRequest,
     StartRequest,
+    with_source,
 )
 from fusee.api.step_documents import GIVEN_BACK, Kind, decrypted, encrypted, is_encrypted
 from fusee.base.addresses import join_address, split_address
@@ -126,6 +127,7 @@ class EngineTarget:
         """Execute a request, on the primary if this engine is a backup."""
         if ACTOR.get() is not None:
             request = attributed(request)
+        request = with_source(request)
 
         def call(runtime: Runtime) -> Awaitable[R]:
             owner, sent = OwnerTarget(runtime), cast("object", request)

@@ -117,7 +117,7 @@ class WorkerHandlers:
         return code_types(self._registry)
 
     async def _check_start(self, request: CheckStartRequest) -> CheckedStart:
-        return check_own_arguments(self._registry, request, self._local.format_level)
+        return check_own_arguments(self._local.core, self._registry, request)
 
     def end_calls(self, shards: Collection[int]) -> None:
         """Make the waiting requests of these shards raise `NotPrimary`."""

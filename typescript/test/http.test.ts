@@ -119,6 +119,12 @@ test("TypeScript beside a Python application", async (t) => {
     );
   });
 
+  await t.test("Python takes NaN from this client, also under the caller's own key", async () => {
+    const measure = pythonWorkflow<{ ratio: number }, string>("measure");
+    const options = { requestId: "own" };
+    assert.equal(await client.run(measure, "nan", { ratio: Number.NaN }, options), "nan");
+  });
+
   await t.test("Python gets no undefined in an input, a message or a completion", async () => {
     const inbox = pythonWorkflow<{ order: object; coupon?: string }, string>("inbox");
     const value = { refund: undefined, lines: [undefined] };

@@ -60,9 +60,14 @@ async def same(ctx: fusee.Context, input: Any) -> Any:
     return [value, await ctx.wait_for("go")]
 
 
+@fusee.workflow
+async def measure(ctx: fusee.Context, ratio: float) -> str:
+    return repr(ratio)
+
+
 async def main() -> None:
     address = f"127.0.0.1:{sys.argv[1]}"
-    async with fusee.Engine.open(":memory:", workflows=[bill, same, inbox], api=address):
+    async with fusee.Engine.open(":memory:", workflows=[bill, same, inbox, measure], api=address):
         await asyncio.Event().wait()
 
 

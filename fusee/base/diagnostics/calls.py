@@ -21,6 +21,16 @@ ENTRIES = (
         is_strict=True,
     ),
     Diagnostic(
+        "nan-text",
+        'An HTTP client, the command line or the UI has sent the text "NaN" for a `float`. NaN'
+        " passes every range check, so the engine refuses the call.",
+        'Send a number. If your workflows expect NaN, give this code the action "ignore".',
+        stops="call",
+        default="error",
+        per="argument or message",
+        again_s=600,
+    ),
+    Diagnostic(
         "signal-id-reused",
         "A signal has the ID of an earlier one, but another name or value. It is dropped.",
         "Give each signal an ID of its own.",

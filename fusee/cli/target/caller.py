@@ -98,6 +98,7 @@ class Target(msgspec.Struct):
             from fusee.client.actor import attributed  # A list does not need it (LI-1).
 
             request = attributed(request)
+        request = requests.with_source(request)
         changes = not is_repeatable and (request.changes or bool(advice))
         message, expected, result_of = _message_for(request, translates=self.translates)
         try:
@@ -276,10 +277,12 @@ def _message_for(
         case requests.SignalRequest(
             workflow_id, ordinal, name, payload, str(signal_id), 0, by, reason
         ):
-            signal = messages.SendSignal(workflow_id, name, payload, signal_id, ordinal, by, reason)
+            signal = messages.SendSignal(
+                workflow_id, name, payload, signal_id, ordinal, by, reason, request.is_external
+            )
             return signal, messages.SignalAck, lambda reply: reply.value_differs
-        case requests.QueryRequest(workflow_id, ordinal, name, payload):
-            asked = messages.AskQuery(workflow_id, name, payload, ordinal)
+        case requests.QueryRequest(workflow_id, ordinal, name, payload, is_external):
+            asked = messages.AskQuery(workflow_id, name, payload, ordinal, is_external)
             return asked, messages.QueryReply, lambda reply: reply.payload
         case requests.DeleteRequest(workflow_id, ordinal, by, reason):
             delete = messages.DeleteRun(workflow_id, ordinal, by, reason)

@@ -37,6 +37,7 @@ from fusee.wire.calls import StartMessage, StartReply
 if TYPE_CHECKING:
     from fusee.api.run_options import RunOptions
     from fusee.client.local import LocalDispatcher
+    from fusee.client.nan_check import Message
 
 T = TypeVar("T")
 
@@ -69,6 +70,12 @@ def _check_size(local: LocalDispatcher, what: str, payload: bytes) -> None:
         _report_or_refuse(local, "large-payload", large_payload(what, len(payload)))
 
 
+async def _check_nan(local: LocalDispatcher, request: Message) -> None:
+    from fusee.client.nan_check import check_message  # A late import (LI-1).
+
+    await check_message(local, request)
+
+
 async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> StartReply:
     """Start a run or find an existing one, and deliver the start's message if it has one."""
     workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
@@ -80,6 +87,10 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
         )
     if len(request.input) > PAYLOAD_BYTES_WARN:
         _check_size(local, f"the input of {workflow_id!r}", request.input)
+    if request.is_external and request.message is not None:
+        from fusee.client import nan_check  # A late import (LI-1).
+
+        nan_check.check_start_message(local, request)
     await local.admit()
     log, trace_context = local.core.log, request.trace_context
     level = log.format_level
@@ -177,11 +188,13 @@ def _start_with_message(
 
 async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> bool:
     """Record a signal, and return whether its ID was already used with another value."""
-    workflow_id, ordinal, name, payload, _, since, by, reason, call_id = astuple(request)
+    workflow_id, ordinal, name, payload, _, since, by, reason, call_id, _ = astuple(request)
     if JS_MARK in payload:
         payload = for_python(payload)
     if len(payload) > PAYLOAD_BYTES_WARN:
         _check_size(local, f"signal {name!r} to {workflow_id!r}", payload)
+    if request.is_external and requests.NAN_TEXT in payload:
+        await _check_nan(local, request)
     await local.admit()
     unique = request.id_or_new(local.entropy)
     send = partial(
@@ -244,6 +257,8 @@ async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> Upd
         payload = for_python(payload)
     if len(payload) > PAYLOAD_BYTES_WARN:
         _check_size(local, f"update {name!r} to {workflow_id!r}", payload)
+    if request.is_external and requests.NAN_TEXT in payload:
+        await _check_nan(local, request)
     await local.admit()
     if update_command.is_suspended_schedule(local.core, workflow_id):
         raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
@@ -323,9 +338,11 @@ async def _ask_run(local: LocalDispatcher, request: requests.QueryRequest) -> by
     local.check_usable()
     if local.core.is_paused:  # A query needs the run's code to run.
         raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
-    workflow_id, ordinal, name, payload = astuple(request)
+    workflow_id, ordinal, name, payload, _ = astuple(request)
     if JS_MARK in payload:
         payload = for_python(payload)
+    if request.is_external and requests.NAN_TEXT in payload:
+        await _check_nan(local, request)
     answer = await local.wait(
         lambda take: query_command.query(local.core, workflow_id, ordinal, name, payload, take)
     )

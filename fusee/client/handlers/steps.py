@@ -22,6 +22,10 @@ async def finish_completion(local: LocalDispatcher, request: requests.CompleteRe
         payload = for_python(payload)
     await local.admit()
     if not request.is_failure and await local.call_or_refuse(complete.is_open, core, token):
+        if request.is_external and requests.NAN_TEXT in payload:
+            from fusee.client.nan_check import check_completion  # A late import (LI-1).
+
+            await check_completion(local, token, payload)
         name = f"{complete.CHECK_QUERY}{token.position}"
         ask = partial(query_command.query, core, token.workflow_id, token.ordinal, name, payload)
         answer = await local.wait(ask)

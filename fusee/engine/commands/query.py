@@ -22,6 +22,9 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import Program
 
+NAN_QUERY = "\0nan "
+"""Begins the query that looks for the text "NaN" in a value (CA-12). No user's query has NUL."""
+
 
 def query(
     core: Core,

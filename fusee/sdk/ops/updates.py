@@ -152,6 +152,11 @@ class Updates:
         """Return the names of the updates that have a handler."""
         return sorted(self.handlers)
 
+    def input_codec(self, name: str) -> Codec | None:
+        """Return the codec of an update's input, if the update has a handler."""
+        handler = self.handlers.get(name)
+        return handler and handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
+
     def validate(self, name: str, payload: bytes) -> Exception | None:
         """Return the error that refuses an update, or None if the run may accept it (UP-2)."""
         return call_at_level(self._activation.format_level, self._validate, name, payload)

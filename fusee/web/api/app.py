@@ -17,7 +17,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from fusee.api.requests import CodeTypesRequest
+from fusee.api.requests import FROM_SDK, CodeTypesRequest
 from fusee.base.errors import FuseeError, QueryFailed, UpdateFailed, UpdateRejected
 from fusee.base.logging import logger
 from fusee.base.names import check_id
@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from fusee.web.target import WebTarget
 
 LOGGER = logger("fusee.web")
+_GENERATED = GENERATED_KEY_PREFIX.encode()
 _RETRY_AFTER_S = "1"
 
 
@@ -116,6 +117,7 @@ async def answer_route(
     """Answer a request that has been routed and has passed the guard."""
     headers: dict[str, str] = {}
     identity = identity_of(request.scope)
+    source = FROM_SDK.set(FROM_SDK.get() or _is_from_sdk(request))
     try:
         if route.role is not None:
             identity.require(route.role)
@@ -149,6 +151,16 @@ async def answer_route(
         if status in (429, 503):
             headers["Retry-After"] = _RETRY_AFTER_S
         return _error(status, type(error).__name__, message, headers, _cause_of(error))
+    finally:
+        FROM_SDK.reset(source)
+
+
+def _is_from_sdk(request: Request) -> bool:
+    """Return whether an SDK has sent a request. Before 0.6.0, only its generated key says so."""
+    return any(
+        name == b"fusee-sdk" or (name == b"idempotency-key" and value.startswith(_GENERATED))
+        for name, value in request.scope["headers"]
+    )
 
 
 def _cause_of(error: Exception) -> RaisedError | None:

@@ -218,6 +218,7 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
             os.urandom,
             handlers=HANDLERS,
             python="3",
+            registry=engine.runtime.registry,
             versions_of=lambda workflow: (),
             step_lease_s=1,
         )

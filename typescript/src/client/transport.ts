@@ -145,7 +145,12 @@ export class HttpTransport implements Transport {
       const options = {
         method,
         path: `${url.pathname.replace(/(\/api\/v1)?\/*$/, "")}/api/v1${path}`,
-        headers: { "content-type": "application/json", ...this.#headers, ...headers },
+        headers: {
+          "content-type": "application/json",
+          "fusee-sdk": "typescript",
+          ...this.#headers,
+          ...headers,
+        },
         timeout: silenceMs ?? SILENCE_MAX_MS,
         signal,
       };

@@ -152,6 +152,7 @@ final class HttpTransport implements Transport {
         var builder = HttpRequest.newBuilder(URI.create(address))
                 .version(HttpClient.Version.HTTP_1_1)
                 .header("content-type", "application/json")
+                .header("fusee-sdk", "java")
                 .method(
                         request.method,
                         HttpRequest.BodyPublishers.ofString(request.body == null ? "" : request.body.text()));
