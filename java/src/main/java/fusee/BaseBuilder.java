@@ -77,9 +77,10 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
     Setup setup() {
         var guarded = new GuardedLogger(logger, "", () -> false);
         var diagnostics = new Diagnostics(guarded);
+        var reporting = new Codec(codec, diagnostics::reportLoss);
         return new Setup(
-                codec,
-                new Failures(codec, errors, loaders, diagnostics, throwsChecked),
+                reporting,
+                new Failures(reporting, errors, loaders, diagnostics, throwsChecked),
                 guarded,
                 diagnostics,
                 propagator,

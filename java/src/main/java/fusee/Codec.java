@@ -87,17 +87,35 @@ final class Codec {
     private final ObjectMapper mapper;
     private final ObjectMapper withAllKeys;
     private final Differences differences;
-    private final Map<Type, Binding> bindings = new ConcurrentHashMap<>();
-    private final RecentCopies copies = new RecentCopies();
+    private final Map<Type, Binding> bindings;
+    private final RecentCopies copies;
     private final Consumer<ObjectMapper> customizer;
+
+    /** Gets the text of each loss. It may throw, which refuses the value. */
+    private final Consumer<String> reporter;
+
     private Codec former;
 
     Codec(Consumer<ObjectMapper> customizer) {
-        this(customizer, false);
+        this(customizer, false, loss -> {});
     }
 
-    private Codec(Consumer<ObjectMapper> customizer, boolean isFormer) {
+    /** Makes a codec that shares the mapper and the caches of another, and reports its losses. */
+    Codec(Codec shared, Consumer<String> reporter) {
+        this.reporter = reporter;
+        customizer = shared.customizer;
+        mapper = shared.mapper;
+        withAllKeys = shared.withAllKeys;
+        differences = shared.differences;
+        bindings = shared.bindings;
+        copies = shared.copies;
+    }
+
+    private Codec(Consumer<ObjectMapper> customizer, boolean isFormer, Consumer<String> reporter) {
         this.customizer = customizer;
+        this.reporter = reporter;
+        bindings = new ConcurrentHashMap<>();
+        copies = new RecentCopies();
         mapper = newMapper(isFormer);
         customizer.accept(mapper);
         differences = new Differences(mapper, isFormer);
@@ -114,7 +132,7 @@ final class Codec {
     /** Returns a codec that refuses the values that release 0.4.0 refuses, in the same words. */
     synchronized Codec former() {
         if (former == null) {
-            former = new Codec(customizer, true);
+            former = new Codec(customizer, true, reporter);
         }
         return former;
     }
@@ -257,17 +275,10 @@ final class Codec {
             return write(binding.writer, value);
         }
         Json json = write(binding.writer, value, text -> copies.get(type, text) != null);
+        var losses = new Losses(type);
         String difference;
         try {
-            Object known = copies.get(type, json.text());
-            if (known != null && differences.between(value, known) == null) {
-                return json;
-            }
-            Object copy = read(json, binding, new ArrayList<>(0));
-            difference = differences.between(value, copy);
-            if (difference == null) {
-                copies.put(type, json.text(), copy);
-            }
+            difference = compare(value, json, type, binding, losses);
         } catch (IOException | RuntimeException | StackOverflowError e) {
             difference = " cannot be read back: " + textOf(e);
         }
@@ -275,7 +286,23 @@ final class Codec {
             throw new EncodeException(
                     "cannot store a " + type.getTypeName() + ", because the value" + difference, null);
         }
+        losses.texts().forEach(reporter);
         return json;
+    }
+
+    /** Returns how the copy that a type reads from the JSON of a value differs from that value, or null. */
+    private String compare(Object value, Json json, Type type, Binding binding, Losses losses) throws IOException {
+        Object known = copies.get(type, json.text());
+        if (known != null && differences.between(value, known, losses) == null) {
+            return null;
+        }
+        losses.seen.clear();
+        Object copy = read(json, binding, new ArrayList<>(0));
+        String difference = differences.between(value, copy, losses);
+        if (difference == null) {
+            copies.put(type, json.text(), copy);
+        }
+        return difference;
     }
 
     /** Encodes a value whose reader chooses the type. */
@@ -285,11 +312,27 @@ final class Codec {
             return write(
                     mapper.writer(),
                     items.stream()
-                            .map(item ->
-                                    new RawValue(write(mapper.writer(), item).text()))
+                            .map(item -> new RawValue(writeAsItsClass(item).text()))
                             .toList());
         }
-        return write(mapper.writer(), plain);
+        return writeAsItsClass(plain);
+    }
+
+    /** Writes a value, and reports what even a reader that declares its class would not get. */
+    private Json writeAsItsClass(Object value) {
+        Json json = write(mapper.writer(), value);
+        if (differences.mayLoseParts(value)) {
+            var losses = new Losses(value.getClass());
+            try {
+                Binding binding = bindings.computeIfAbsent(value.getClass(), this::bind);
+                Optional.ofNullable(compare(value, json, value.getClass(), binding, losses))
+                        .ifPresent(losses::addDifference);
+            } catch (IOException | RuntimeException | StackOverflowError e) {
+                return json; // Its reader must have another class.
+            }
+            losses.texts().forEach(reporter);
+        }
+        return json;
     }
 
     private static Json write(ObjectWriter writer, Object value) {

@@ -1,17 +1,22 @@
 package fusee;
 
+import fusee.errors.EncodeException;
 import java.lang.System.Logger.Level;
-import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** Passes the SDK's warnings to the host, which decides what each code does, counts it and logs it once. */
 final class Diagnostics {
+    private static final String LOSSY_VALUE = "lossy-value";
+    private static final int LOGGED_MAX = 1000;
+
     /** It is null for a client over HTTP. */
     volatile Session session;
 
-    /** The setting {@code diagnostics}, for the warnings that the host cannot take. */
-    volatile Map<String, String> actions = Map.of();
-
     private final System.Logger logger;
+
+    /** The losses that this has logged itself. At its bound, it begins anew. */
+    private final Set<String> logged = ConcurrentHashMap.newKeySet();
 
     Diagnostics(System.Logger logger) {
         this.logger = logger;
@@ -24,6 +29,30 @@ final class Diagnostics {
             send(code, text);
         } else {
             execution.warn(code, text);
+        }
+    }
+
+    /**
+     * Reports a value whose copy differs from it. As an error, that holds the caller's run. Outside workflow code, whose
+     * replay must not depend on a setting, it also refuses the value.
+     */
+    void reportLoss(String text) {
+        Execution execution = Execution.CURRENT.get();
+        Session open = session;
+        if (open == null || !open.hasDiagnostics) {
+            if (logged.size() >= LOGGED_MAX) {
+                logged.clear();
+            }
+            if (logged.add(text)) {
+                log(LOSSY_VALUE, text);
+            }
+        } else if (execution == null || execution.isAnswering()) {
+            send(LOSSY_VALUE, text);
+        } else {
+            execution.warn(LOSSY_VALUE, text);
+        }
+        if (execution == null && actionOf(LOSSY_VALUE).equals("error")) {
+            throw new EncodeException(text + " [" + LOSSY_VALUE + "]", null);
         }
     }
 
@@ -42,8 +71,13 @@ final class Diagnostics {
         open.host.send(message);
     }
 
+    private String actionOf(String code) {
+        Session open = session;
+        return open == null ? "warn" : open.actions.getOrDefault(code, "warn");
+    }
+
     void log(String code, String text) {
-        String action = actions.getOrDefault(code, "warn");
+        String action = actionOf(code);
         if (!action.equals("ignore")) {
             logger.log(action.equals("error") ? Level.ERROR : Level.WARNING, text + " [" + code + "]");
         }

@@ -5,8 +5,13 @@ import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.ObjectReader;
+import com.fasterxml.jackson.databind.ser.impl.UnknownSerializer;
+import com.fasterxml.jackson.databind.ser.std.BeanSerializerBase;
+import com.fasterxml.jackson.databind.ser.std.EnumSerializer;
+import java.lang.reflect.Array;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.math.BigDecimal;
@@ -17,7 +22,6 @@ import java.util.Collections;
 import java.util.Date;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.IdentityHashMap;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
@@ -53,8 +57,15 @@ final class Differences {
         }
     };
 
-    /** How Jackson stores a class: as its fields or in a form of its own, and the fields that it is not told to leave out. */
-    private record Form(boolean isBean, List<Field> stored) {}
+    /**
+     * How Jackson stores a class.
+     *
+     * @param isBean it writes some fields
+     * @param hasOwnEncoding a serializer of the class decides what its data is
+     * @param stored the fields that Jackson is not told to leave out
+     * @param isFlat the class is a bean, and none of those fields can hold another class than the declared one
+     */
+    private record Form(boolean isBean, boolean hasOwnEncoding, List<Field> stored, boolean isFlat) {}
 
     /** A double keeps every decimal number of this many digits. */
     private static final int DOUBLE_DIGITS = 15;
@@ -72,24 +83,50 @@ final class Differences {
         this.trees = mapper.reader(DeserializationFeature.FAIL_ON_READING_DUP_TREE_KEY);
     }
 
-    private Form formOf(Class<?> type) {
+    private Form newForm(Class<?> type) {
         var config = mapper.getDeserializationConfig();
         var bean = config.introspect(mapper.constructType(type));
         var ignored = new HashSet<>(config.getAnnotationIntrospector()
                 .findPropertyIgnoralByName(config, bean.getClassInfo())
                 .getIgnored());
         try {
-            boolean isBean = mapper.getSerializerProviderInstance()
-                    .findValueSerializer(type)
-                    .properties()
-                    .hasNext();
+            Object writer = mapper.getSerializerProviderInstance().findValueSerializer(type);
+            boolean isBean = ((JsonSerializer<?>) writer).properties().hasNext();
+            boolean isJacksons = writer instanceof BeanSerializerBase
+                    || writer instanceof UnknownSerializer
+                    || writer instanceof EnumSerializer;
             if (isBean && !bean.findProperties().isEmpty()) {
                 ignored.addAll(bean.getIgnoredPropertyNames());
             }
-            return new Form(isBean, fieldsOf(type, ignored));
+            List<Field> stored = fieldsOf(type, ignored);
+            return new Form(
+                    isBean, !isJacksons, stored, isBean && stored.stream().allMatch(Differences::isExact));
         } catch (JsonMappingException e) {
-            return new Form(false, fieldsOf(type, ignored));
+            return new Form(false, true, fieldsOf(type, ignored), false);
         }
+    }
+
+    private Form formOf(Object value) {
+        return forms.computeIfAbsent(value.getClass(), this::newForm);
+    }
+
+    private static boolean isExact(Field field) {
+        Class<?> type = field.getType();
+        return type.isEnum()
+                || type == BigDecimal.class
+                || (isOfJdk(type)
+                        && Modifier.isFinal(type.getModifiers())
+                        && !type.isArray()
+                        && type.getTypeParameters().length == 0);
+    }
+
+    /** Reports whether a value is a bean whose own class says what its fields must come back as, and may not get that. */
+    boolean mayLoseParts(Object value) {
+        if (value == null || isOfJdk(value.getClass()) || value.getClass().getTypeParameters().length > 0) {
+            return false;
+        }
+        Form form = formOf(value);
+        return form.isBean && !form.isFlat;
     }
 
     private static List<Field> fieldsOf(Class<?> type, Set<String> ignored) {
@@ -100,10 +137,11 @@ final class Differences {
 
     /** Returns the path of the first difference and what it is, or null. The text has none of the data. */
     String between(Object value, Object copy) {
-        return between(value, copy, new IdentityHashMap<>());
+        return between(value, copy, new Losses(Object.class));
     }
 
-    private String between(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
+    /** Also notes the losses for which the SDK does not refuse a value. */
+    String between(Object value, Object copy, Losses losses) {
         if (isScalar(value) && value.equals(copy)) { // Most values are, and a test for an interface is slow.
             return null;
         }
@@ -111,24 +149,30 @@ final class Differences {
             return null;
         }
         if ((value instanceof Collection || value instanceof Map)
-                && value.getClass().isInstance(copy)
                 && !isOfJdk(value.getClass())
                 && !Modifier.isAbstract(baseOf(value.getClass()).getModifiers())) {
-            String difference =
-                    ofFields(value, copy, seen); // Jackson stores only the items of a subclass of ArrayList.
-            if (difference != null) {
-                return difference;
+            // Jackson stores only the items of a subclass of ArrayList.
+            if (value.getClass().isInstance(copy)) {
+                String difference = ofFields(value, copy, losses);
+                if (difference != null) {
+                    return difference;
+                }
+            } else if (copy instanceof Collection || copy instanceof Map) {
+                noteLostFields(value, null, "put the items and the field into a record", losses);
             }
         }
         if (value instanceof Optional<?> a && copy instanceof Optional<?> b) {
-            return between(a.orElse(null), b.orElse(null), seen);
+            return between(a.orElse(null), b.orElse(null), losses);
         }
         if (value instanceof Map.Entry<?, ?> a && copy instanceof Map.Entry<?, ?> b) {
             // A key without a declared type stays a text. If two keys have one text, their map loses an entry.
             Object key = !isFormer && b.getKey() instanceof String && !(a.getKey() instanceof String)
                     ? b.getKey()
                     : a.getKey();
-            return ofItems(Arrays.asList(key, a.getValue()), Arrays.asList(b.getKey(), b.getValue()), seen);
+            if (key != a.getKey() && a.getKey() != null) {
+                noteLostClass(a.getKey(), key, losses);
+            }
+            return ofItems(Arrays.asList(key, a.getValue()), Arrays.asList(b.getKey(), b.getValue()), losses);
         }
         if (value instanceof Map<?, ?> a && copy instanceof Map<?, ?> b) {
             if (a instanceof SortedMap<?, ?> sorted
@@ -136,7 +180,7 @@ final class Differences {
                     && (isFormer || !(b instanceof LinkedHashMap))) {
                 return " would lose its comparator; copy it into a LinkedHashMap";
             }
-            return ofItems(a.entrySet(), inOrderOf(a.keySet(), b.entrySet(), Map.Entry::getKey), seen);
+            return ofItems(a.entrySet(), inOrderOf(a.keySet(), b.entrySet(), Map.Entry::getKey), losses);
         }
         if (value instanceof Collection<?> a && copy instanceof Collection<?> b) {
             if ((a instanceof SortedSet<?> sorted
@@ -145,16 +189,18 @@ final class Differences {
                     || (a instanceof PriorityQueue<?> queue && queue.comparator() != null)) {
                 return " would lose its comparator; copy it into a List";
             }
-            return ofItems(a, a instanceof Set ? inOrderOf(a, b, item -> item) : b, seen);
+            return ofItems(a, a instanceof Set ? inOrderOf(a, b, item -> item) : b, losses);
         }
         if (value instanceof Object[] a && copy instanceof Object[] b) {
-            return ofItems(Arrays.asList(a), Arrays.asList(b), seen);
+            return ofItems(Arrays.asList(a), Arrays.asList(b), losses);
         }
         if (value == null || copy == null || value.getClass() != copy.getClass()) {
-            return hasSameData(value, copy)
-                    ? null
-                    : " is %s and would come back as %s; declare its exact type, as in a record"
-                            .formatted(classOf(value), classOf(copy));
+            if (!hasSameData(value, copy)) {
+                return " is %s and would come back as %s; declare its exact type, as in a record"
+                        .formatted(classOf(value), classOf(copy));
+            }
+            noteLostClass(value, copy, losses);
+            return null;
         }
         if (value.getClass().isArray() || isOfJdk(value.getClass())) {
             return Objects.deepEquals(value, copy) || value.toString().equals(copy.toString())
@@ -163,10 +209,53 @@ final class Differences {
                             + (value instanceof Date || value instanceof java.util.Calendar ? "; use java.time" : "");
         }
         // The equals of a bean may compare only its ID. For any other class, its serializer decides what its data is.
-        return !forms.computeIfAbsent(value.getClass(), this::formOf).isBean
-                        && (value.equals(copy) || hasSameData(value, copy))
-                ? null
-                : ofFields(value, copy, seen);
+        Form form = formOf(value);
+        if (form.isBean || !(value.equals(copy) || hasSameData(value, copy))) {
+            return ofFields(value, copy, losses);
+        }
+        if (!form.hasOwnEncoding) { // Jackson sees none of its fields.
+            noteLostFields(value, copy, "give it @JsonProperty", losses);
+        }
+        return null;
+    }
+
+    /** Notes the classes that are lost although the copy has the same data. */
+    private void noteLostClass(Object value, Object copy, Losses losses) {
+        if (value instanceof Optional<?> optional) { // Under Object, the copy of a container is only its content.
+            between(optional.orElse(null), copy, losses);
+        } else if (value instanceof Object[] items && copy instanceof Collection<?> copies) {
+            ofItems(Arrays.asList(items), copies, losses);
+        } else if (value != null
+                && !isOfJdk(value.getClass())
+                && !formOf(value).hasOwnEncoding
+                && (copy == null || isOfJdk(copy.getClass()) || !formOf(copy).hasOwnEncoding)) {
+            losses.addClass(value, copy);
+        }
+    }
+
+    /** Notes the fields that are not zero, and that the copy has not got. Without a copy, it has none. */
+    private void noteLostFields(Object value, Object copy, String remedy, Losses losses) {
+        for (Field field : formOf(value).stored) {
+            try {
+                Object own = field.get(value);
+                if (!isZero(own, field.getType())
+                        && !isLock(own)
+                        && (copy == null || between(own, field.get(copy)) != null)) {
+                    losses.addField(field, remedy);
+                }
+            } catch (IllegalAccessException e) {
+                // The module of the class is closed, so nothing is proven.
+            }
+        }
+    }
+
+    private static boolean isZero(Object value, Class<?> type) {
+        return Objects.equals(value, Array.get(Array.newInstance(type, 1), 0));
+    }
+
+    private static boolean isLock(Object value) {
+        return value.getClass() == Object.class
+                || value.getClass().getPackageName().equals("java.util.concurrent.locks");
     }
 
     /** Reports whether two values have the same JSON, as a Long and an Integer or a record and a Map may. */
@@ -214,18 +303,22 @@ final class Differences {
                 || (exact.precision() <= DOUBLE_DIGITS && value.doubleValue() == copy.doubleValue());
     }
 
-    private String ofFields(Object value, Object copy, IdentityHashMap<Object, Object> seen) {
-        if (seen.put(value, copy) == copy) {
+    private String ofFields(Object value, Object copy, Losses losses) {
+        if (losses.seen.put(value, copy) == copy) {
             return null;
         }
-        for (Field field : forms.computeIfAbsent(value.getClass(), this::formOf).stored) {
+        Field outer = losses.field;
+        for (Field field : formOf(value).stored) {
             try {
-                String difference = between(field.get(value), field.get(copy), seen);
+                losses.field = field;
+                String difference = between(field.get(value), field.get(copy), losses);
                 if (difference != null) {
                     return "." + field.getName() + difference;
                 }
             } catch (IllegalAccessException e) {
                 return value.equals(copy) ? null : " would come back unequal";
+            } finally {
+                losses.field = outer;
             }
         }
         return null;
@@ -239,7 +332,7 @@ final class Differences {
                 || value instanceof Boolean;
     }
 
-    private static boolean isOfJdk(Class<?> type) {
+    static boolean isOfJdk(Class<?> type) {
         return type.getClassLoader() == null || type.getClassLoader() == ClassLoader.getPlatformClassLoader();
     }
 
@@ -257,14 +350,14 @@ final class Differences {
                 : copies;
     }
 
-    private String ofItems(Collection<?> values, Collection<?> copies, IdentityHashMap<Object, Object> seen) {
+    private String ofItems(Collection<?> values, Collection<?> copies, Losses losses) {
         if (values.size() != copies.size()) {
             return " would come back with another size";
         }
         Iterator<?> copy = copies.iterator();
         int index = 0;
         for (Object value : values) {
-            String difference = between(value, copy.next(), seen);
+            String difference = between(value, copy.next(), losses);
             if (difference != null) {
                 return "[" + index + "]" + difference;
             }

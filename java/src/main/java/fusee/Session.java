@@ -40,6 +40,9 @@ final class Session {
     /** Whether the host is alive and has the feature {@code diagnostics}, which that of 0.4.0 lacks. */
     volatile boolean hasDiagnostics;
 
+    /** The setting {@code diagnostics}, once the engine is open. */
+    volatile Map<String, String> actions = Map.of();
+
     /** Whether the host has the feature {@code kept_values}. */
     volatile boolean keepsValues;
 
@@ -150,7 +153,7 @@ final class Session {
         switch (message.type) {
             case "hello" -> greet(message);
             case "opened" -> {
-                setup.diagnostics().actions = message.actions;
+                actions = message.actions;
                 opened.complete(null);
             }
             case "closed" -> hasClosed = true;
