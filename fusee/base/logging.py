@@ -68,13 +68,19 @@ class _SafeLogger(_Adapter):
         subject: object = "",
         run_key: str = "",
         quota: str = "",
+        error: type[Exception] | None = None,
     ) -> None:
-        """Report a diagnostic. If it is an error in a turn or a step, the engine holds that run."""
+        """Report a diagnostic. If it is an error in a turn or a step, the engine holds that run.
+
+        If it is an error elsewhere, this raises `error`, if that is given.
+        """
         finding = Finding(
             code, text, subject, run_key, args=args, quota=quota, logger=self.logger.name
         )
         if not any(tracker.claim(finding) for tracker in _trackers()):
             emit(_newest().note(finding))
+            if error is not None and _newest().policy.stops(code):
+                raise error(stop_text(finding))
 
     def diagnose_or_refuse(
         self,

@@ -38,6 +38,8 @@ class Reporter:
     def __init__(self, core: Core, on_bug: Callable[[BaseException], None]) -> None:
         self._core = core
         self._on_bug = on_bug
+        self.encoding: Attempt | None = None
+        """The attempt whose result is being encoded. That happens outside its context."""
 
     def returned(self, attempt: Attempt, value: Any) -> None:
         """Report the value of an attempt, or fail its step if that cannot be encoded."""
@@ -47,6 +49,7 @@ class Reporter:
             self._end_sample(attempt, attempt.timed_since_ns)
         task, codec = attempt.task, attempt.spec.result
         level = task.started.format_level
+        self.encoding = attempt
         try:
             if level < NEWEST_CODEC_LEVEL:
                 if level >= FormatLevel.EXACT_PAYLOADS:  # A new kind of result changes no replay.
@@ -55,9 +58,12 @@ class Reporter:
             else:
                 payload, value = codec.roundtrip(value)
         except (EncodeError, PayloadTooLarge, MemoryError) as error:
+            self.encoding = None
             add_note(error, "its effects happened, so it is not run again")
             self.fail(attempt, mark_unstorable(error, task.name))
             return
+        finally:
+            self.encoding = None
         if len(payload) > PAYLOAD_BYTES_WARN:
             text = large_payload(f"the result of step '{task.name}'", len(payload))
             attempt.take_finding(Finding("large-result", text, logger="fusee"))

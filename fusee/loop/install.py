@@ -9,7 +9,6 @@ import asyncio
 from functools import cache
 from typing import Any
 
-from fusee.base.logging import logger
 from fusee.loop.anyio_support import install_anyio_support
 from fusee.loop.as_completed import AsCompleted
 from fusee.loop.backports import replace_function, replace_method
@@ -20,8 +19,8 @@ from fusee.loop.refusals import install_refusals
 from fusee.loop.shared_objects import install_ownership
 from fusee.loop.shield import install_shield
 from fusee.loop.task_group import enter_group, exit_group
+from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.loop.wait_for import install_wait_for
-from fusee.record.codec import varying_defaults
 
 
 @cache
@@ -39,13 +38,9 @@ def install_run_semantics() -> None:
     install_ownership()
     install_refusals()
     install_anyio_support()
-    varying_defaults.listeners.append(_diagnose_value)
+    install_value_diagnostics()
 
 
 def _as_completed_entry(fs: Any, *, timeout: float | None = None) -> Any:
     # Runs with the globals of asyncio.tasks.
     return _fusee_as_completed()(fs, timeout=timeout)  # type: ignore[name-defined]  # noqa: F821
-
-
-def _diagnose_value(code: str, text: str) -> None:
-    logger("fusee.workflow").diagnose(code, text, subject=text)

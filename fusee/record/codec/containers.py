@@ -166,7 +166,7 @@ class TuplePlan(Plan):
     def lower(self, value: Any) -> Any:
         if not self.accepts(value):
             value = self.converted(value)
-        check_no_attributes(value, self.label)
+        check_no_attributes(value, self.label, kept=self.base)
         if len(value) != len(self.items):
             raise TypeMismatch(f"expected {self.label}, got a tuple of {len(value)}")
         out: list[Any] = []

@@ -14,14 +14,13 @@ from functools import cached_property
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
+from fusee.record.codec.losses import is_resource_class
 from fusee.record.codec.plan import SCALARS, Plan, class_of
 from fusee.record.codec.scalars import write
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-_RESOURCE_PACKAGES = ("threading", "queue", "asyncio")
-_RESOURCE_METHODS = ("__enter__", "__aenter__", "close", "get_secret_value")
 _RESOURCE_DEPTH = 2
 """How many levels of objects inside a resource are compared."""
 
@@ -86,11 +85,8 @@ def _is_equivalent(original: Any, copy: Any, parts: set[int], depth: int) -> boo
 
 
 def _is_resource(value: object) -> bool:
-    if isinstance(value, io.IOBase):  # A file's content and position cannot be compared.
-        return False
-    cls = class_of(value)
-    is_standard = cls.__module__.partition(".")[0] in _RESOURCE_PACKAGES
-    return is_standard or any(hasattr(cls, name) for name in _RESOURCE_METHODS)
+    # A file's content and position cannot be compared.
+    return not isinstance(value, io.IOBase) and is_resource_class(class_of(value))
 
 
 def is_equal(original: Any, copy: Any) -> bool:

@@ -35,6 +35,7 @@ from fusee.record.codec.extra_attributes import (
     is_recreated,
     read_attribute,
 )
+from fusee.record.codec.losses import report_attributes, report_undeclared, slot_values, slots_of
 from fusee.record.codec.plan import SCALARS, Plan, PlanError, class_of, describe
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.tags import ANY, EXACT_ANY, KEY
@@ -104,12 +105,17 @@ class Patcher:
         )
         if original.__pydantic_fields_set__ != copy.__pydantic_fields_set__:
             patch["set"] = sorted(original.__pydantic_fields_set__)
+        if original.__dict__.keys() - stored:
+            report_undeclared(original, copy, class_of(original).model_fields)
         private = getattr(original, "__pydantic_private__", None)
         return self._with_private(patch, original, copy, stored, private) if private else patch
 
     def _diff_dataclass(self, original: Any, copy: Any) -> Patch:
         names = [field.name for field in dataclasses.fields(original)]
         patch = _without_empty(fields=self._diff_fields(original, copy, names))
+        cls: type = class_of(original)
+        if slots := slots_of(cls, tuple(names)):
+            report_attributes(copy, slot_values(original, slots))
         private = extra_attributes(original, names)
         return self._with_private(patch, original, copy, names, private) if private else patch
 

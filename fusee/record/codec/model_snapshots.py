@@ -23,6 +23,7 @@ from uuid import UUID
 
 import msgspec
 
+from fusee.record.codec.losses import slots_of
 from fusee.record.codec.model_patches import Patch, replacement
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.scalars import is_detached, write
@@ -322,6 +323,7 @@ class _Builder:
             body += self._model_state(cls, fields, allows_extra=extra == "allow")
         else:
             require(list(fields) == list(cls.__dataclass_fields__) and extra != "allow")
+            require(not slots_of(cls, tuple(fields)))
             require(not any(isdatadescriptor(getattr_static(cls, name, None)) for name in fields))
             self.is_direct &= not any(name.startswith("_") for name in fields)
             body.append("copy.__dict__.update(fields)")

@@ -20,6 +20,7 @@ import msgspec
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
 from fusee.record.codec.exact import split_details, with_details, writes_exactly
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
+from fusee.record.codec.losses import report_attributes, slot_values, slots_of
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, TypeMismatch, describe, json_source
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
 from fusee.record.codec.tags import ANY, EXACT_ANY
@@ -49,6 +50,7 @@ class ObjectPlan(Plan):
         "plains",
         "plans",
         "seen",
+        "slots",
     )
 
     def __init__(self, label: str, cls: Any) -> None:
@@ -63,6 +65,8 @@ class ObjectPlan(Plan):
         """The combinations of field types that are known to be plain. It saves a test per field."""
         self.attributes: frozenset[str] | None = None
         """The names that an instance's `__dict__` usually holds; None if it has no `__dict__`."""
+        self.slots: tuple[str, ...] = ()
+        """The slots that are not fields, and so are not stored."""
         self.is_rewritten = False
         """Whether msgspec would omit a field: it skips attrs fields that start with "_"."""
         self.get: Callable[[Any], tuple[Any, ...]] = lambda value: ()
@@ -74,6 +78,7 @@ class ObjectPlan(Plan):
         self.names = tuple(f.name for f in fields)
         self.get = _getter(self.names)
         self.plains = tuple(plan.plain for plan in plans)
+        self.slots = slots_of(self.cls, self.names)
         if self.cls.__dictoffset__:
             self.attributes = frozenset(self.names)
         if hasattr(self.cls, "__attrs_attrs__"):
@@ -120,9 +125,19 @@ class ObjectPlan(Plan):
         lowered = value if types in self.seen else self._lower_new(value, values, types)
         if self.is_rewritten and lowered is value and writes_exactly():
             lowered = self._rewritten(value, values, {})
+        if self.slots and (filled := slot_values(value, self.slots)):
+            self._report_slots(lowered, filled)
         if self.attributes is None or self.attributes.issuperset(value.__dict__):
             return lowered
         return self._with_attributes(value, lowered) if writes_exactly() else lowered
+
+    def _report_slots(self, lowered: Any, filled: dict[str, Any]) -> None:
+        """Report the slots that the class does not fill again when the value is read."""
+        try:
+            restored = self.lift(msgspec.json.decode(write(lowered)))
+        except Exception:  # The reader names the fault of such a value.
+            return
+        report_attributes(restored, filled)
 
     def _with_attributes(self, value: Any, lowered: Any) -> Any:
         """Add the attributes that are not fields to a lowered value."""

@@ -25,6 +25,7 @@ from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.equivalents import is_converting
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
+from fusee.record.codec.losses import clear_loss_caches
 from fusee.record.codec.objects import ObjectPlan
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.pydantic_models import PydanticPlan
@@ -203,6 +204,7 @@ def clear_codec_cache() -> None:
     _cached_codec.cache_clear()
     schema.clear_plan_cache()
     varying_defaults.fields_of.cache_clear()
+    clear_loss_caches()
 
 
 def register_classes(annotation: Any, *, where: str) -> None:

@@ -34,6 +34,7 @@ from fusee.record.codec.exact import (
     writes_exactly,
     writes_ordinary_values,
 )
+from fusee.record.codec.losses import report_subclass
 from fusee.record.codec.plan import (
     NOTHING,
     Plan,
@@ -97,14 +98,19 @@ def as_builtin(value: Any) -> Any:
     return value if plain is value or not writes_exactly() else plain
 
 
-def check_no_attributes(value: Any, label: str) -> None:
-    """Refuse an instance of a builtin's subclass whose attributes the builtin would lose."""
+def check_no_attributes(value: Any, label: str, kept: type | None = None) -> None:
+    """Refuse an instance of a builtin's subclass whose public attributes the builtin would lose.
+
+    Report what else it loses, unless it has exactly the class `kept`.
+    """
     names = public_attributes(value)
     if names and not isinstance(value, Enum) and writes_exactly():
         raise PlanError(
             f"a {describe(value)} would come back as a plain {label}, without its attribute "
             f"{names[0]!r}; convert it first, or annotate its class and use fusee.register_type"
         )
+    if type(value) is not kept:
+        report_subclass(value)
 
 
 class Scalar(Plan):
@@ -191,7 +197,7 @@ class FloatScalar(Scalar):
             value = as_builtin(value)
             if not self.accepts(value):
                 value = self.converted(value)
-            check_no_attributes(value, self.label)
+            check_no_attributes(value, self.label, kept=int)
         number = exact_float(value)
         if math.isfinite(number):
             return number
@@ -329,6 +335,7 @@ class TextForm(Plan):
             raise PlanError(
                 f"a {describe(value)} would come back as another path; annotate its class"
             )
+        report_subclass(value)
         return str(value)
 
     def lift(self, raw: Any) -> Any:

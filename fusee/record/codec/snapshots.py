@@ -245,6 +245,7 @@ class _Builder:
         """Return statements that make the copy as the reader does, without the constructor."""
         cls, name = plan.cls, self.source.name
         require(not (issubclass(cls, Collection) or hasattr(cls, "__attrs_pre_init__")))
+        require(not plan.slots)
         require(self._skips_validators or not plan.has_validators)
         require(not any(field.startswith("_") for field in plan.names))
         declared = [getattr_static(plan.cls, field, None) for field in plan.names]

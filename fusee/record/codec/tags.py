@@ -29,6 +29,7 @@ from fusee.record.codec.exact import (
     writes_exactly,
     writes_ordinary_values,
 )
+from fusee.record.codec.losses import report_untyped_subclass
 from fusee.record.codec.plan import (
     SCALARS,
     Plan,
@@ -154,6 +155,7 @@ class AnyPlan(Plan):
             if name in SAFE_STRINGS and writes_exactly():
                 return SCALAR_PLANS[str].lower(value)
             if not self._is_exact and (lowered := self._lower_as_base(value)) is not None:
+                report_untyped_subclass(value)
                 return lowered
             fix = usual_fix(value)
             raise PlanError(
