@@ -13,14 +13,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from tests.support.clusters import NAMES
 from tests.support.order_group import HANG_S, OrderGroup, order_group
 from tests.support.order_replica import STEPS
-from tests.support.release import (
-    FIVE_LANGUAGES_RELEASE,
-    RELEASE,
-    SERVER_RELEASE,
-    TYPESCRIPT_RELEASE,
-    release_environment,
-    unpack_release,
-)
+from tests.support.release import RELEASE, RELEASES, release_environment, unpack_release
 from tests.web.test_overview import command_ui, totals_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
@@ -72,10 +65,8 @@ def levels(group: OrderGroup) -> tuple[int, list[int]]:
 @pytest.mark.parametrize(
     ("commit", "old"),
     [
-        pytest.param(RELEASE, 1, marks=BEFORE_3_14),
-        (SERVER_RELEASE, 4),
-        (TYPESCRIPT_RELEASE, 5),
-        (FIVE_LANGUAGES_RELEASE, 6),
+        pytest.param(commit, level, marks=[BEFORE_3_14] if commit == RELEASE else [])
+        for commit, level in RELEASES.items()
     ],
 )
 def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_path, commit, old):

@@ -14,20 +14,14 @@ from fusee.cli.main import cli
 from tests.support.clusters import NAMES
 from tests.support.order_group import OrderGroup
 from tests.support.release import (
-    FIVE_LANGUAGES_RELEASE,
+    RELEASES,
     SERVER_RELEASE,
-    TYPESCRIPT_RELEASE,
     release_environment,
+    releases_since,
     unpack_release,
 )
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
-RELEASES = {
-    SERVER_RELEASE: (4, "tests.support.order_worker"),
-    TYPESCRIPT_RELEASE: (5, "tests.compat.level_5_worker"),
-    FIVE_LANGUAGES_RELEASE: (6, "tests.compat.level_5_worker"),
-}
-"""The format level of each release, and a program that uses that release's features."""
 
 
 class Deployment(OrderGroup):
@@ -35,7 +29,10 @@ class Deployment(OrderGroup):
 
     def __init__(self, directory, servers, commit):
         super().__init__(directory)
-        self.old_level, self.program = RELEASES[commit]
+        self.old_level = RELEASES[commit]
+        self.program = (
+            "tests.compat.level_5_worker" if self.old_level >= 5 else "tests.support.order_worker"
+        )
         self.servers = servers
         self.ports = dict(zip(servers, free_ports(len(servers)), strict=True))
         self._rounds = count()
@@ -115,10 +112,11 @@ def site(tmp_path, servers, commit):
 @pytest.mark.parametrize(
     ("commit", "servers"),
     [
-        pytest.param(SERVER_RELEASE, NAMES[:1], id=f"{SERVER_RELEASE}-standalone"),
         pytest.param(SERVER_RELEASE, NAMES, id=f"{SERVER_RELEASE}-replicated"),
-        pytest.param(TYPESCRIPT_RELEASE, NAMES[:1], id=f"{TYPESCRIPT_RELEASE}-standalone"),
-        pytest.param(FIVE_LANGUAGES_RELEASE, NAMES[:1], id=f"{FIVE_LANGUAGES_RELEASE}-standalone"),
+        *(
+            pytest.param(commit, NAMES[:1], id=f"{commit}-standalone")
+            for commit in releases_since(SERVER_RELEASE)
+        ),
     ],
 )
 def test_both_releases_work_together_until_the_operator_finalizes(site, old):

@@ -18,7 +18,7 @@ from tests.compat.surface import (
     recorded_facts,
     setting_facts,
 )
-from tests.support.release import FIVE_LANGUAGES_RELEASE, TYPESCRIPT_RELEASE, unpack_release
+from tests.support.release import TYPESCRIPT_RELEASE, releases_since, unpack_release
 
 
 def test_everything_that_was_released_is_still_offered():
@@ -26,7 +26,7 @@ def test_everything_that_was_released_is_still_offered():
 
 
 @pytest.mark.real
-@pytest.mark.parametrize("commit", [TYPESCRIPT_RELEASE, FIVE_LANGUAGES_RELEASE])
+@pytest.mark.parametrize("commit", releases_since(TYPESCRIPT_RELEASE))
 def test_the_surface_of_a_release_is_offered_even_if_its_record_was_edited(tmp_path, commit):
     snapshot = "tests/compat/surface.txt"
 

@@ -7,7 +7,7 @@ import pytest
 
 from docs import tabs
 from tests.support.children import ROOT
-from tests.support.release import FIVE_LANGUAGES_RELEASE as RELEASE
+from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since
 
 pytestmark = pytest.mark.manual
 
@@ -78,9 +78,10 @@ def dead(addresses):
 
 
 @pytest.mark.real
-def test_each_address_in_the_manual_of_the_last_release_still_works():
-    pages = re.findall(r"docs/.*\.md", git("ls-tree", "--name-only", RELEASE, "docs/"))
-    old = [(page, one) for page in pages for one in anchors(git("show", f"{RELEASE}:{page}"))]
+@pytest.mark.parametrize("release", releases_since(FIVE_LANGUAGES_RELEASE))
+def test_each_address_in_the_manual_of_a_release_still_works(release):
+    pages = re.findall(r"docs/.*\.md", git("ls-tree", "--name-only", release, "docs/"))
+    old = [(page, one) for page in pages for one in anchors(git("show", f"{release}:{page}"))]
 
     assert dead([*old, ("docs/go.md", "planted")]) == ["docs/go.md#planted"]
 

@@ -17,6 +17,21 @@ TYPESCRIPT_RELEASE = "37b37ff3"
 """The release of format level 5, which is the first with the TypeScript SDK."""
 FIVE_LANGUAGES_RELEASE = "dbf1cead"
 """The release of format level 6, which is the first with the SDKs for Go, Java and Rust."""
+RELEASES = {
+    RELEASE: 1,
+    SERVER_RELEASE: 4,
+    TYPESCRIPT_RELEASE: 5,
+    FIVE_LANGUAGES_RELEASE: 6,
+    "dc66346a": 7,
+}
+"""The commit and the format level of each release, the oldest first. Append each new release."""
+PREVIOUS_RELEASE = list(RELEASES)[-1]
+
+
+def releases_since(first: str) -> list[str]:
+    """Return the commit of a release, and those of all later ones."""
+    commits = list(RELEASES)
+    return commits[commits.index(first) :]
 
 
 def unpack_release(directory: Path, commit: str = RELEASE, *more: str) -> Path:
