@@ -86,12 +86,9 @@ def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any])
         for tree in (ROOT, baseline):
             compile_tree(tree)
         measure_tails = partial(tails.measure, seconds=options.seconds)
-        for measure in (cpu.measure, store_bytes.measure, ratios.measure, measure_tails):
+        measures = cpu.measure, store_bytes.measure, ratios.measure, measure_tails, shapes.measure
+        for measure in measures:
             rows += measure(names, baseline, place, quick=options.quick)
-        is_reference = commit.startswith(REFERENCE)
-        rows += shapes.measure(
-            names, baseline, place, is_reference=is_reference, quick=options.quick
-        )
     if code_cache.NAME in names:
         rows += code_cache.measure(place, quick=options.quick)
     rows += zones.measure(names, place, quick=options.quick)

@@ -9,10 +9,12 @@ from dataclasses import dataclass
 
 from bench.rows import Limit, Row
 
-REFERENCE = "dbf1cead"
-"""The default baseline. A bound above 1 applies only against this commit."""
+BASELINES = ("dbf1cead", "dc66346a")
+"""The releases that have been the baseline. Only gains over one of them are published."""
+REFERENCE = BASELINES[-1]
+"""The default baseline, which is the previous release."""
 CPU_FLOOR, ELAPSED_FLOOR = 0.97, 0.9
-"""The usual bounds: no loss beyond what the method can resolve."""
+"""The usual bounds: a loss of 3 %, and that loss plus the noise of a row that varies more."""
 
 
 @dataclass(frozen=True)

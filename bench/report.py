@@ -21,7 +21,7 @@ from bench import plots, summary, tables
 from bench.deployment import ROOT
 from bench.engines.results import Results
 from bench.engines.verdicts import p99_rows
-from bench.gains import REFERENCE
+from bench.gains import BASELINES, REFERENCE
 from bench.machine import warning
 from bench.rows import Row
 from bench.stats import p50
@@ -116,12 +116,12 @@ def rising_load(results: Results) -> str:
 
 
 def bounds(name: str, saved: Rows) -> str:
-    """Return the rows with their verdicts. Gains count only if they are over the reference."""
+    """Return the rows with their verdicts. Gains count only if they are over a baseline."""
     table, facts = tables.bounds_table(saved.rows), saved.machine
     if "against" not in facts:
         return table
-    if facts["against"] == REFERENCE:
-        return f"This run compared commit `{facts['commit']}` with `{REFERENCE}`.\n\n{table}"
+    if (against := facts["against"]) in BASELINES:
+        return f"This run compared commit `{facts['commit']}` with `{against}`.\n\n{table}"
     missing = f"No comparison with `{REFERENCE}` is saved. {how_to_measure(name)}"
     rest = [row for row in saved.rows if "gain" not in row.figures]
     return f"{tables.bounds_table(rest)}\n\n{missing}" if rest else missing

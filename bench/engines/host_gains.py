@@ -60,8 +60,8 @@ LOADS = (
     _load("chain", "a step of a chain", "count", 1, 1_000, True),
     _load("ten_steps", "a step in concurrent runs", "count", 1_000, 10, True),
 )
-OBJECT_BOUNDS, OBJECT_AIM = {"dict-1k": 1.2, "dict-10k": 1.6, "dict-100k": 1.8}, 4
-"""The least gains of the shapes with objects, in the CPU time of the program and its host."""
+OBJECTS = ("dict-1k", "dict-10k", "dict-100k")
+"""The shapes whose gain is in the CPU time of the program and its host."""
 SETS = ("objects", "host")
 ROUNDS, QUICK_ROUNDS = 7, 1
 QUICK_SIZE = 20
@@ -110,7 +110,7 @@ async def _object_row(trees: list[Path], place: Path, name: str, rounds: int) ->
             await side.ask("prepare")  # After this, the host exists.
         (current_us, _), (baseline_us, _) = await take_turns(sides, name, rounds + 1)
     title = f"CPU of the program and its host for {TYPESCRIPT[name].title}"
-    return Gain(name, title, OBJECT_BOUNDS[name], aim=OBJECT_AIM).row(current_us, baseline_us)
+    return Gain(name, title).row(current_us, baseline_us)
 
 
 async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> list[Cost]:
@@ -142,7 +142,7 @@ def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> 
         compile_tree(tree)
     rows: list[Row] = []
     only, rounds = set(options.only or SETS), QUICK_ROUNDS if options.quick else ROUNDS
-    for name in OBJECT_BOUNDS:
+    for name in OBJECTS:
         if only & {"objects", name}:
             with progress(name):
                 rows.append(asyncio.run(_object_row(trees, place, name, rounds)))
@@ -154,5 +154,5 @@ def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> 
 
 
 if __name__ == "__main__":
-    parser = new_parser("bench.engines.host_gains", __doc__, [*SETS, *OBJECT_BOUNDS])
+    parser = new_parser("bench.engines.host_gains", __doc__, [*SETS, *OBJECTS])
     sys.exit(run(parser.parse_args(), measure))

@@ -20,29 +20,14 @@ from bench.shapes.catalog import ENCRYPTED, PYTHON, ROUNDS, WAKES
 WITH_KEY = "encrypted-"
 NAMES = (*PYTHON, *(WITH_KEY + name for name in ENCRYPTED))
 FLOOR, BUSY_FLOOR = 0.9, 0.8
-"""No loss beyond the noise, which is larger beside a busy load."""
-TARGETS: dict[str, tuple[float | None, float | None]] = {
-    "parked-update": (3, None),
-    "parked-signal": (2.5, None),
-    "parked-query": (20, None),
-    "parked-update-1k": (5, None),
-    "cold-busy": (2, 10),
-    "cold-busy-1k": (2.5, 10),
-    "http": (1.2, 2),
-    "text-10k": (1.25, 2),
-    "shared-text-100k": (1.2, 2),
-    # The reference commit assumes that a frozen model cannot change, which is not always true.
-    "shared-frozen-100k": (None, None),
-}
-"""The bounds and aims against the reference commit."""
+"""A loss of 3 % plus the noise, which is larger beside a busy load."""
 
 
-def gain_of(name: str, *, is_reference: bool) -> Gain:
+def gain_of(name: str) -> Gain:
     """Return what a row compares, and what it must reach."""
-    usual = (BUSY_FLOOR if name.startswith("cold-busy") else FLOOR, None)
-    bound, aim = TARGETS.get(name, usual) if is_reference else usual
+    bound = BUSY_FLOOR if name.startswith("cold-busy") else FLOOR
     title = PYTHON[name.removeprefix(WITH_KEY)].title + ", encrypted" * name.startswith(WITH_KEY)
-    return Gain(name, f"CPU of {title}", bound, "{:,.0f} µs", aim=aim)
+    return Gain(name, f"CPU of {title}", bound, "{:,.0f} µs")
 
 
 def _family(name: str) -> str:
@@ -84,9 +69,7 @@ def _costs_us(names: list[str], baseline: Path, place: Path, rounds: int) -> Ite
             ]
 
 
-def measure(
-    names: Sequence[str], baseline: Path, place: Path, *, is_reference: bool, quick: bool
-) -> list[Row]:
+def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
     """Measure the named shapes. If a process fails, only the rest of its family fails."""
     rows: dict[str, Row] = {}
     for family, members in groupby(filter(names.__contains__, NAMES), _family):
@@ -95,7 +78,7 @@ def measure(
             try:
                 costs = _costs_us(chosen, baseline, place, 1 if quick else ROUNDS + 1)
                 for name, pair in zip(chosen, costs, strict=True):
-                    rows[name] = gain_of(name, is_reference=is_reference).row(*pair)
+                    rows[name] = gain_of(name).row(*pair)
             except BenchmarkError as error:
                 rows |= {name: failed_row(name, str(error)) for name in chosen if name not in rows}
     return list(rows.values())

@@ -15,11 +15,12 @@ from bench.deployment import ROOT
 from bench.engines.catalog import CONTENDERS
 from bench.engines.results import Results, engine_result
 from bench.engines.shapes import count_row, shape_row
-from bench.gains import REFERENCE
+from bench.gains import BASELINES, REFERENCE
 from bench.plots import LogAxis
 from bench.rows import Limit, Row, failed_row
 from bench.tables import duration
 from tests.bench.samples import trial
+from tests.support.release import PREVIOUS_RELEASE
 
 pytestmark = pytest.mark.manual
 
@@ -146,11 +147,18 @@ def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
     assert [text for text in (">= 0.9", "NOT REACHED", "aim 3") if text in pages[PAGE]] == []
 
 
-@pytest.mark.parametrize("against", [REFERENCE, "def5678"])
-def test_only_gains_over_the_reference_are_published(tmp_path: Path, against: str) -> None:
+@pytest.mark.parametrize("against", [*BASELINES, "def5678"])
+def test_only_gains_over_a_baseline_are_published(tmp_path: Path, against: str) -> None:
     save(tmp_path / "ratios.json", MACHINE | {"against": against}, ROWS["ratios"])
 
-    assert ("| failover | 0.80 |" in rewrite(tmp_path)["bench/BOUNDS.md"]) == (against == REFERENCE)
+    page = rewrite(tmp_path)["bench/BOUNDS.md"]
+
+    assert ("| failover | 0.80 |" in page) == (against in BASELINES)
+    assert (f"`abc1234` with `{against}`" in page) == (against in BASELINES)
+
+
+def test_the_default_baseline_is_the_previous_release() -> None:
+    assert REFERENCE == PREVIOUS_RELEASE
 
 
 def test_the_page_opens_with_wins_and_losses_even_from_some_results(tmp_path: Path) -> None:

@@ -14,12 +14,16 @@ from tests.support.aio import in_loop
 
 
 @pytest.mark.parametrize(
-    ("name", "is_reference", "bound"),
-    [("parked-query", True, 20), ("parked-query", False, 0.9), ("encrypted-model-1k", True, 0.9)],
+    ("name", "current_us", "verdict"),
+    [
+        ("parked-query", 100, "reached"),
+        ("shared-frozen-100k", 115, "NOT REACHED"),
+        ("cold-busy", 115, "reached"),
+        ("cold-busy", 130, "NOT REACHED"),
+    ],
 )
-def test_a_gain_is_required_only_over_the_reference(name, is_reference, bound):
-    assert measures.gain_of(name, is_reference=is_reference).bound == bound
-    assert set(measures.TARGETS) < set(measures.NAMES)
+def test_a_shape_needs_no_gain_and_may_lose_only_within_its_noise(name, current_us, verdict):
+    assert measures.gain_of(name).row(current_us, 100).verdict == verdict
 
 
 @pytest.mark.parametrize(
@@ -52,7 +56,7 @@ async def test_a_wrong_result_fails_the_round(name):
 def test_shapes_and_the_cache_give_figures(tmp_path):
     names = ["http", "parked-update-1k", "cold-busy-1k"]
 
-    rows = measures.measure(names, ROOT, tmp_path, is_reference=False, quick=False)
+    rows = measures.measure(names, ROOT, tmp_path, quick=False)
     rows += code_cache.measure(tmp_path, quick=True)
 
     assert [row.problem for row in rows] == [""] * 5
