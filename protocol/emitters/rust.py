@@ -11,6 +11,7 @@ import re
 import textwrap
 from typing import TYPE_CHECKING, assert_never
 
+from protocol.emitters.report_shapes import field_counts
 from protocol.model import Alias, Choice, ListOf, MapOf, Named, Record, Scalar, TupleOf, Union
 
 if TYPE_CHECKING:
@@ -275,18 +276,20 @@ def _reports(definitions: Sequence[Definition]) -> Iterable[str]:
             yield _comment(one.description) + _enum(one.name, one.type, unknown)
         else:
             head = f"{_derive()}\npub struct {one.name}"
-            rows = (_report_field(one.name, field) for field in one.fields)
+            added = one.fields[field_counts(one)[0] :]
+            rows = (_report_field(one.name, field, is_added=field in added) for field in one.fields)
             yield _comment(one.description) + _block(head, rows)
 
 
-def _report_field(record: str, field: Field) -> str:
+def _report_field(record: str, field: Field, *, is_added: bool) -> str:
+    """An added field has a default, because older hosts and stored reports lack it."""
     kind = _type(field.type).replace("Json", "serde_json::Value")
     kind = kind.replace(f"Option<{record}>", f"Option<Box<{record}>>")
     if _REPORTED_TIME.fullmatch(field.name):
         kind = kind.replace("String", "Timestamp")
     if field.name in _SIGNED:
         kind = kind.replace("u64", "i64")
-    head = _comment(field.description) + "#[serde(default)]\n" * field.is_optional
+    head = _comment(field.description) + "#[serde(default)]\n" * (field.is_optional or is_added)
     return f"{head}pub {_KEYWORDS.get(field.name, field.name)}: {kind},"
 
 

@@ -26,6 +26,7 @@ pub struct RunSummary {
     pub error: Option<String>,
     pub error_type: Option<String>,
     pub has_later_run: bool,
+    #[serde(default)]
     pub build: Option<String>,
 }
 
@@ -85,7 +86,9 @@ pub struct RunInfo {
     pub queue: Option<String>,
     pub priority: i64,
     pub has_next_start: bool,
+    #[serde(default)]
     pub build: Option<String>,
+    #[serde(default)]
     pub builds: Vec<BuildChange>,
 }
 

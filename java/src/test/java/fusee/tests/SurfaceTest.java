@@ -49,7 +49,7 @@ class SurfaceTest {
         if (!Modifier.isPublic(type.getModifiers())) {
             return Stream.empty();
         }
-        // A report may gain fields, so its constructor is no promise.
+        // The generator keeps each constructor of a report, and japicmp checks that.
         boolean isReport = type.getPackageName().endsWith("report");
         Stream<String> members = Stream.<Member[]>of(
                         type.getDeclaredMethods(),
