@@ -1,30 +1,18 @@
-"""Each SDK of release 0.4.0 passes the conformance suite on this host.
+"""Each SDK of each release since 0.4.0 passes the conformance suite on this host.
 
 The scenarios cover every operation, with kills. Only `make test-released-sdks` runs this file,
 because it needs Node, Go, Maven and Cargo.
 """
 
 import os
-import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-from tests.support import children
-from tests.support.release import FIVE_LANGUAGES_RELEASE, ROOT, unpack_release
+from tests.compat.trees import output_of
+from tests.support.release import FIVE_LANGUAGES_RELEASE, ROOT, releases_since, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
-
-
-def output_of(folder, *command):
-    host = Path(sys.executable).with_name("fusee")
-    variables = {**children.environment(), "FUSEE_COMMAND": str(host), "MAKEFLAGS": ""}
-    done = subprocess.run(
-        command, cwd=folder, env=variables, capture_output=True, text=True, check=False
-    )
-    assert done.returncode == 0, done.stdout[-5000:] + done.stderr[-5000:]
-    return done.stdout
 
 
 def typescript(sdk):
@@ -48,15 +36,16 @@ def java(sdk):
 
 
 def rust(sdk):
-    target = ROOT / "rust/target/released"
+    target = ROOT / "build/released-rust" / sdk.parent.name
     options = "--quiet", "--locked", "--example=conformance", f"--target-dir={target}"
     output_of(sdk, "cargo", "build", *options)
     return (target / "debug/examples/conformance",)
 
 
+@pytest.mark.parametrize("commit", releases_since(FIVE_LANGUAGES_RELEASE))
 @pytest.mark.parametrize("build", [typescript, go, java, rust])
-def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build):
-    sdk = unpack_release(tmp_path, FIVE_LANGUAGES_RELEASE, build.__name__) / build.__name__
+def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build, commit):
+    sdk = unpack_release(tmp_path / commit, commit, build.__name__) / build.__name__
     check = sys.executable, "-m", "conformance", "check", "--mode", "standalone"
     if build is typescript:  # It writes a bigint as a tag, so its own test skips this one too.
         check += "--without", "64-bit integers go to Python"

@@ -1,0 +1,55 @@
+"""The tests of the previous release that the present code need not pass, each with its reason."""
+
+from enum import Enum
+from typing import NamedTuple
+
+from tests.support.release import PREVIOUS_RELEASE
+
+
+class Reason(Enum):
+    """The only reasons for an exclusion. Any other failure is a break of a released program."""
+
+    PRIVATE_NAME = "it uses a private name"
+    PINNED = "it pins a message or a format level"
+    LIFTED_REFUSAL = "it expects a refusal that has been lifted"
+    LISTED_CHANGE = "it meets an entry of docs/compatibility.md"
+
+
+class Exclusion(NamedTuple):
+    path: str
+    """The file, in the release's tree."""
+    test: str | None
+    """The name of a test in that file, or None for all. In Python, it may end with `[CASE]`."""
+    reason: Reason
+    detail: str
+    """The private name, the message, the refusal or the entry."""
+
+
+EXCLUSIONS = {
+    "dc66346a": [
+        Exclusion("go/session_test.go", None, Reason.PRIVATE_NAME, "the type `session`"),
+        Exclusion("typescript/test/attempt.test.ts", None, Reason.PRIVATE_NAME, "`Attempt`"),
+        Exclusion("typescript/test/cpus.test.ts", None, Reason.PRIVATE_NAME, "`usableCpus`"),
+        Exclusion("typescript/test/generated.test.ts", None, Reason.PRIVATE_NAME, "`ERROR_BASES`"),
+    ],
+}
+"""By release. The next release's tests pass on that release, so its list begins anew."""
+
+
+def exclusions_in(folder):
+    """Return the exclusions of the previous release whose files are below a folder."""
+    listed = EXCLUSIONS.get(PREVIOUS_RELEASE, [])
+    return [one for one in listed if one.path.startswith(f"{folder}/")]
+
+
+def unmatched(exclusions, tree):
+    """Return the exclusions that name no file of a tree, or no test of their file."""
+
+    def matches(one):
+        path = tree / one.path
+        if one.test is None or not path.is_file():
+            return path.is_file()
+        name = one.test.partition("[")[0] if path.suffix == ".py" else one.test
+        return any(form.format(name) in path.read_text() for form in (" {}(", '("{}"', " {}! {{"))
+
+    return [one for one in exclusions if not matches(one)]

@@ -1,0 +1,47 @@
+"""The previous release's tests of the Go SDK pass on the present SDK and host."""
+
+import pytest
+
+from tests.compat.previous.mixed_tree import MixedTree
+from tests.compat.trees import plant
+
+pytestmark = [pytest.mark.real, pytest.mark.timeout(3600)]
+PRODUCT = (
+    "go",
+    ":!*_test.go",
+    ":!go/testdata",
+    ":!go/internal/conformance",
+    ":!go/internal/programs",
+)
+NOT_OF_BEHAVIOUR = ("release_test.go", "surface_test.go")
+"""These compare the SDK with git's history, and with a list of all its names."""
+
+
+@pytest.fixture
+def tree(tmp_path):
+    tree = MixedTree(tmp_path, "go", *PRODUCT)
+    for path in (*tree.excluded_files, *(tree.root / "go" / name for name in NOT_OF_BEHAVIOUR)):
+        path.unlink()
+    return tree
+
+
+def run_tests(tree, *packages):
+    skipped = "|".join(f"^{one.test}$" for one in tree.excluded_tests)
+    options = "-v", "-count=1", "-vet=off", "-timeout=50m", f"-skip={skipped}"
+    return tree.run("go", "go", "test", *options, *packages)
+
+
+def test_the_released_tests_pass(tree):
+    outcome = run_tests(tree, ".", "./fuseetest", "./internal/programs")
+
+    tree.check(outcome, r"^ *--- PASS", 100)
+
+
+def test_they_catch_a_planted_break(tree):
+    plant(tree.root / "go/context.go", "StatusCommand{Text: text}", 'StatusCommand{Text: "wrong"}')
+
+    code, output = run_tests(tree, "./internal/programs")
+
+    assert code != 0
+    assert "--- FAIL" in output
+    assert "wrong" in output

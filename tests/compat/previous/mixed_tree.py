@@ -1,0 +1,60 @@
+"""A tree with the tests, the manual and the examples of the previous release, and present code."""
+
+import os
+import re
+import shutil
+
+from tests.compat.previous.exclusions import exclusions_in, unmatched
+from tests.compat.trees import copy_present, run
+from tests.support.release import PREVIOUS_RELEASE, ROOT, unpack_release
+
+
+class MixedTree:
+    """The release's tree, in which the Python package and some more paths are the present ones.
+
+    Args:
+        root: An empty directory.
+        tests: The folder that has the tests to run.
+        product: The paths to replace, as git's pathspecs.
+    """
+
+    def __init__(self, root, tests, *product):
+        self.root = unpack_release(root, PREVIOUS_RELEASE, ".")
+        self.exclusions = exclusions_in(tests)
+        assert unmatched(self.exclusions, root) == []
+        released = unpack_release(root / "replaced", PREVIOUS_RELEASE, *product)
+        for path in released.rglob("*"):
+            if path.is_file():
+                (root / path.relative_to(released)).unlink()
+        shutil.rmtree(released)
+        shutil.rmtree(root / "fusee")
+        copy_present(root, "fusee", *product)
+        (root / ".venv").symlink_to(ROOT / ".venv")
+
+    @property
+    def excluded_files(self):
+        return [self.root / one.path for one in self.exclusions if one.test is None]
+
+    @property
+    def excluded_tests(self):
+        return [one for one in self.exclusions if one.test is not None]
+
+    def run(self, folder, *command, **variables):
+        """Run tests, and return their exit code and output. Python imports from this tree."""
+        done = run(self.root / folder, *command, PYTHONPATH=os.fspath(self.root), **variables)
+        return done.returncode, done.stdout + done.stderr
+
+    def check(self, outcome, passed, at_least):
+        """Require that all tests have passed, and that the exclusions have left enough of them.
+
+        Args:
+            outcome: What `run` has returned.
+            passed: A pattern for a passed test, or with a group for a number of them.
+            at_least: The least number of tests.
+        """
+        code, output = outcome
+        assert code == 0, output[-30_000:]
+        found = re.findall(passed, output, re.MULTILINE)
+        count = sum(int(one) if one.isdigit() else 1 for one in found)
+        print(f"{count} tests of {PREVIOUS_RELEASE} passed, with {len(self.exclusions)} exclusions")
+        assert count >= at_least, output[-30_000:]
