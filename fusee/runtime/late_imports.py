@@ -45,7 +45,7 @@ LATE_MODULES = _modules("""
     record.codec.model_schemas record.codec.model_snapshots record.codec.schema_definitions
     base.deploy_verdict replay.deploy_files
     record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
-    sdk.ops.moved_classes api.nan_text client.nan_check sdk.ops.nan_query
+    sdk.ops.moved_classes api.nan_text client.nan_check
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
     sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
     sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.group_times

@@ -634,10 +634,24 @@ class Activation:
             check_value(self, name, payload)
             return b""
         if name.startswith(NAN_QUERY):
-            from fusee.sdk.ops.nan_query import answer_nan_query  # A late import (LI-1).
+            from fusee.api.nan_text import find_nan_text  # A late import (LI-1).
 
-            return answer_nan_query(self, name.removeprefix(NAN_QUERY), payload)
+            codecs = self._input_codecs(*name.removeprefix(NAN_QUERY).split(" ", 1))
+            return find_nan_text((one.plan for one in codecs if one is not None), payload).encode()
         return self.queries.answer(self._workflow.name, name, payload)
+
+    def _input_codecs(self, kind: str, name: str) -> list[Codec | None]:
+        """Return the codecs that would read a message now. A completion's name is its position."""
+        if kind == "completion":
+            return [op.codec] if (op := self.pending.get(int(name))) is not None else []
+        if kind == "query":
+            return [self.queries.input_codec(name)]
+        if kind == "update":
+            return [self.updates.input_codec(name)] if self.updates else []
+        if self.signal_handlers and (handler := self.signal_handlers.by_name.get(name)):
+            return [handler.codec]
+        waits = (op for op in self.pending.values() if op.kind is OpKind.WAIT)
+        return [op.codec for op in waits if op.name == name]
 
     @property
     def spoiled(self) -> bool:
