@@ -64,7 +64,7 @@ def test_a_page_that_names_what_is_gone_is_seen() -> None:
 
 
 def test_the_changelog_and_the_ansible_collection_have_the_version_of_the_package() -> None:
-    releases = re.findall(r"^## (.*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    releases = re.findall(r"^## (\d.*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
 
     assert releases[0] == fusee.__version__
     assert f"\nversion: {fusee.__version__}\n" in (ROOT / "ansible/galaxy.yml").read_text()

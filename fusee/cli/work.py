@@ -27,7 +27,7 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
-from fusee.runtime.config_loader import load_policy
+from fusee.runtime.config_loader import load_policy, load_process_config
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
@@ -171,6 +171,7 @@ def work(
             on_ready=on_ready,
             on_hung=lambda: ends.put("hung"),
             kill_after_s=kill_after_s,
+            records_errors_on_close=load_process_config().record_errors_on_close,
         )
         worker.start()
         end = ends.get()

@@ -165,6 +165,7 @@ class Engine(OpenableEngine):
         diagnostics: Mapping[str, Action] | UnsetType | None = UNSET,
         deploy_check: bool | UnsetType = UNSET,
         deploy_check_timeout: Duration | UnsetType = UNSET,
+        record_errors_on_close: bool | UnsetType = UNSET,
         open_children: int | UnsetType = UNSET,
         child_depth: int | UnsetType = UNSET,
         on_stop: OnStop | UnsetType = UNSET,
@@ -231,6 +232,8 @@ class Engine(OpenableEngine):
                 continue them, a standalone engine does not open, and a replica or a worker is not
                 ready (docs/deploy-check.md). The default is False.
             deploy_check_timeout: How long that check may take. The default is 20 s.
+            record_errors_on_close: Record the error of a step that fails while the engine closes.
+                By default that step runs again, because the shutdown may have caused the error.
             open_children: How many open children a run may have. The default and maximum is 10,000.
             child_depth: How deeply children may be nested. The default is 64.
             on_stop: What happens when the engine stops, for example after a failed write. With
@@ -301,6 +304,7 @@ class Engine(OpenableEngine):
             diagnostics=diagnostics,
             deploy_check=deploy_check,
             deploy_check_timeout=deploy_check_timeout,
+            record_errors_on_close=record_errors_on_close,
             open_children=open_children,
             child_depth=child_depth,
             on_stop=on_stop,

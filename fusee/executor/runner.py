@@ -83,14 +83,15 @@ class StepRunner:
         async_steps: int,
         sync_steps: int,
         process_steps: int | None,
+        records_errors_on_close: bool,
         on_interrupt: Callable[[BaseException], None],
         on_bug: Callable[[BaseException], None],
     ) -> None:
         self._loop = loop
         self._threads = threads
         self._environment = environment
-        self._async_max = async_steps
-        self._sync_max = sync_steps
+        self._async_max, self._sync_max = async_steps, sync_steps
+        self._records_errors_on_close = records_errors_on_close
         self._on_interrupt = on_interrupt
         self._on_bug = on_bug
         self._function_of: Callable[[StepSpec], Callable[..., Any]] = environment.function_of
@@ -709,6 +710,11 @@ class StepRunner:
             return
         self._done(attempt, value, error)
 
+    @property
+    def encoding(self) -> Attempt | None:
+        """The attempt whose result is being encoded on the application's loop."""
+        return self._reporter.encoding
+
     def _done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         """Report the end of a function that has suspended, or has run in a thread or process."""
         self._left(attempt)
@@ -764,8 +770,8 @@ class StepRunner:
         """Return whether an error is not the step's outcome, which runs again (DR-3, DR-11)."""
         if not self._core.closing:
             return is_caused_by_shutdown(error) and not self._loop.is_running()
-        is_wanted = not attempt.task.cancel_requested
-        return is_caused_by_shutdown(error) or (is_wanted and may_be_incidental(error))
+        may_repeat = not (attempt.task.cancel_requested or self._records_errors_on_close)
+        return is_caused_by_shutdown(error) or (may_repeat and may_be_incidental(error))
 
     def _cancelled(self, attempt: Attempt) -> None:
         """Handle a `CancelledError`, caused by the workflow's code, the host or the function

@@ -20,6 +20,7 @@ from fusee.host.diagnostics import report
 from fusee.host.messages import incoming, outgoing
 from fusee.host.messages.terms import NO_VALUE
 from fusee.io.encryption.keys import cipher_of, read_key_file
+from fusee.runtime.config_loader import load_process_config
 from fusee.step_worker.connection import StepApi, tls_context
 from fusee.step_worker.job import outcome_of, raised, returned, unrecorded
 from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
@@ -63,6 +64,7 @@ class HostedStepWorker:
             on_ready=self._on_ready,
             on_hung=partial(self._fail, EngineStopped(_HUNG)),
             kill_after_s=None if work.kill_after is None else seconds(work.kill_after),
+            records_errors_on_close=load_process_config().record_errors_on_close,
         )
 
     async def run(self) -> None:

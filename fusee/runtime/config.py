@@ -398,6 +398,9 @@ class EngineConfig(_Table):
     deploy_check_timeout: Duration = _setting(
         types.duration(0.1), "How long that check may take. It covers a sample by then.", "20s"
     )
+    record_errors_on_close: bool = _setting(
+        types.BOOLEAN, "Record a step's error during a close, and do not run the step again.", False
+    )
     blocked_after: Duration | None = _setting(
         types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),
         "How long code may block the event loop before a warning shows its stack.",

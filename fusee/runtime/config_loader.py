@@ -46,6 +46,7 @@ _COMMAND_VARIABLES = {
     "FUSEE_TLS_CERT",
     "FUSEE_TLS_KEY",
     "FUSEE_TLS_CA",
+    "FUSEE_UNAVAILABLE_IF",
 }
 _WRAPPING_TABLES = {"fusee": "fusee", "engine": "engine", "tool": "tool.fusee"}
 """By their first key, the headers that people put above the settings out of habit."""
@@ -113,11 +114,16 @@ def load_config(
 
 
 def load_policy(overrides: Mapping[str, Any] | None = None) -> Policy:
-    """Return the settings for diagnostics of a process that has no engine, and so reads no file."""
-    keys = "strict", "diagnostics"
+    """Return the settings for diagnostics of a process that has no engine."""
+    return policy_of(load_process_config(overrides))
+
+
+def load_process_config(overrides: Mapping[str, Any] | None = None) -> EngineConfig:
+    """Return the few settings of a process that has no engine, and so reads no file."""
+    keys = "strict", "diagnostics", "record_errors_on_close"
     variables = {SETTINGS[key].variable: os.environ.get(SETTINGS[key].variable, "") for key in keys}
     given = {key: value for key, value in (overrides or {}).items() if key in keys}
-    return policy_of(load_config(os.devnull, variables, overrides=given).config)
+    return load_config(os.devnull, variables, overrides=given).config
 
 
 def _bare_numbers(entries: Mapping[str, _Entry]) -> Iterator[str]:

@@ -210,6 +210,7 @@ class Runtime:
             async_steps=self.config.async_steps,
             sync_steps=self.config.sync_threads,
             process_steps=self.config.step_processes,
+            records_errors_on_close=self.config.record_errors_on_close,
             on_interrupt=self._interrupted,
             on_bug=backend.node.stop,
         )

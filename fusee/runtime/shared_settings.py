@@ -82,6 +82,7 @@ NOT_COMPARED = {
         web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
         web.roles server.socket server.share_socket server.cert_file server.key_file
         server.ca_file server.plain deploy_check deploy_check_timeout cluster.hang_timeout
+        record_errors_on_close
     """,
     "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
     "It names the code of a deploy, which the replicas get one at a time.": """

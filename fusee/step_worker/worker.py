@@ -44,6 +44,7 @@ from fusee.base.errors import (
 )
 from fusee.base.logging import logger
 from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
+from fusee.loop.value_diagnostics import install_value_diagnostics
 from fusee.record.codec.js_tags import for_python
 from fusee.record.encryption.cipher import key_id_of
 from fusee.sdk.current import CURRENT
@@ -101,6 +102,7 @@ class StepWorker:
         on_ready: Callable[[], None] = lambda: None,
         on_hung: Callable[[], None] = lambda: None,
         kill_after_s: float | None = None,
+        records_errors_on_close: bool = False,
     ) -> None:
         self._steps = {(spec.pool, spec.name): spec for spec in steps}
         self._declined: dict[str, float] = {}
@@ -111,6 +113,7 @@ class StepWorker:
         self._on_failure = on_failure
         self._on_ready = on_ready
         self._on_hung = on_hung
+        self._records_errors_on_close = records_errors_on_close
         self._hung = HungFunctions(slots, kill_after_s)
         self._slots = self._free = slots
         self._name = f"{socket.gethostname()[:100]}-{os.getpid()}-{os.urandom(4).hex()}"
@@ -136,6 +139,7 @@ class StepWorker:
 
     def start(self) -> None:
         """Begin to poll."""
+        install_value_diagnostics()
         threading.Thread(target=self._shared.run, name="fusee-work-loop", daemon=True).start()
         threading.Thread(target=self._watch, name="fusee-work-watch", daemon=True).start()
         for work in (self._poll, self._renew, self._send_beats, *[self._fill_slot] * self._slots):
@@ -304,6 +308,7 @@ class StepWorker:
     def _fill_slot(self, connection: Connection) -> None:
         while (job := self._queue.get()) is not None:
             while job is not None:
+                job.records_errors_on_close = self._records_errors_on_close
                 job.items = ItemSender(partial(self._write, connection, job), job.send_details)
                 outcome = with_items(job, Context().run(self._run, job))
                 job = self._finish(connection, job, outcome)

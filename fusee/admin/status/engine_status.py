@@ -56,11 +56,7 @@ class EngineStatus(NamedTuple):
     info: OwnerInfo
     runs: RunCounts | None
     reasons: tuple[Reason, ...]
-
-    @property
-    def state(self) -> State:
-        """Its overall state."""
-        return state_of(self.reasons, self.info.workers)
+    state: State
 
 
 async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> EngineStatus:
@@ -73,7 +69,8 @@ async def standalone_status(info: OwnerInfo, count: Count, find: Find) -> Engine
         certificates=info.certificates,
         failing_schedules=() if info.is_disk_hung else await failing_schedules(find),
     )
-    return EngineStatus(info, runs, problems_of(facts))
+    reasons = problems_of(facts)
+    return EngineStatus(info, runs, reasons, state_of(reasons, info.workers))
 
 
 async def with_engine_status(

@@ -27,6 +27,7 @@ from fusee.cli.cluster.status_output import (
     runs_cells,
     runs_document,
 )
+from fusee.cli.cluster.unavailable_if import reported_state
 from fusee.cli.cluster.worker_output import (
     checked_workers,
     print_workers,
@@ -96,7 +97,8 @@ def ask_standalone(standalone: StandaloneDirectory, timeout_s: float) -> EngineS
             except OwnerLost:
                 return None
 
-        return asyncio.run(standalone_status(info, count, find))
+        status = asyncio.run(standalone_status(info, count, find))
+        return status._replace(state=reported_state(status.state, has_primary=True))
 
 
 @contextmanager
@@ -136,7 +138,7 @@ def _connect(
 def _show(
     directory: Path, status: EngineStatus, output: str, *, is_wide: bool, watches: bool
 ) -> None:
-    info, runs, reasons = status
+    info, runs, reasons, _ = status
     report = info.workers
     if output == JSON:
         document: dict[str, Any] = {

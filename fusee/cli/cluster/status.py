@@ -9,6 +9,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import click
+from msgspec.structs import replace
 
 from fusee.admin.status.candidates import loss_of
 from fusee.admin.status.engine_status import with_engine_status
@@ -26,6 +27,7 @@ from fusee.cli.cluster.status_output import (
     time_of,
     unreachable_document,
 )
+from fusee.cli.cluster.unavailable_if import reported_state, unavailable_if_option
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.options import Seconds, output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
@@ -67,6 +69,7 @@ if TYPE_CHECKING:
     is_flag=True,
     help="With --watch: stop as soon as the group is not healthy, with the matching exit code.",
 )
+@unavailable_if_option
 @reply_timeout_option
 @output_option
 @or_standalone
@@ -88,7 +91,7 @@ def status(
         asked = asyncio.run(known.ask_all())
         view = known.evaluate(asked, tuple(earlier.values()))
         if view is not None:
-            view = asyncio.run(with_engine_status(view, known.tls, known.reply_s))
+            view = _with_engines(view, known)
         _print_status(asked, view, output, is_wide=is_wide, watches=every_s is not None)
         if every_s is None or needs_all:
             if view is None:
@@ -103,6 +106,11 @@ def status(
             known = target.pinned_to(view)
         earlier |= {one.report.incarnation: one for one in asked if isinstance(one, Reply)}
         time.sleep(every_s)
+
+
+def _with_engines(view: GroupView, target: GroupTarget) -> GroupView:
+    view = asyncio.run(with_engine_status(view, target.tls, target.reply_s))
+    return replace(view, state=reported_state(view.state, has_primary=view.primary is not None))
 
 
 def _print_status(
@@ -243,6 +251,7 @@ def _or_check_standalone(command: Callable[..., None]) -> Callable[..., None]:
     help="Check only whether the group keeps its quorum without this replica. Exits with 0 if so,"
     " else 1.",
 )
+@unavailable_if_option
 @reply_timeout_option
 @output_option
 @_or_check_standalone
@@ -253,7 +262,7 @@ def check(target: GroupTarget, name: str | None, output: str) -> None:
     Without --can-lose, the problems and the exit code are those of `fusee cluster status`.
     """
     if name is None:
-        view = asyncio.run(with_engine_status(target.poll(), target.tls, target.reply_s))
+        view = _with_engines(target.poll(), target)
         print_problems(
             view.state, view.reasons, {one.name: one.slot for one in view.replicas}, output
         )

@@ -12,12 +12,13 @@ from typing import Any
 
 import pytest
 
-from fusee import Context, Engine, EngineStopped, workflow
+from fusee import Context, Engine, EngineStopped, current_step, workflow
 from fusee.record.kinds import AttemptFailed, Completed
 from tests.support import children
 from tests.support.aio import in_loop, spin
 from tests.support.memory_worlds import HeldLog, opened
 from tests.support.steps import Held
+from tests.support.waiting import until
 
 held = Held()
 PROGRAM = "tests.embed.closing_program"
@@ -161,6 +162,37 @@ async def test_who_closes_second_waits_until_functions_have_had_their_time() -> 
 
         assert closing.done()
         assert len(world.records(Completed)) == 1
+
+
+@pytest.mark.parametrize(("is_recorded", "calls"), [(False, 2), (True, 1)])
+@in_loop
+async def test_a_setting_decides_whether_an_error_during_the_close_counts(is_recorded, calls):
+    keys, go_on = [], asyncio.Event()
+
+    async def charge() -> None:
+        keys.append(current_step().key)
+        await go_on.wait()
+        raise LookupError("declined")
+
+    @workflow
+    async def pay(ctx: Context) -> str:
+        try:
+            return await ctx.step(charge) or "paid"
+        except LookupError as error:
+            return str(error)
+
+    async with opened(pay, drain=30, record_errors_on_close=is_recorded) as world:
+        await world.engine.start(pay, "w")
+        await until(lambda: keys)
+        closing = asyncio.create_task(world.engine.close())
+        await spin()
+        go_on.set()
+        await closing
+        log = list(world.log)
+
+    async with opened(pay, log=log) as world:
+        assert "declined" in await world.engine.get(pay, "w").result()
+    assert keys == ["w/1/1"] * calls
 
 
 @in_loop
