@@ -138,6 +138,13 @@ _COMPATIBILITY = (
         "make test-compat-slow",
         f"tests/compat tests/agents/journals fusee/record fusee/server fusee/worker {_DURABILITY}",
     ),
+    Stage(
+        "previous-addons",
+        4.0,
+        "make test-previous-addons",
+        f"{_PUBLIC} tests/compat/previous "
+        + _below("fusee", "admin cli client integrations telemetry web"),
+    ),
     _previous("typescript", 3.0),
     _previous("go", 2.0),
     _previous("java", 2.0),
