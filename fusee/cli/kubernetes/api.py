@@ -11,13 +11,21 @@ from pathlib import Path
 from typing import Any
 
 from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.output import visible
 
 _ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _TIMEOUT_S = 20
+_RETRY_AFTER_S_MAX = 60
+_QUOTED_CHARS_MAX = 300
 
 
 class ApiFailed(Exception):
     """The API server has refused a request, or has not answered."""
+
+    def __init__(self, text: str, retry_after_s: float = 0.0) -> None:
+        super().__init__(text)
+        self.retry_after_s = retry_after_s
+        """How long the API server has asked its client to wait."""
 
 
 class Api:
@@ -53,12 +61,25 @@ class Api:
         try:
             with closing(connection):
                 connection.request(method, url, None if body is None else json.dumps(body), headers)
-                response = connection.getresponse()
-                answer = json.load(response)
+                return read_answer(connection.getresponse(), f"{method} {path}")
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise ApiFailed(f"the Kubernetes API does not answer: {error}") from None
-        if response.status == http.HTTPStatus.NOT_FOUND:
-            return None
-        if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
-            raise ApiFailed(f"Kubernetes refuses {method} {path}: {answer.get('message')}")
-        return answer
+
+
+def read_answer(response: http.client.HTTPResponse, request: str) -> Any:
+    """Return the JSON of a response, or None for a 404. Raises `ApiFailed` for a refusal.
+
+    The status comes first, because an overloaded API server or a proxy refuses in plain text.
+    """
+    if response.status == http.HTTPStatus.NOT_FOUND:
+        return None
+    if response.status < http.HTTPStatus.MULTIPLE_CHOICES:
+        return json.load(response)
+    text = response.read().decode(errors="replace")
+    try:
+        reason = json.loads(text)["message"]
+    except (ValueError, KeyError, TypeError):
+        reason = f"{response.status} {visible(text.strip()[:_QUOTED_CHARS_MAX])}"
+    asked = response.getheader("Retry-After", "").strip()
+    retry_after_s = min(int(asked), _RETRY_AFTER_S_MAX) if asked.isdecimal() else 0
+    raise ApiFailed(f"Kubernetes refuses {request}: {reason}", retry_after_s)

@@ -49,33 +49,38 @@ def _note_change(text: str, last: str) -> str:
 def _control(release: Release) -> NoReturn:
     last = ""
     while True:
-        step = None
+        pause_s = _IDLE_POLL_S
         try:
             state = release.observe()
             step = next_step(state) if state else _NOT_APPLIED
             last = _note_change(step.text if step else _DONE, last)
+            if step:
+                pause_s = _BUSY_POLL_S
             if state and step:
                 release.carry_out(step, state)
         except ApiFailed as error:
             last = _note_change(str(error), last)
-        time.sleep(_BUSY_POLL_S if step else _IDLE_POLL_S)
+            pause_s = max(pause_s, error.retry_after_s)
+        time.sleep(pause_s)
 
 
 def _wait(release: Release, wait_s: int) -> None:
     deadline, last = time.monotonic() + wait_s, ""
     while time.monotonic() < deadline:
+        pause_s = _BUSY_POLL_S
         try:
             state = release.observe()
             step = (next_step(state) or release.workers_step(state)) if state else _NOT_APPLIED
         except ApiFailed as error:
             step = Step("wait", str(error))
+            pause_s = max(pause_s, min(error.retry_after_s, deadline - time.monotonic()))
         if step is None:
             note(_DONE)
             return
         if step.action == "stop":
             raise CommandFailed(ExitCode.FAILED, f"the rollout has stopped: {step.text}")
         last = _note_change(step.text, last)
-        time.sleep(_BUSY_POLL_S)
+        time.sleep(pause_s)
     raise CommandFailed(
         ExitCode.UNKNOWN,
         f"the rollout has not finished in {wait_s} s: {last}\nThe controller goes on unless you"
