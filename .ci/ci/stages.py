@@ -312,7 +312,7 @@ _INTEGRATIONS = (
         1.0,
         "make test-helm",
         "cluster/helm cluster/prometheus cluster/grafana tests/helm docs/kubernetes.md .ci/helm",
-        "docs/metrics.md",
+        "docs/metrics.md LICENSE-*",
         "helm .venv-conda-helm-*",
     ),
     Stage(

@@ -6,6 +6,7 @@ import base64
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -28,12 +29,17 @@ EVERYTHING = {
     "volumes": [{"name": "mine", "emptyDir": {}}],
     "volumeMounts": [{"name": "mine", "mountPath": "/mine"}],
     "imagePullSecrets": [{"name": "pull"}],
+    "sidecars": [{"name": "proxy", "image": "proxy:1"}],
+    "initContainers": [{"name": "migrate", "image": "shop:1"}],
+    "priorityClassName": "high",
+    "stepProcesses": 3,
+    "ipFamily": "IPv6",
 }
 
 
-def helm(*arguments, **values):
+def helm(*arguments, chart=CHART, **values):
     return subprocess.run(
-        ["helm", *arguments, CHART, "--kube-version=1.34.0", "--values=-"],
+        ["helm", *arguments, chart, "--kube-version=1.34.0", "--values=-"],
         input=json.dumps({"image": "example.com/team/shop:1"} | values),
         env=os.environ | {"KUBECONFIG": os.devnull},
         capture_output=True,
@@ -107,6 +113,11 @@ def test_the_chart_has_the_version_of_fusee():
         ({"pools": {"gpu": {"slots": 2}}}, "modules"),
         ({"workers": {"replicas": 4, "maxReplicas": 3}}, "set maxReplicas of the workers"),
         ({"tls": {"issuerRef": {"kind": "Issuer"}}}, "name"),
+        ({"tls": {"issuerRef": {"name": "v"}, "replicaSecret": "own"}}, "not both"),
+        ({"tls": {"workerSecret": "own"}}, "also set tls.replicaSecret"),
+        ({"mode": "server", "tls": {"replicaSecret": "own"}}, "also set tls.workerSecret"),
+        ({"ipFamily": "ipv6"}, "IPv6"),
+        ({"fullnameOverride": "My.shop"}, "fullnameOverride"),
         ({"backup": {"url": "bucket/shop"}}, "url"),
         ({"env": [{"name": "FUSEE_DIR", "value": "/tmp"}]}, "the chart sets FUSEE_DIR"),
     ],
@@ -163,6 +174,11 @@ def test_the_extras_reach_every_pod_but_those_of_the_controller(everything):
         mounts = pod["containers"][0]["volumeMounts"]
 
         assert pod["imagePullSecrets"] == EVERYTHING["imagePullSecrets"]
+        assert pod["priorityClassName"] == "high"
+        assert pod.get("initContainers", []) == is_users * [
+            {"name": "proxy", "image": "proxy:1", "restartPolicy": "Always"},
+            {"name": "migrate", "image": "shop:1"},
+        ]
         assert ("MINE" in variables(pod)) == is_users
         assert (EVERYTHING["volumes"][0] in pod["volumes"]) == is_users
         assert (EVERYTHING["volumeMounts"][0] in mounts) == is_users
@@ -189,6 +205,99 @@ def test_the_certificate_and_the_api_have_each_name_of_the_service():
 
     assert {"shop-api", "shop-api.default.svc.cluster.local"} < set(hosts)
     assert set(hosts) < set(objects["Certificate/shop-replica"]["spec"]["dnsNames"])
+
+
+def test_the_manual_lists_exactly_the_names_that_the_certificates_ask_for():
+    (line,) = re.findall("The issuer must allow.*", (ROOT / "docs/kubernetes.md").read_text())
+    objects = render(tls={"issuerRef": {"name": "v"}})
+
+    names = [
+        objects[f"Certificate/shop-{one}"]["spec"]["dnsNames"] for one in ("replica", "worker")
+    ]
+
+    listed = re.findall("`(.*?)`", line.replace("NAMESPACE", "default"))
+    assert [sorted(listed[:-1]), listed[-1:]] == [sorted(names[0]), names[1]]
+
+
+def test_existing_secrets_give_equal_renders_and_fit_the_pods(tmp_path):
+    tls = {"replicaSecret": "own-replica", "workerSecret": "own-worker"}
+    values = EVERYTHING | {"tls": tls, "api": {"tokenSecret": "own-tokens"}}
+    made = render(**EVERYTHING)
+    secrets = {f"Secret/own-{one}": made[f"Secret/shop-{one}-tls"] for one in ("replica", "worker")}
+    secrets["Secret/own-tokens"] = made["Secret/shop-tokens"]
+
+    objects = render(**values)
+
+    assert objects == render(**values) != made
+    assert not [name for name in objects if name.startswith("Secret/")]
+    for name in ("StatefulSet/shop", "Deployment/shop-workers"):
+        assert check_config(objects | secrets, name, tmp_path / name) == (0, "")
+
+
+@pytest.mark.parametrize(("family", "host"), [("IPv4", "0.0.0.0"), ("IPv6", "[::]")])
+def test_every_port_listens_in_the_family_of_the_pod(family, host):
+    values = EVERYTHING | {"ipFamily": family, "service": {"ipFamilyPolicy": "PreferDualStack"}}
+    objects = render(**values)
+    names = "FUSEE_HEALTH", "FUSEE_CLUSTER_LISTEN", "FUSEE_SERVER_LISTEN", "FUSEE_API"
+
+    found = [variables(pod).get(name) for pod in pods(objects).values() for name in names]
+
+    assert [one.rpartition(":")[0] for one in found if one] == [host] * 5
+    assert objects["Service/shop"]["spec"]["ipFamilyPolicy"] == "PreferDualStack"
+
+
+def test_a_value_sets_the_step_processes_where_workflows_run(everything):
+    name = "FUSEE_STEP_PROCESSES"
+
+    assert variables(pods(everything)["Deployment/shop-workers"])[name] == "3"
+    assert variables(pods(render(stepProcesses=3))["StatefulSet/shop"])[name] == "3"
+    assert name not in variables(pods(render())["StatefulSet/shop"])
+
+
+def test_openshift_may_choose_the_user():
+    unset = dict.fromkeys(("runAsUser", "runAsGroup", "fsGroup"))
+
+    for pod in pods(render(**EVERYTHING, podSecurityContext=unset)).values():
+        assert pod["securityContext"]["runAsNonRoot"]
+        assert unset.keys().isdisjoint(pod["securityContext"])
+
+
+def test_two_subcharts_of_one_release_share_no_name_and_no_selector(tmp_path):
+    aliases = "orders", "refunds", "unused"
+    uses = [
+        {"name": "fusee", "version": "*", "alias": a, "condition": f"{a}.enabled"} for a in aliases
+    ]
+    parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": uses}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
+    shutil.copytree(CHART, tmp_path / "charts/fusee")
+    values = {
+        alias: EVERYTHING | {"image": "shop:1", "fullnameOverride": alias, "enabled": True}
+        for alias in aliases[:2]
+    }
+
+    done = helm("template", "shop", chart=tmp_path, unused={"enabled": False}, **values)
+
+    assert done.returncode == 0, done.stderr
+    objects = list(filter(None, yaml.safe_load_all(done.stdout)))
+    names = [(one["kind"], one["metadata"]["name"]) for one in objects]
+    assert len(set(names)) == len(names) == 2 * len(render(**EVERYTHING))
+    assert {name.partition("-")[0] for _, name in names} == set(values)
+    assert set(re.findall(r'kubernetes.io/instance"?: ?"?(\w+)', done.stdout)) == set(values)
+
+
+def test_an_upgrade_that_reuses_the_values_of_an_older_chart_renders_the_same(tmp_path):
+    chart = shutil.copytree(CHART, tmp_path / "fusee")
+    older = ["git", "show", "dc66346a:cluster/helm/fusee/values.yaml"]
+    (chart / "values.yaml").write_bytes(subprocess.check_output(older, cwd=ROOT))
+
+    old, new = (pods(render(chart=one))["StatefulSet/shop"] for one in (chart, CHART))
+
+    assert old == new
+
+
+def test_the_chart_has_the_licences_of_the_repository():
+    for name in ("LICENSE-APACHE", "LICENSE-MIT"):
+        assert (CHART / name).read_text() == (ROOT / name).read_text()
 
 
 def test_the_alerts_and_dashboards_are_those_of_the_repository(everything):

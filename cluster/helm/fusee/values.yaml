@@ -1,4 +1,9 @@
-# docs/kubernetes.md has the tasks. The name of the release is also the name of the group.
+# docs/kubernetes.md has the tasks.
+
+# The name of the group and of its objects; by default that of the release. Set it in a subchart.
+fullnameOverride: ""
+# The family of the pods' first address: IPv4 or IPv6.
+ipFamily: IPv4
 
 # Your application, such as registry.example.com/shop:1. Give each release its own tag.
 image: ""
@@ -16,6 +21,8 @@ port: 8000
 service:
   type: ClusterIP
   port: 80
+  # PreferDualStack gives the Service an address of each family. Your application must listen on both.
+  ipFamilyPolicy: ""
   annotations: {}
 
 # embedded: each replica is your application. server: each is `fusee server`, and your application
@@ -33,6 +40,9 @@ storage:
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}
+# How many processes run the steps with process=True. With 0 there is one for each CPU of the limit,
+# and without a limit one for each core of the node.
+stepProcesses: 0
 
 server:
   # By default `image`. With an image of their own, the servers do not restart when you deploy.
@@ -53,7 +63,8 @@ workers:
 #     slots: 1
 #     replicas: 1
 #     maxReplicas: 0
-# A pool may also have image, env, resources, nodeSelector, tolerations, readinessProbe and strategy.
+# A pool may also have image, env, resources, nodeSelector, tolerations, priorityClassName,
+# readinessProbe and strategy.
 pools: {}
 api:
   # A Secret with a token file as `tokens`, and the step workers' token as `token`. By default the
@@ -61,8 +72,12 @@ api:
   tokenSecret: ""
 
 tls:
-  # With a name, cert-manager issues the certificates. Otherwise the chart creates them.
+  # With a name, cert-manager issues the certificates. Without it and without Secrets of your own, the
+  # chart creates them.
   issuerRef: {}
+  # Your own Secrets, each with tls.crt, tls.key and ca.crt. Only server mode needs the second.
+  replicaSecret: ""
+  workerSecret: ""
   # A ConfigMap with the trusted authorities, in place of the Secrets' ca.crt.
   caBundle:
     configMap: ""
@@ -97,6 +112,10 @@ env: []
 envFrom: []
 volumes: []
 volumeMounts: []
+# Containers that run beside the application. They start before it and stop after it.
+sidecars: []
+# Containers that run to their end before the application starts, and after the sidecars have.
+initContainers: []
 podAnnotations: {}
 serviceAccountName: ""
 # Keep it above 10 s plus 1.5 times the setting `drain`.
@@ -106,6 +125,7 @@ terminationGracePeriodSeconds: 60
 podLabels: {}
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

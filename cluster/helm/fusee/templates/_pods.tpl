@@ -17,6 +17,9 @@ nodeSelector: {{ toJson . }}
 {{- with (last .).tolerations | default $values.tolerations }}
 tolerations: {{ toJson . }}
 {{- end }}
+{{- with (last .).priorityClassName | default $values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{- end }}
 
 {{/* The start of the template of a replica, worker or step worker. Takes the root, a component, and a pool or an empty dict. */}}
@@ -35,6 +38,14 @@ spec:
   serviceAccountName: {{ quote . }}
   {{- else }}
   automountServiceAccountToken: false
+  {{- end }}
+  {{- $sidecars := list }}
+  {{- range $values.sidecars }}
+  {{- /* Kubernetes starts such a container before the application, and stops it after the drain. */}}
+  {{- $sidecars = append $sidecars (merge (dict "restartPolicy" "Always") .) }}
+  {{- end }}
+  {{- with concat $sidecars ($values.initContainers | default list) }}
+  initContainers: {{ toJson . }}
   {{- end }}
   topologySpreadConstraints:
     {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -68,7 +79,7 @@ securityContext: {{ toJson .Values.securityContext }}
     sources:
       {{- with last . }}
       - secret:
-          name: {{ $root.Release.Name }}-{{ . }}-tls
+          name: {{ include "fusee.tlsSecret" (list $root .) }}
           items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
       {{- end }}
       {{- with $root.Values.tls.caBundle.configMap }}
@@ -77,7 +88,7 @@ securityContext: {{ toJson .Values.securityContext }}
           items: [{key: {{ quote $root.Values.tls.caBundle.key }}, path: ca.crt}]
       {{- else }}
       - secret:
-          name: {{ $root.Release.Name }}-replica-tls
+          name: {{ include "fusee.tlsSecret" (list $root "replica") }}
           items: [{key: ca.crt, path: ca.crt}]
       {{- end }}
 {{- end }}
@@ -88,7 +99,7 @@ securityContext: {{ toJson .Values.securityContext }}
 {{- end }}
 
 {{- define "fusee.clusterEnv" -}}
-- {name: FUSEE_CLUSTER_NAME, value: {{ quote .Release.Name }}}
+- {name: FUSEE_CLUSTER_NAME, value: {{ quote (include "fusee.name" .) }}}
 - {name: FUSEE_CLUSTER_CERTIFICATES, value: /etc/fusee/tls}
 - name: FUSEE_CLUSTER_REPLICAS
   value: {{ include "fusee.eachReplica" (list . "%[1]s-%[2]d=%[1]s-%[2]d:7001" .Values.replicas) }}
@@ -98,6 +109,9 @@ securityContext: {{ toJson .Values.securityContext }}
 - {name: FUSEE_BUILD, value: {{ include "fusee.build" . | quote }}}
 - {name: FUSEE_DEPLOY_CHECK, value: "true"}
 - {name: FUSEE_ON_STOP, value: exit}
+{{- with .Values.stepProcesses }}
+- {name: FUSEE_STEP_PROCESSES, value: {{ quote . }}}
+{{- end }}
 {{- if ne .Values.fuseeCommand "fusee" }}
 - {name: FUSEE_COMMAND, value: {{ quote .Values.fuseeCommand }}}
 {{- end }}

@@ -1,9 +1,23 @@
 {{/* Names and other values that several objects share. */}}
 
+{{/* It names the group and all objects. */}}
+{{- define "fusee.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{- define "fusee.anyAddress" -}}
+{{ if eq (.Values.ipFamily | default "IPv4") "IPv6" }}[::]{{ else }}0.0.0.0{{ end }}
+{{- end }}
+
+{{/* Takes the root, and the certificate's role: "replica" or "worker". */}}
+{{- define "fusee.tlsSecret" -}}
+{{ get (first .).Values.tls (print (last .) "Secret") | default (printf "%s-%s-tls" (include "fusee.name" (first .)) (last .)) }}
+{{- end }}
+
 {{/* Takes the root and a component. */}}
 {{- define "fusee.labels" -}}
 app.kubernetes.io/name: fusee
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/instance: {{ (include "fusee.name" (first .)) | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
@@ -22,20 +36,20 @@ app.kubernetes.io/component: {{ last . }}
 
 {{/* Empty if the replicas serve no HTTP API. */}}
 {{- define "fusee.tokenSecret" -}}
-{{ if or .Values.api.tokenSecret .Values.pools }}{{ .Values.api.tokenSecret | default (print .Release.Name "-tokens") }}{{ end }}
+{{ if or .Values.api.tokenSecret .Values.pools }}{{ .Values.api.tokenSecret | default (print (include "fusee.name" .) "-tokens") }}{{ end }}
 {{- end }}
 
 {{/* Each name under which a client in the cluster finds the API, with commas between them. */}}
 {{- define "fusee.apiHosts" -}}
 {{- $host := include "fusee.apiHost" . -}}
-{{ $host }},{{ $host }}.cluster.local,{{ trimSuffix ".svc" $host }},{{ .Release.Name }}-api
+{{ $host }},{{ $host }}.cluster.local,{{ trimSuffix ".svc" $host }},{{ include "fusee.name" . }}-api
 {{- end }}
 
 {{- define "fusee.apiHost" -}}
-{{ .Release.Name }}-api.{{ .Release.Namespace }}.svc
+{{ include "fusee.name" . }}-api.{{ .Release.Namespace }}.svc
 {{- end }}
 
 {{/* Takes the root, a pattern for the release's name and an ordinal, and a count. */}}
 {{- define "fusee.eachReplica" -}}
-{{- range until (int (last .)) }}{{ if . }},{{ end }}{{ printf (index $ 1) (first $).Release.Name . }}{{ end }}
+{{- range until (int (last .)) }}{{ if . }},{{ end }}{{ printf (index $ 1) (include "fusee.name" (first $)) . }}{{ end }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- /* The replicas share a certificate that names all five. That of the workers cannot change the group. */}}
-{{- $name := .Release.Name }}
+{{- $name := include "fusee.name" . }}
 {{- $replicas := include "fusee.eachReplica" (list . "%[1]s-%[2]d.%[1]s.fusee.internal" 5) | splitList "," }}
 {{- $names := dict
   "replica" (concat (list (printf "replica.%s.fusee.internal" $name)) (splitList "," (include "fusee.apiHosts" .)) $replicas)
@@ -19,7 +19,7 @@ spec:
   usages: [digital signature, server auth, client auth]
   issuerRef: {{ toJson $.Values.tls.issuerRef }}
 {{- end }}
-{{- else }}
+{{- else if not .Values.tls.replicaSecret }}
 {{- $data := dict }}
 {{- range keys $names }}
 {{- $_ := set $data . (lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s-tls" $name .)).data }}

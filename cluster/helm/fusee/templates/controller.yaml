@@ -9,12 +9,12 @@ metadata:
   labels: {{ merge (include "fusee.labels" (initial .) | fromYaml) $root.Values.podLabels | toJson }}
 spec:
   {{- include "fusee.podSpec" (list $root dict) | nindent 2 }}
-  serviceAccountName: {{ $root.Release.Name }}-controller
+  serviceAccountName: {{ include "fusee.name" $root }}-controller
   containers:
     - image: {{ include "fusee.replicaImage" $root | quote }}
       {{- include "fusee.container" $root | nindent 6 }}
       command: [{{ quote $root.Values.fuseeCommand }}, kubernetes]
-      args: {{ concat (list $root.Release.Name (include "fusee.digest" $root)) (last .) | toJson }}
+      args: {{ concat (list (include "fusee.name" $root) (include "fusee.digest" $root)) (last .) | toJson }}
       resources: {{ toJson $root.Values.controller.resources }}
       env:
         - {name: FUSEE_CONFIG, value: /dev/null} # The image's file may name what this pod lacks.
@@ -26,7 +26,7 @@ spec:
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name }}-controller
+  name: {{ include "fusee.name" . }}-controller
   labels: {{ $labels }}
 spec:
   replicas: 1
@@ -38,7 +38,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-rollout
+  name: {{ include "fusee.name" . }}-rollout
   labels: {{- include "fusee.labels" (list . "rollout") | nindent 4 }}
   annotations:
     helm.sh/hook: post-install,post-upgrade,post-rollback

@@ -5,7 +5,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $.Release.Name }}-{{ $component }}s
+  name: {{ include "fusee.name" $ }}-{{ $component }}s
   labels: {{ toJson $labels }}
 spec:
   selector:
@@ -16,7 +16,7 @@ spec:
       honorLabels: true
       relabelings: # The alerts and dashboards expect these labels.
         - {targetLabel: job, replacement: {{ $job }}}
-        - {targetLabel: cluster, replacement: {{ quote $.Release.Name }}}
+        - {targetLabel: cluster, replacement: {{ quote (include "fusee.name" $) }}}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- end }}
 {{- end }}
@@ -26,7 +26,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "fusee.name" . }}
   labels: {{ toJson $labels }}
 spec: {{- toYaml $rules | nindent 2 }}
 {{- end }}
@@ -35,7 +35,7 @@ spec: {{- toYaml $rules | nindent 2 }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-dashboards
+  name: {{ include "fusee.name" . }}-dashboards
   labels: {{ merge (dict) $labels (dict "grafana_dashboard" "1") | toJson }}
 data: {{- (.Files.Glob "files/dashboards/*.json").AsConfig | nindent 2 }}
 {{- end }}

@@ -1,7 +1,7 @@
 {{- range $poolName, $pool := .Values.pools }}
 {{- $component := print "pool-" (regexReplaceAll "[^a-z0-9]+" (lower $poolName) "-") }}
 {{- $labels := include "fusee.labels" (list $ $component) | fromYaml | toJson }}
-{{- $name := print $.Release.Name "-" $component }}
+{{- $name := print (include "fusee.name" $) "-" $component }}
 {{- $slots := $pool.slots | default 1 }}
 ---
 apiVersion: apps/v1
@@ -80,7 +80,7 @@ spec:
       external:
         metric:
           name: fusee_pool_{{ $state }}_steps
-          selector: {matchLabels: {cluster: {{ quote $.Release.Name }}, pool: {{ quote $poolName }}}}
+          selector: {matchLabels: {cluster: {{ quote (include "fusee.name" $) }}, pool: {{ quote $poolName }}}}
         target: {type: AverageValue, averageValue: {{ mul $slots $thousandths }}m}
     {{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- $name := print .Release.Name "-controller" }}
+{{- $name := print (include "fusee.name" .) "-controller" }}
 {{- $metadata := dict "name" $name "labels" (include "fusee.labels" (list . "controller") | fromYaml) | toJson }}
 {{- $pods := include "fusee.eachReplica" (list . "%s-%d" 5) -}}
 apiVersion: v1
@@ -12,11 +12,11 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [pods], verbs: [delete], resourceNames: [{{ $pods }}]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: [{{ $pods }}]}
-  - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch], resourceNames: [{{ .Release.Name }}-group]}
-  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [delete], resourceNames: [data-{{ .Release.Name }}-3, data-{{ .Release.Name }}-4]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, create, patch], resourceNames: [{{ include "fusee.name" . }}-group]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [delete], resourceNames: [data-{{ include "fusee.name" . }}-3, data-{{ include "fusee.name" . }}-4]}
   - {apiGroups: [apps], resources: [deployments], verbs: [list]}
-  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ .Release.Name }}]}
-  - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [patch], resourceNames: [{{ .Release.Name }}]}
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: [{{ include "fusee.name" . }}]}
+  - {apiGroups: [apps], resources: [statefulsets/scale], verbs: [patch], resourceNames: [{{ include "fusee.name" . }}]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -4,7 +4,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "fusee.name" . }}
   labels: {{ $labels }}
   annotations:
     fusee/digest: {{ include "fusee.digest" . | quote }}
@@ -16,7 +16,7 @@ spec:
   updateStrategy: {type: OnDelete}
   # No replica becomes ready without a second one, so an ordered start would never finish.
   podManagementPolicy: Parallel
-  serviceName: {{ .Release.Name }}-replicas
+  serviceName: {{ include "fusee.name" . }}-replicas
   selector: {matchLabels: {{ $labels }}}
   template:
     {{- include "fusee.pod" (list . "replica" dict) | nindent 4 }}
@@ -39,18 +39,18 @@ spec:
           resources: {{ toJson .Values.resources }}
           env:
             - {name: FUSEE_DIR, value: /var/lib/fusee/data}
-            - {name: FUSEE_HEALTH, value: "0.0.0.0:7003"}
-            - {name: FUSEE_CLUSTER_LISTEN, value: "0.0.0.0:7001"}
+            - {name: FUSEE_HEALTH, value: "{{ include "fusee.anyAddress" . }}:7003"}
+            - {name: FUSEE_CLUSTER_LISTEN, value: "{{ include "fusee.anyAddress" . }}:7001"}
             - {name: FUSEE_CLUSTER_ME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             {{- include "fusee.clusterEnv" . | nindent 12 }}
             {{- if $isServer }}
-            - {name: FUSEE_SERVER_LISTEN, value: "0.0.0.0:7002"}
+            - {name: FUSEE_SERVER_LISTEN, value: "{{ include "fusee.anyAddress" . }}:7002"}
             {{- else }}
             - {name: FUSEE_ACCEPT_UNKNOWN_WORKFLOWS, value: "true"}
             {{- include "fusee.applicationEnv" . | nindent 12 }}
             {{- end }}
             {{- if $tokens }}
-            - {name: FUSEE_API, value: "0.0.0.0:7118"}
+            - {name: FUSEE_API, value: "{{ include "fusee.anyAddress" . }}:7118"}
             - {name: FUSEE_WEB_HOSTS, value: {{ include "fusee.apiHosts" . | quote }}}
             - {name: FUSEE_WEB_TOKEN_FILE, value: /etc/fusee/api/tokens}
             - {name: FUSEE_WEB_CERT_FILE, value: /etc/fusee/tls/tls.crt}
@@ -94,7 +94,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "fusee.name" . }}
   labels: {{ $labels }}
 spec:
   maxUnavailable: 1

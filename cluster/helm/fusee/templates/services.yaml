@@ -25,7 +25,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}-{{ . }}s
+  name: {{ include "fusee.name" $ }}-{{ . }}s
   labels: {{- include "fusee.labels" (list $ .) | nindent 4 }}
 spec:
   clusterIP: None
@@ -38,11 +38,14 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "fusee.name" . }}
   labels: {{- include "fusee.labels" (list . "application") | nindent 4 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector: {{- include "fusee.labels" (list . (ternary "worker" "replica" $isServer)) | nindent 4 }}
   ports: [{name: http, port: {{ .Values.service.port }}, targetPort: http}]
 {{- end }}
@@ -51,7 +54,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-api
+  name: {{ include "fusee.name" . }}-api
   labels: {{- include "fusee.labels" (list . "api") | nindent 4 }}
 spec:
   selector: {{ toJson $replicas }}

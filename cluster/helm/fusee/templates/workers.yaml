@@ -1,6 +1,6 @@
 {{- if eq .Values.mode "server" }}
 {{- $labels := include "fusee.labels" (list . "worker") | fromYaml | toJson }}
-{{- $name := print .Release.Name "-workers" }}
+{{- $name := print (include "fusee.name" .) "-workers" }}
 {{- $workers := .Values.workers -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -25,7 +25,7 @@ spec:
           resources: {{ toJson $workers.resources }}
           env:
             - {name: FUSEE_DIR, value: "fusee://{{ include "fusee.eachReplica" (list . "%s-%d" 5) }}"}
-            - {name: FUSEE_HEALTH, value: "0.0.0.0:7003"}
+            - {name: FUSEE_HEALTH, value: "{{ include "fusee.anyAddress" . }}:7003"}
             - {name: FUSEE_WORKER_CERTIFICATES, value: /etc/fusee/tls}
             - {name: FUSEE_WORKER_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             {{- include "fusee.applicationEnv" . | nindent 12 }}
