@@ -31,7 +31,11 @@ class FindingRouter:
         """Take a finding about a run if a turn or a step of this engine is calling."""
         if entry_of(finding.code).stops != "run":
             return False
-        run = self._core.watch.run if get_ident() == self._thread_id else None
+        is_on_loop = get_ident() == self._thread_id
+        if is_on_loop and self._runner is not None and self._runner.encoding is not None:
+            self._runner.encoding.take_finding(finding)
+            return True
+        run = self._core.watch.run if is_on_loop else None
         if run is not None and run.program is not None:
             run.program.take_finding(finding)
             return True
