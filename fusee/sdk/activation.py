@@ -643,15 +643,15 @@ class Activation:
     def _input_codecs(self, kind: str, name: str) -> list[Codec | None]:
         """Return the codecs that would read a message now. A completion's name is its position."""
         if kind == "completion":
-            return [op.codec] if (op := self.pending.get(int(name))) is not None else []
+            return [op.codec] if isinstance(op := self.pending.get(int(name)), Op) else []
         if kind == "query":
             return [self.queries.input_codec(name)]
         if kind == "update":
             return [self.updates.input_codec(name)] if self.updates else []
         if self.signal_handlers and (handler := self.signal_handlers.by_name.get(name)):
             return [handler.codec]
-        waits = (op for op in self.pending.values() if op.kind is OpKind.WAIT)
-        return [op.codec for op in waits if op.name == name]
+        ops = (op for op in self.pending.values() if isinstance(op, Op))
+        return [op.codec for op in ops if op.kind is OpKind.WAIT and op.name == name]
 
     @property
     def spoiled(self) -> bool:

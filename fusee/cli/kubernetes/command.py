@@ -49,7 +49,7 @@ def _note_change(text: str, last: str) -> str:
 def _control(release: Release) -> NoReturn:
     last = ""
     while True:
-        pause_s = _IDLE_POLL_S
+        pause_s: float = _IDLE_POLL_S
         try:
             state = release.observe()
             step = next_step(state) if state else _NOT_APPLIED
@@ -67,7 +67,7 @@ def _control(release: Release) -> NoReturn:
 def _wait(release: Release, wait_s: int) -> None:
     deadline, last = time.monotonic() + wait_s, ""
     while time.monotonic() < deadline:
-        pause_s = _BUSY_POLL_S
+        pause_s: float = _BUSY_POLL_S
         try:
             state = release.observe()
             step = (next_step(state) or release.workers_step(state)) if state else _NOT_APPLIED

@@ -275,10 +275,10 @@ def _message_for(
         case requests.CountRunsRequest(query, keys) if not keys:
             return messages.AskCount(query), messages.CountReply, lambda reply: reply.count
         case requests.SignalRequest(
-            workflow_id, ordinal, name, payload, str(signal_id), 0, by, reason
+            workflow_id, ordinal, name, payload, str(signal_id), 0, by, reason, _, is_external
         ):
             signal = messages.SendSignal(
-                workflow_id, name, payload, signal_id, ordinal, by, reason, request.is_external
+                workflow_id, name, payload, signal_id, ordinal, by, reason, is_external
             )
             return signal, messages.SignalAck, lambda reply: reply.value_differs
         case requests.QueryRequest(workflow_id, ordinal, name, payload, is_external):

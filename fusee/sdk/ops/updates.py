@@ -155,7 +155,7 @@ class Updates:
     def input_codec(self, name: str) -> Codec | None:
         """Return the codec of an update's input, if the update has a handler."""
         handler = self.handlers.get(name)
-        return handler and handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
+        return None if handler is None else handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
 
     def validate(self, name: str, payload: bytes) -> Exception | None:
         """Return the error that refuses an update, or None if the run may accept it (UP-2)."""
