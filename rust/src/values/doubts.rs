@@ -6,7 +6,6 @@
 use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::fmt;
 
 type Name = &'static str;
@@ -18,14 +17,14 @@ thread_local! {
     static IS_NULL: Cell<bool> = const { Cell::new(false) };
     /// The keys of the struct that is being read.
     static KEYS: Cell<Names> = const { Cell::new(&[]) };
-    static IGNORING: RefCell<BTreeSet<Names>> = const { RefCell::new(BTreeSet::new()) };
+    static IGNORING: RefCell<Vec<Names>> = const { RefCell::new(Vec::new()) };
 }
 
 pub(super) struct Doubts {
     /// The value has `Some` of a null, or a part that serde buffers, as it does for an untagged enum.
     pub hides_variant: bool,
     /// The keys that each struct reads which has ignored another key.
-    pub ignoring: BTreeSet<Names>,
+    pub ignoring: Vec<Names>,
 }
 
 impl Doubts {
@@ -58,7 +57,8 @@ pub(super) fn note_some() {
     }
 }
 
-/// Reads JSON as `serde_json::from_str` does, and notes doubts.
+/// Reads JSON as `serde_json::from_str` does, and notes doubts. Each reading of a user's type goes through
+/// this, because a second copy of its deserializer would slow down the build.
 pub(super) fn read<T: de::DeserializeOwned>(text: &str) -> serde_json::Result<T> {
     let mut reader = serde_json::Deserializer::from_str(text);
     let value = T::deserialize(Watched(&mut reader))?;
@@ -70,27 +70,32 @@ struct Watched<T>(T);
 
 macro_rules! forward {
     (requests: $($method:ident($($name:ident: $kind:ty),*))+) => {$(
+        #[inline]
         fn $method<V: Visitor<'de>>(self, $($name: $kind,)* visitor: V) -> Result<V::Value, Self::Error> {
             self.0.$method($($name,)* Watched(visitor))
         }
     )+};
     (leaves: $($method:ident)+) => {$(
+        #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Self::Error> {
             self.0.$method(visitor)
         }
     )+};
     (scalars: $($method:ident($($name:ident: $kind:ty)?))+) => {$(
+        #[inline]
         fn $method<E: de::Error>(self $(, $name: $kind)?) -> Result<V::Value, E> {
             self.0.$method($($name)?)
         }
     )+};
     (parts: $($method:ident($source:ident))+) => {$(
+        #[inline]
         fn $method<A: de::$source<'de>>(self, source: A) -> Result<V::Value, A::Error> {
             self.0.$method(Watched(source))
         }
     )+};
 }
 
+#[inline]
 fn within_struct<T>(keys: Names, read: impl FnOnce() -> T) -> T {
     let outer = KEYS.replace(keys);
     let value = read();
@@ -101,6 +106,7 @@ fn within_struct<T>(keys: Names, read: impl FnOnce() -> T) -> T {
 impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<D> {
     type Error = D::Error;
 
+    #[inline]
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         // serde reads the parts of its buffer without this wrapper, so any of them may be an untagged enum.
         if type_name::<V>().starts_with("serde::") {
@@ -109,6 +115,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<D> {
         self.0.deserialize_any(Watched(visitor))
     }
 
+    #[inline]
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: Name,
@@ -118,8 +125,9 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<D> {
         within_struct(keys, || self.0.deserialize_struct(name, keys, Watched(visitor)))
     }
 
+    #[inline]
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        IGNORING.with_borrow_mut(|all| all.insert(KEYS.get()));
+        IGNORING.with_borrow_mut(|all| all.extend(Some(KEYS.get()).filter(|keys| !all.contains(keys))));
         self.0.deserialize_ignored_any(visitor)
     }
 
@@ -160,6 +168,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<V> {
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<S> {
     type Value = S::Value;
 
+    #[inline]
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<S::Value, D::Error> {
         self.0.deserialize(Watched(from))
     }
@@ -168,6 +177,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<S> {
 impl<'de, A: de::SeqAccess<'de>> de::SeqAccess<'de> for Watched<A> {
     type Error = A::Error;
 
+    #[inline]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         self.0.next_element_seed(Watched(seed))
     }
@@ -176,10 +186,12 @@ impl<'de, A: de::SeqAccess<'de>> de::SeqAccess<'de> for Watched<A> {
 impl<'de, A: de::MapAccess<'de>> de::MapAccess<'de> for Watched<A> {
     type Error = A::Error;
 
+    #[inline]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         self.0.next_key_seed(seed)
     }
 
+    #[inline]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         self.0.next_value_seed(Watched(seed))
     }
@@ -189,6 +201,7 @@ impl<'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Watched<A> {
     type Error = A::Error;
     type Variant = Watched<A::Variant>;
 
+    #[inline]
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
         self.0.variant_seed(seed).map(|(tag, variant)| (tag, Watched(variant)))
     }
@@ -197,14 +210,17 @@ impl<'de, A: de::EnumAccess<'de>> de::EnumAccess<'de> for Watched<A> {
 impl<'de, A: de::VariantAccess<'de>> de::VariantAccess<'de> for Watched<A> {
     type Error = A::Error;
 
+    #[inline]
     fn unit_variant(self) -> Result<(), A::Error> {
         self.0.unit_variant()
     }
 
+    #[inline]
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
         self.0.newtype_variant_seed(Watched(seed))
     }
 
+    #[inline]
     fn struct_variant<V: Visitor<'de>>(self, keys: Names, visitor: V) -> Result<V::Value, A::Error> {
         within_struct(keys, || self.0.struct_variant(keys, Watched(visitor)))
     }

@@ -3,7 +3,7 @@
 //! The journal does not record a call whose input the SDK has refused. To replay a run of format level 6, the
 //! SDK must therefore know those inputs.
 
-use super::{Payload, fingerprint, refusal};
+use super::{Payload, doubts, fingerprint, refusal};
 use crate::Failure;
 use crate::fields::Json;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::fmt::Debug;
 
 /// Returns the error that release 0.4.0 gave for a value which `encode` has accepted.
 pub(crate) fn former_refusal<T: Payload>(value: &T, json: &Json) -> Option<Failure> {
-    let copy: T = serde_json::from_str(json.or_null()).ok()?;
+    let copy: T = doubts::read(json.or_null()).ok()?;
     if fingerprint(value).ok() != fingerprint(&copy).ok() {
         return Some(refusal::<T>(
             "it would come back as another value, because JSON cannot tell `Some` of a null from `None`, nor \

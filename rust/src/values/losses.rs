@@ -35,7 +35,7 @@ pub(super) fn between<T: Payload>(
         if losses.is_empty()
             && discriminant(value) != discriminant(copy)
             && text != "null"
-            && is_untagged::<T>()
+            && is_untagged(rewrite)
         {
             losses.push((
                 String::new(),
@@ -54,8 +54,8 @@ pub(super) fn between<T: Payload>(
 }
 
 /// Reports whether the type itself is an untagged enum, which says so when no variant fits.
-fn is_untagged<T: Payload>() -> bool {
-    serde_json::from_str::<T>(super::NONSENSE).is_err_and(|error| error.to_string().contains("untagged enum"))
+fn is_untagged(rewrite: Rewrite) -> bool {
+    rewrite(super::NONSENSE).is_err_and(|error| error.to_string().contains("untagged enum"))
 }
 
 /// Finds the fields that their struct writes under one key, and reads from another.

@@ -50,14 +50,14 @@ pub(crate) type Check = fn(&Json, bool) -> Result<(), Failure>;
 type Reread = fn(&str) -> serde_json::Result<u64>;
 
 fn reread<T: Payload>(text: &str) -> serde_json::Result<u64> {
-    fingerprint(&serde_json::from_str::<T>(text)?)
+    fingerprint(&doubts::read::<T>(text)?)
 }
 
 /// Reads a text as some type, and writes that copy if it can.
 type Rewrite = fn(&str) -> serde_json::Result<Option<String>>;
 
 fn rewrite<T: Payload>(text: &str) -> serde_json::Result<Option<String>> {
-    serde_json::from_str::<T>(text).map(|copy| serde_json::to_string(&Sorted(&copy)).ok())
+    doubts::read::<T>(text).map(|copy| serde_json::to_string(&Sorted(&copy)).ok())
 }
 
 fn pointer_below(pointer: &str, key: &str) -> String {
@@ -215,7 +215,7 @@ pub(crate) fn read<T: Payload>(json: &Json, refuses_renames: bool) -> Result<T, 
     let text = if is_unit::<T>() { "null" } else { json.or_null() };
     let refusal =
         |why| Failure::new(kind::DECODE, format!("cannot read the value as {}: {why}", type_name::<T>()));
-    let value: T = serde_json::from_str(text).map_err(|error| refusal(error.to_string()))?;
+    let value: T = doubts::read(text).map_err(|error| refusal(error.to_string()))?;
     if let Ok(rewritten) = serde_json::to_string(&Sorted(&value))
         && rewritten != text
     {

@@ -53,8 +53,8 @@ impl State {
 
     /// Returns the text of the diagnostic `refused-after-cancel`, if the turn needs one.
     pub fn take_refusals(&mut self) -> Option<String> {
-        let refused = Vec::from_iter(std::mem::take(&mut self.refused));
-        (!refused.is_empty()).then(|| {
+        (!self.refused.is_empty()).then(|| {
+            let refused = Vec::from_iter(std::mem::take(&mut self.refused));
             format!(
                 "after a cancellation, these operations have not run, because they are in branches that may have \
                  missed it: {}; any cleanup among them needs `ctx.shield` or `ctx.map`",
