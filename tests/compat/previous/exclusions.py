@@ -27,6 +27,12 @@ class Exclusion(NamedTuple):
 
 EXCLUSIONS = {
     "dc66346a": [
+        Exclusion(
+            "tests/embed/runs/test_lists.py",
+            "test_a_list_whose_store_was_closed_since_another_replica_leads_is_asked_there",
+            Reason.PRIVATE_NAME,
+            "the constructor of `LocalDispatcher`",
+        ),
         Exclusion("go/session_test.go", None, Reason.PRIVATE_NAME, "the type `session`"),
         Exclusion("typescript/test/attempt.test.ts", None, Reason.PRIVATE_NAME, "`Attempt`"),
         Exclusion("typescript/test/cpus.test.ts", None, Reason.PRIVATE_NAME, "`usableCpus`"),

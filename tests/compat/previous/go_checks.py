@@ -25,23 +25,23 @@ def tree(tmp_path):
     return tree
 
 
-def run_tests(tree, *packages):
+def run_tests(tree, *arguments):
     skipped = "|".join(f"^{one.test}$" for one in tree.excluded_tests)
     options = "-v", "-count=1", "-vet=off", "-timeout=50m", f"-skip={skipped}"
-    return tree.run("go", "go", "test", *options, *packages)
+    return tree.run("go", "go", "test", *options, *arguments)
 
 
 def test_the_released_tests_pass(tree):
     outcome = run_tests(tree, ".", "./fuseetest", "./internal/programs")
 
-    tree.check(outcome, r"^ *--- PASS", 100)
+    tree.check(outcome, r"^ *--- PASS", 200)
 
 
 def test_they_catch_a_planted_break(tree):
-    plant(tree.root / "go/context.go", "StatusCommand{Text: text}", 'StatusCommand{Text: "wrong"}')
+    plant(tree.root / "go/context.go", "return c.patched(id, false)", "return !c.patched(id, false)")
 
-    code, output = run_tests(tree, "./internal/programs")
+    code, output = run_tests(tree, "-run=TestCorrectPrograms", "./internal/programs")
 
     assert code != 0
     assert "--- FAIL" in output
-    assert "wrong" in output
+    assert "mail(verify(" in output

@@ -1,6 +1,6 @@
 """The previous release's tests of the public API, the command line and HTTP pass on this package.
 
-The other folders test private modules. The `slow` and `real` tests would take half an hour.
+The other folders test private modules. The `slow` and `real` tests would not fit into a stage of CI.
 """
 
 import json
@@ -15,7 +15,7 @@ from tests.compat.trees import plant
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(3600)]
 PARTS = {
-    "engine": ("across_workers embed encryption libraries programs testing", 2000),
+    "engine": ("across_workers embed encryption libraries programs testing", 3000),
     "addons": ("agents cli integrations telemetry web", 1000),
 }
 """The folders that each make target runs, and the least number of their tests that must pass."""

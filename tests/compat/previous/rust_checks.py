@@ -33,10 +33,10 @@ def test_the_released_tests_pass(tree):
 
 def test_they_catch_a_planted_break(tree):
     context = tree.root / "rust/src/workflow/context.rs"
-    plant(context, "status_command(text)", 'status_command(&text.replace("running", "wrong"))')
+    plant(context, "self.ask_patch(id, false)", "!self.ask_patch(id, false)")
 
-    code, output = run_tests(tree, "programs::")
+    code, output = run_tests(tree, "programs::correct_programs")
 
     assert code != 0
     assert "test result: FAILED" in output
-    assert "wrong" in output
+    assert "mail(verify(bo))" in output
