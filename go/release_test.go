@@ -15,10 +15,10 @@ import (
 	"fusee.invalid/fusee/internal/host"
 )
 
-// unpackRelease takes release 0.4.0 from git. It returns its folder, and the command of its host.
-func unpackRelease(t *testing.T) (dir, command string) {
+// unpackRelease takes a release from git. It returns its folder, and the command of its host.
+func unpackRelease(t *testing.T, commit string) (dir, command string) {
 	dir = t.TempDir()
-	output(t, exec.Command("sh", "-c", `git -C .. archive dbf1cead fusee go | tar -x -C "$0"`, dir))
+	output(t, exec.Command("sh", "-c", `git -C .. archive "$1" fusee go | tar -x -C "$0"`, dir, commit))
 	launcher := "#!/bin/sh\nPYTHONPATH='" + dir + "' exec '" + host.Command(nil)[0] + "' \"$@\"\n"
 	ok(t, os.WriteFile(dir+"/launcher", []byte(launcher), 0o600))
 	// Another process makes the copy, because this one's forks would keep it open for writing.
@@ -26,16 +26,33 @@ func unpackRelease(t *testing.T) (dir, command string) {
 	return dir, dir + "/host"
 }
 
-func TestTheLastRelease(t *testing.T) {
+func TestTheReleases(t *testing.T) {
 	t.Parallel()
-	release, oldHost := unpackRelease(t)
+	// The releases take turns, because their runs have the same IDs in the table of scripts.
+	t.Run("0.4.0", func(t *testing.T) { testRelease(t, "dbf1cead", true) })
+	t.Run("0.5.0", func(t *testing.T) { testRelease(t, "dc66346a", false) })
+}
+
+// testRelease crosses this SDK with a release. The first release of the SDK held runs, refused
+// values and skipped signals that the later ones accept.
+func testRelease(t *testing.T, commit string, isFirst bool) {
+	release, oldHost := unpackRelease(t, commit)
 
 	t.Run("its runs go on", func(t *testing.T) {
 		config, log := newLoggedConfig()
 		config.Dir, config.Codec = t.TempDir(), fusee.StandardCodec()
 		old := exec.Command("go", "run", must(os.Getwd())+"/testdata/release/main.go", config.Dir)
 		old.Dir, old.Env = release+"/go", append(os.Environ(), "FUSEE_COMMAND="+oldHost)
-		contains(t, output(t, old), "differ only in their closure", "leaves signal 1 unread")
+		oldLog := output(t, old)
+		results := map[string]string{
+			"held": "old a, old b, ann", "open": "old a, ann", "stale": "ann", "values": "true false, true true",
+		}
+		warning := "changed-by-deploy"
+		if isFirst {
+			warning = "changed-input" // That release records no builds.
+			contains(t, oldLog, "differ only in their closure", "leaves signal 1 unread")
+			results["held"], results["values"] = "old a, new b, ann", "false false, true true"
+		}
 
 		for id, payees := range map[string][]string{"held": {"a", "b"}, "open": {"a"}, "stale": nil} {
 			scripts.Store(id, func(ctx *fusee.Context, _ int) (paid string, _ error) {
@@ -64,9 +81,7 @@ func TestTheLastRelease(t *testing.T) {
 			return before + ", " + after, nil
 		})
 		engine := open(t, config)
-		for id, want := range map[string]string{
-			"held": "old a, new b, ann", "open": "old a, ann", "stale": "ann", "values": "false false, true true",
-		} {
+		for id, want := range results {
 			ok(t, NewerApprove.Send(t.Context(), Script.Get(engine, id), map[string]string{"by": "ann", "via": "web"}))
 			returns(t, Script.Get(engine, id), want)
 		}
@@ -74,7 +89,7 @@ func TestTheLastRelease(t *testing.T) {
 		ok(t, engine.Close())
 		for line := range strings.Lines(log.String()) {
 			if strings.Contains(line, "values/1") {
-				contains(t, line, "step 'nil'", "changed-input") // The program has also changed its codec.
+				contains(t, line, "step 'nil'", warning) // The program has also changed its codec.
 			} else {
 				contains(t, line, "stale/1", "unread")
 			}
@@ -85,7 +100,11 @@ func TestTheLastRelease(t *testing.T) {
 		config, log := newLoggedConfig()
 		config.Command = []string{oldHost}
 		engine := open(t, config)
-		contains(t, errorOf(engine.CountMatching(t.Context(), "", fusee.Search{"customer": "ann"})), "match")
+		if _, err := engine.CountMatching(t.Context(), "", fusee.Search{"customer": "ann"}); isFirst {
+			contains(t, err, "match")
+		} else {
+			ok(t, err)
+		}
 		run := start(t, engine, func(ctx *fusee.Context, _ int) (string, error) {
 			task(ctx, func() error { return ctx.Sleep("", time.Hour) })
 			nan := func(context.Context, none) (float64, error) { return math.NaN(), nil }
@@ -94,8 +113,12 @@ func TestTheLastRelease(t *testing.T) {
 			}
 			return must(Approve.Wait(ctx, fusee.Forever)).By, nil
 		})
-		ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "unread, as in that release", "via": "web"}))
-		ok(t, Approve.Send(t.Context(), run, approval{By: "ann"}))
+		if isFirst {
+			ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "unread, as in that release", "via": "web"}))
+			ok(t, Approve.Send(t.Context(), run, approval{By: "ann"}))
+		} else {
+			ok(t, NewerApprove.Send(t.Context(), run, map[string]string{"by": "ann", "via": "web"}))
+		}
 		returns(t, run, "ann")
 		contains(t, log, "[unfinished-tasks]", "code=unfinished-tasks")
 	})

@@ -1,4 +1,4 @@
-"""The TypeScript SDK of a release works with this host, and this SDK with that release's host.
+"""The TypeScript SDK of each release works with this host, and this SDK with that release's host.
 
 The programs are the release's own tests in both cases, because they use only what both sides have.
 Only `make test-typescript-slow` runs this file, because it needs Node and the SDK's compiler.
@@ -17,7 +17,14 @@ import pytest
 
 from fusee.io.disk.directory import find_holder
 from tests.support import children
-from tests.support.release import ROOT, TYPESCRIPT_RELEASE, release_environment, unpack_release
+from tests.support.release import (
+    FIVE_LANGUAGES_RELEASE,
+    ROOT,
+    TYPESCRIPT_RELEASE,
+    release_environment,
+    releases_since,
+    unpack_release,
+)
 from tests.support.waiting import HANG_S, wait_until
 
 pytestmark = pytest.mark.real
@@ -70,9 +77,14 @@ def install(folder, sdk, programs, environment):
     return Installation(folder, {**environment, "FUSEE_COMMAND": str(host)})
 
 
+@pytest.fixture(scope="module", params=releases_since(TYPESCRIPT_RELEASE))
+def commit(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def source(tmp_path_factory):
-    return unpack_release(tmp_path_factory.mktemp("release"), TYPESCRIPT_RELEASE, "typescript")
+def source(tmp_path_factory, commit):
+    return unpack_release(tmp_path_factory.mktemp("release"), commit, "typescript")
 
 
 @pytest.fixture(scope="module")
@@ -195,9 +207,11 @@ while (seen.length < Number(round)) seen = await run.query(counts);
 console.log(seen.join());
 await engine.close();
 """
+REFUSED_INPUTS = {TYPESCRIPT_RELEASE: 11, FIVE_LANGUAGES_RELEASE: 11}
+"""How many of that program's inputs a release refuses. Later releases accept them all."""
 
 
-def test_a_replay_refuses_the_inputs_that_the_release_refused(released, current, tmp_path):
+def test_a_replay_refuses_the_inputs_that_the_release_refused(released, current, tmp_path, commit):
     refusals = []
     for number, sdk in enumerate([released, current, current], 1):
         program = sdk.package / "values.mjs"
@@ -205,15 +219,17 @@ def test_a_replay_refuses_the_inputs_that_the_release_refused(released, current,
         command = ["node", program, tmp_path / "data", str(number)]
         refusals.append(output_of(command, sdk.environment).strip())
 
-    assert refusals == ["11", "11,0", "11,0,0"]
+    first = REFUSED_INPUTS.get(commit, 0)
+    assert refusals == [f"{first}", f"{first},0", f"{first},0,0"]
 
 
-def test_mocks_and_readers_of_the_released_reports_still_compile(source, current):
-    released = (source / "typescript/src/client/reports.ts").read_text()
-    names = re.findall(r"^export (?:type|interface) (\w+)", released, re.MULTILINE)
+def test_mocks_and_readers_of_the_released_reports_still_compile(released, current):
+    reports = released.package / "dist/client/reports.d.ts"
+    exports = re.findall(r"(?ms)^export (?:type|interface) ({.*?}|\w+)", reports.read_text())
+    names = re.findall(r"\w+", " ".join(exports))
     lines = [
         'import type * as now from "./dist/client/reports.js";',
-        released,
+        f'import type {{ {", ".join(names)} }} from "{reports.with_name("reports.js")}";',
         *(f"(mock: {name}): now.{name} => mock;" for name in names),
         *(f"(report: now.{name}): {name} => report;" for name in names),
         "// @ts-expect-error The check sees a new required field.",

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.rust.records import CRATE, FEATURES, ROOT, SURFACE, surface
-from tests.support.release import FIVE_LANGUAGES_RELEASE, unpack_release
+from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since, unpack_release
 from tests.support.waiting import HANG_S
 
 BUGS = {
@@ -65,17 +65,24 @@ def test_the_suite_catches_a_planted_bug(copy, scenario):
     assert "differs" in done.stdout + done.stderr
 
 
+@pytest.fixture(scope="module", params=releases_since(FIVE_LANGUAGES_RELEASE))
+def commit(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def upgrade(tmp_path_factory):
+def upgrade(tmp_path_factory, commit):
     """Return a function that runs an action of upgrade.rs, on the released host or on this one."""
-    folder = unpack_release(tmp_path_factory.mktemp("upgrade"), FIVE_LANGUAGES_RELEASE, "rust")
+    folder = unpack_release(tmp_path_factory.mktemp("upgrade"), commit, "rust")
+    # Cargo refuses two crates with the same name and version.
+    replace(folder / "rust/Cargo.toml", '[package]\nname = "', f'[package]\nname = "old-{commit}-')
     (folder / "Cargo.toml").write_text(
         f"""
         package = {{ name = "upgrade", edition = "2024" }}
         bin = [{{ name = "upgrade", path = "{Path(__file__).with_name("upgrade.rs")}" }}]
         profile.dev.debug = false
         [dependencies]
-        old = {{ package = "fusee", path = "rust" }}
+        old = {{ package = "old-{commit}-fusee", path = "rust" }}
         new = {{ package = "fusee", path = "{CRATE}" }}
         serde = "1"
         serde_json = "1"
@@ -100,16 +107,17 @@ def upgrade(tmp_path_factory):
 
 
 @pytest.mark.timeout(600)
-def test_the_runs_of_the_last_release_go_on(upgrade, tmp_path):
+def test_the_runs_of_a_release_go_on(upgrade, tmp_path, commit):
+    is_first = commit == FIVE_LANGUAGES_RELEASE  # Later ones hold no such run, and refuse less.
     before = upgrade("leave", tmp_path, is_host_old=True).stderr
-    assert "differ only in their captured variables" in before
-    assert "leaves signal 1 unread" in before
+    assert ("differ only in their captured variables" in before) == is_first
+    assert ("leaves signal 1 unread" in before) == is_first
     after = upgrade("continue", tmp_path, is_host_old=False)
     assert after.stdout.splitlines() == [
-        "old a, new b, ann",
+        "old a, new b, ann" if is_first else "old a, old b, ann",
         "old a, ann",
         "ann",
-        "old a, ann, false true",
+        "old a, ann, false true" if is_first else "old a, ann, true true",
     ]
     assert [
         line for line in after.stderr.splitlines() if not re.search("stale/1.*unread", line)
@@ -117,9 +125,11 @@ def test_the_runs_of_the_last_release_go_on(upgrade, tmp_path):
 
 
 @pytest.mark.timeout(600)
-def test_the_host_of_the_last_release_still_serves(upgrade):
+def test_the_host_of_a_release_still_serves(upgrade, commit):
     done = upgrade("use", ":memory:", is_host_old=True)
-    assert done.stdout == "new a, new b, ann\n"
+    # The first release skips a signal with an unknown key.
+    approver = "ann" if commit == FIVE_LANGUAGES_RELEASE else "newer"
+    assert done.stdout == f"new a, new b, {approver}\n"
     assert "further work is lost [unfinished-tasks]" in done.stderr
 
 

@@ -1,4 +1,4 @@
-//! Crosses the SDKs and the hosts of release 0.4.0 and of this checkout. `slow_checks.py` builds it.
+//! Crosses the SDKs and the hosts of a release and of this checkout. `slow_checks.py` builds it.
 
 use serde_json::json;
 use std::process::Command;
@@ -70,8 +70,10 @@ async fn continue_runs(dir: &str, host: &str) -> new::Result<()> {
 async fn use_host(dir: &str, host: &str) -> new::Result<()> {
     let engine = new::Engine::open(config!(new, dir, host)).await?;
     let run = engine.start(SCRIPT, "careless", &vec!['a', 'b']).await?;
+    assert_eq!(run.describe().await?.id, "careless"); // An older host's report lacks the later fields.
     run.signal(APPROVE, &json!({"by": "newer", "via": "web"})).await?;
-    run.signal(APPROVE, &json!({"by": "ann"})).await?;
+    // A host that has read the first signal may have ended the run, and then refuses this one.
+    run.signal(APPROVE, &json!({"by": "ann"})).await.ok();
     println!("{}", run.result().await?);
     Ok(engine.close().await?)
 }

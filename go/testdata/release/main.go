@@ -1,4 +1,4 @@
-// This program runs on the SDK and the host of release 0.4.0, and leaves four open runs in a directory.
+// This program runs on the SDK and the host of a release, and leaves four open runs in a directory.
 package main
 
 import (

@@ -38,7 +38,9 @@ def test_the_released_tests_pass(tree):
 
 
 def test_they_catch_a_planted_break(tree):
-    plant(tree.root / "go/context.go", "return c.patched(id, false)", "return !c.patched(id, false)")
+    plant(
+        tree.root / "go/context.go", "return c.patched(id, false)", "return !c.patched(id, false)"
+    )
 
     code, output = run_tests(tree, "-run=TestCorrectPrograms", "./internal/programs")
 

@@ -30,7 +30,7 @@ def run_tests(tree, classes):
 def test_the_released_tests_pass(tree):
     outcome = run_tests(tree, "*Test")
 
-    tree.check(outcome, r"Tests run: (\d+), Failures: 0, Errors: 0, Skipped: \d+$", 100)
+    tree.check(outcome, r"Tests run: (\d+), Failures: 0, Errors: 0, Skipped: \d+$", 130)
 
 
 def test_they_catch_a_planted_break(tree):

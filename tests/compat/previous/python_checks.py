@@ -1,6 +1,6 @@
 """The previous release's tests of the public API, the command line and HTTP pass on this package.
 
-The other folders test private modules. The `slow` and `real` tests would not fit into a stage of CI.
+The other folders test private modules. The `slow` and `real` tests would take too long for CI.
 """
 
 import json

@@ -23,15 +23,22 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.stream.Stream;
 import javax.tools.ToolProvider;
-import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.BeforeParameterizedClassInvocation;
+import org.junit.jupiter.params.Parameter;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
 
-/** This SDK continues the runs of release 0.4.0, and works with its host. Both come from git. */
+/** This SDK continues the runs of each release, and works with its host. Both come from git. */
 @Tag("slow")
+@ParameterizedClass
+@ValueSource(strings = {ReleaseTest.FIRST, "dc66346a"})
 class ReleaseTest extends Scripts {
-    private static final String RELEASE = "dbf1cead";
+    /** Release 0.4.0 held runs, refused values and skipped signals that the later ones accept. */
+    static final String FIRST = "dbf1cead";
+
     private static final Workflow<String, String> KEPT = Workflow.of("kept", String.class, String.class);
     private static final Signal<Approval> APPROVAL = Signal.of("approval", Approval.class);
     private static final Signal<NewerApproval> NEWER = Signal.of("approval", NewerApproval.class);
@@ -40,7 +47,12 @@ class ReleaseTest extends Scripts {
     private static final Signal<Double> MEAN = Signal.of("mean", Double.class);
 
     @TempDir
+    static Path releases;
+
     static Path release;
+
+    @Parameter
+    String commit;
 
     record Row(Object any, Date time, Optional<String> note) {}
 
@@ -75,7 +87,7 @@ class ReleaseTest extends Scripts {
             return results + " " + ctx.waitFor(APPROVAL).by();
         }
 
-        /** Returns how many calls have refused their input. The release accepts only the first. */
+        /** Returns how many calls have refused their input. Release 0.4.0 accepts only the first. */
         @SuppressWarnings("NullOptional")
         static int passValues(Context ctx, String id) {
             var child = ctx.startChild(SINK, id, 1.0);
@@ -122,8 +134,13 @@ class ReleaseTest extends Scripts {
             try (Engine engine = builder(Path.of(args[0])).open()) {
                 Run<String> open = engine.start(KEPT, "released-captures", "captures");
                 eventually(() -> open.journal().size() == 3);
-                contains(open.journal().get(0), "captured");
-                contains(heldText(engine.start(KEPT, "released-held", "held")), "differ only in");
+                Run<String> held = engine.start(KEPT, "released-held", "held");
+                if (args[1].equals(FIRST)) {
+                    contains(open.journal().get(0), "captured");
+                    contains(heldText(held), "differ only in");
+                } else {
+                    eventually(() -> held.journal().size() == 3);
+                }
                 Run<String> values = engine.start(KEPT, "released-values", "values");
                 eventually(() -> marksOf(values).contains("before"));
                 leaveAStaleSignal(engine, "released-stale");
@@ -132,10 +149,11 @@ class ReleaseTest extends Scripts {
         }
     }
 
-    @BeforeAll
-    static void buildTheRelease() throws Exception {
+    @BeforeParameterizedClassInvocation
+    static void buildTheRelease(String commit) throws Exception {
+        release = Files.createDirectory(releases.resolve(commit));
         String unpack = "git archive $0 fusee java/src/main java/src/generated | tar -x -C \"$1\"";
-        output(0, new ProcessBuilder("sh", "-c", unpack, RELEASE, release.toString()).directory(new File("..")));
+        output(0, new ProcessBuilder("sh", "-c", unpack, commit, release.toString()).directory(new File("..")));
         try (var paths = Files.walk(release.resolve("java"))) {
             String[] arguments = Stream.concat(
                             Stream.of(
@@ -153,16 +171,26 @@ class ReleaseTest extends Scripts {
         return run.result(Duration.ofMinutes(1));
     }
 
+    /** A later release reads the signal, and gives it to the next wait when the first one is cancelled. */
+    private void checkTheStaleSignal(Run<String> run) {
+        if (commit.equals(FIRST)) {
+            assertEquals("[] bob", approve(run));
+        } else {
+            assertEquals("[] stale", run.result(Duration.ofMinutes(1)));
+        }
+    }
+
     @Test
     void theRunsOfTheReleaseGoOn(@TempDir Path data) throws Exception {
         var program = new ProcessBuilder(
-                java(release.resolve("classes").toString(), Program.class.getName(), data.toString()));
+                java(release.resolve("classes").toString(), Program.class.getName(), data.toString(), commit));
         program.environment().put("PYTHONPATH", release.toString());
         output(0, program);
         try (Engine engine = Program.builder(data).open()) {
             assertEquals("[tea, cup] bob", approve(engine.get(KEPT, "released-captures")));
-            assertEquals("[2, 1] bob", approve(engine.get(KEPT, "released-held").retry()));
-            assertEquals("[] bob", approve(engine.get(KEPT, "released-stale")));
+            Run<String> held = engine.get(KEPT, "released-held");
+            assertEquals("[2, 1] bob", approve(commit.equals(FIRST) ? held.retry() : held));
+            checkTheStaleSignal(engine.get(KEPT, "released-stale"));
             assertEquals("[] ann", heldText(engine.get(KEPT, "released-waiting")));
             assertEquals(List.of(), logOf(engine.get("released-captures")));
             Run<String> values = engine.get(KEPT, "released-values");
@@ -170,7 +198,8 @@ class ReleaseTest extends Scripts {
             eventually(() -> marksOf(values).contains("after"));
         }
         try (Engine engine = Program.builder(data).open()) {
-            assertEquals("[8, 0] bob", approve(engine.get(KEPT, "released-values")));
+            assertEquals(
+                    commit.equals(FIRST) ? "[8, 0] bob" : "[0, 0] bob", approve(engine.get(KEPT, "released-values")));
         }
     }
 
@@ -179,7 +208,7 @@ class ReleaseTest extends Scripts {
         var builder = builder().workflow(KEPT, Program::run).command("env", "PYTHONPATH=" + release, FUSEE);
         try (Engine engine = builder.open()) {
             Program.leaveAStaleSignal(engine, "old-host-stale");
-            assertEquals("[] bob", approve(engine.get(KEPT, "old-host-stale")));
+            checkTheStaleSignal(engine.get(KEPT, "old-host-stale"));
             Run<String> run = start(engine, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
             assertEquals("false", run.result());
             contains(logOf(run), "run " + run.id() + ": the workflow ends before", "[unfinished-tasks]");
