@@ -145,14 +145,18 @@ await engine.close();
 """
 
 
-def test_the_host_of_the_release_logs_a_warning_once_with_its_code(released, current):
+def test_the_host_of_the_release_logs_a_warning_with_its_code(released, current, commit):
     program = current.package / "warning.mjs"
     program.write_text(WARNING_PROGRAM)
 
     log = output_of(["sh", "-c", 'node "$0" 2>&1', program], released.environment)
 
-    assert re.findall(r"WARNING fusee.workflow: (\S+) .* \[(.*)\]", log) == [
-        ("a/1", "unawaited-operation")
+    if commit in (TYPESCRIPT_RELEASE, FIVE_LANGUAGES_RELEASE):  # These hosts have no diagnostics.
+        logger, runs = "WARNING fusee.workflow", ["a/1"]
+    else:
+        logger, runs = "fusee", ["a/1", "b/1"]
+    assert re.findall(rf"{logger}: (\S+) .* \[(.*)\]", log) == [
+        (run, "unawaited-operation") for run in runs
     ]
 
 

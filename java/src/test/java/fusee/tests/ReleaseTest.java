@@ -211,7 +211,8 @@ class ReleaseTest extends Scripts {
             checkTheStaleSignal(engine.get(KEPT, "old-host-stale"));
             Run<String> run = start(engine, ctx -> ctx.fork(() -> sleep(ctx)).isDone());
             assertEquals("false", run.result());
-            contains(logOf(run), "run " + run.id() + ": the workflow ends before", "[unfinished-tasks]");
+            String subject = commit.equals(FIRST) ? "run " + run.id() + ":" : run.id() + "/1";
+            contains(logOf(run), subject + " the workflow ends before", "[unfinished-tasks]");
         }
     }
 }
