@@ -164,8 +164,20 @@ fn count_fields(value: &Value) -> usize {
     }
 }
 
+/// Counts the opening brackets, except those in `},{`, which reach no new level. The compiler turns
+/// this into vector instructions, as long as each chunk's count fits into a byte.
+fn depth_bound(text: &[u8]) -> usize {
+    let opens = |((a, b), c): ((&u8, &u8), &u8)| (c | 0x20 == b'{') & !((*a == b'}') & (*b == b','));
+    let from = |start| text.get(start..).unwrap_or_default().chunks(128);
+    let counts = from(0)
+        .zip(from(1))
+        .zip(from(2))
+        .map(|((a, b), c)| a.iter().zip(b).zip(c).fold(0_u8, |count, bytes| count + u8::from(opens(bytes))));
+    2 + counts.map(usize::from).sum::<usize>() // The first two bytes may be brackets too.
+}
+
 fn is_too_deep(text: &str) -> bool {
-    if text.bytes().filter(|byte| matches!(byte, b'[' | b'{')).count() <= DEPTH_MAX {
+    if depth_bound(text.as_bytes()) <= DEPTH_MAX {
         return false;
     }
     let (mut depth, mut is_quoted, mut bytes) = (0, false, text.bytes());

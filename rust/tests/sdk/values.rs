@@ -52,6 +52,8 @@ fn a_value_that_cannot_be_read_back_or_would_lose_data_is_refused() {
     assert_has(refusal(HashMap::from([((1, 2), 3)])), &["key must be a string"]);
     assert_has(refusal(Some(f32::INFINITY)), &["JSON has no inf"]);
     assert_has(refusal((0..61).fold(json!(0), |inner, _| json!([inner]))), &["60 levels"]);
+    let beside_others = |inner, _| json!([{}, {}, {"next": inner}]);
+    assert_has(refusal(json!([(0..30).fold(json!(0), beside_others)])), &["60 levels"]);
     assert_has(refusal(RawValue::from_string(r#""\ud800""#.into()).unwrap()), &["escape"]);
     assert_eq!(refusal("\"[".repeat(200)), "");
 }
