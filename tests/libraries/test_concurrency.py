@@ -203,7 +203,7 @@ def test_anyio_is_supported_when_a_workflow_is_the_first_to_import_it() -> None:
 @asynccontextmanager
 async def serving() -> AsyncIterator[str]:
     """Serve HTTP on loopback: /flaky fails twice and then succeeds, and /silent never answers."""
-    statuses = [200, 503, 503]
+    statuses, tasks = [200, 503, 503], []
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
@@ -213,10 +213,13 @@ async def serving() -> AsyncIterator[str]:
                 writer.write(b"HTTP/1.1 %d X\r\nContent-Length: 0\r\n\r\n" % statuses.pop())
         except asyncio.IncompleteReadError:
             pass  # The client gave up before it had sent its request.
-        finally:
-            writer.close()
 
-    async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+    def take(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # Some Pythons log an error if the test's end cancels a task that the server has created.
+        tasks.append(asyncio.create_task(answer(reader, writer)))
+        tasks[-1].add_done_callback(lambda _: writer.close())
+
+    async with await asyncio.start_server(take, "127.0.0.1", 0) as server:
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
 

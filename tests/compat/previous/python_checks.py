@@ -4,6 +4,7 @@ The other folders test private modules. The `slow` and `real` tests would take t
 """
 
 import json
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -19,6 +20,8 @@ PARTS = {
     "addons": ("agents cli integrations telemetry web", 1000),
 }
 """The folders that each make target runs, and the least number of their tests that must pass."""
+RACY = {"tests/libraries/test_concurrency.py::test_httpx_tenacity_and_cancel_scopes_work_in_steps"}
+"""This one can end before its own HTTP server has. The present version of the test cannot."""
 STATUS_TESTS = "tests/embed/control/test_memo_and_status.py"
 
 
@@ -37,6 +40,15 @@ def run_tests(tree, *arguments):
     return tree.run(".", *command, EXCLUDED_TESTS=json.dumps(skipped))
 
 
+def with_racy_tests_repeated(tree, outcome):
+    """If only tests with a known race of their own have failed, let a second run decide."""
+    failed = re.findall(r"^(?:FAILED|ERROR) (\S+)", outcome[1], re.MULTILINE)
+    if outcome[0] != pytest.ExitCode.TESTS_FAILED or not failed or not set(failed) <= RACY:
+        return outcome
+    code, output = run_tests(tree, *failed)
+    return code, outcome[1] + output
+
+
 @pytest.mark.parametrize("part", PARTS)
 def test_the_released_tests_pass(tree, part):
     folders, at_least = PARTS[part]
@@ -44,7 +56,7 @@ def test_the_released_tests_pass(tree, part):
 
     outcome = run_tests(tree, "-n", "3", "--dist", "worksteal", *paths)
 
-    tree.check(outcome, r"\b(\d+) passed\b.* in \d", at_least)
+    tree.check(with_racy_tests_repeated(tree, outcome), r"\b(\d+) passed\b.* in \d", at_least)
 
 
 def test_they_catch_a_planted_break(tree):
