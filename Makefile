@@ -382,8 +382,8 @@ test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, an
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder -p tests.support.durations ansible/tests
 
 ##@ The host and all SDKs
-test-released-sdks: $(DEV) $(NODE_MODULES) ## run the conformance suite with the four SDKs of the last release on this host; needs Node, Go, Maven and Rust
-	@$(BIN)/python -m pytest -q -n 2 tests/compat/sdk_checks.py
+test-released-sdks: $(DEV) $(NODE_MODULES) ## run the conformance suite with the four SDKs of each release on this host; needs Node, Go, Maven and Rust
+	@$(BIN)/python -m pytest -q -n 2 -k '$(RELEASES)' tests/compat/sdk_checks.py
 
 test-sdk-examples: $(CLUSTER) ## lint and test the shops in Java and Rust, and the example in five languages
 	@$(MAKE) --no-print-directory -j 2 java-example-checks rust-example-checks

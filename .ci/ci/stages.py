@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ci.changes import LAST_RELEASE
 from ci.stage import Stage
 
 
@@ -55,6 +56,12 @@ def _previous(sdk: str, minutes: float) -> Stage:
     command = f"make test-previous-{sdk}"
     paths = f"{sdk} {_HOSTED} {_PUBLIC} tests/compat/previous"
     return Stage(f"previous-{sdk}", minutes, command, paths, "fusee", _SDK_TOOLS[sdk])
+
+
+def _released_sdks(name: str, releases: str) -> Stage:
+    command = f"make test-released-sdks RELEASES='{releases}'"
+    paths = f"{_HOSTED} tests/compat/sdk_checks.py"
+    return Stage(name, 5.0, command, paths, "typescript/package*.json", _ALL_SDKS)
 
 
 def _libraries(sdk: str, minutes: float) -> Stage:
@@ -149,14 +156,8 @@ _COMPATIBILITY = (
     _previous("go", 2.0),
     _previous("java", 2.0),
     _previous("rust", 2.5),
-    Stage(
-        "released-sdks",
-        5.0,
-        "make test-released-sdks",
-        f"{_HOSTED} tests/compat/sdk_checks.py",
-        "typescript/package*.json",
-        _ALL_SDKS,
-    ),
+    _released_sdks("released-sdks", LAST_RELEASE),
+    _released_sdks("older-sdks", f"not {LAST_RELEASE}"),
 )
 
 _PARTS = (
