@@ -308,5 +308,6 @@ def test_a_stage_records_the_time_of_each_test(checkout):
 
     lines = (checkout.place / "build/ci/times/go.tsv").read_text().splitlines()
     seconds = {test: float(time) for time, test in (line.split("\t") for line in lines)}
+    assert len(lines) == 2
     assert seconds.keys() == {"test_times.py::test_slow", "test_times.py::test_quick"}
     assert seconds["test_times.py::test_slow"] >= 0.5

@@ -11,7 +11,8 @@ import pytest
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     path = os.environ.get("CI_TEST_TIMES")
-    if not path or "PYTEST_CURRENT_TEST" in os.environ:  # A test has started this pytest.
+    is_nested = "PYTEST_CURRENT_TEST" in os.environ or "PYTEST_XDIST_WORKER" in os.environ
+    if not path or is_nested:  # The outermost pytest has all the times.
         return
     seconds = Counter()
     for reports in terminalreporter.stats.values():
