@@ -41,7 +41,12 @@ class EagerTask:
         # A task that is cancelled before its first step skips a body that has not started. The
         # coroutine that it was to continue would then never end.
         body.send(None)
-        self.task: asyncio.Task[None] = asyncio.Task(body, loop=loop)
+        try:
+            self.task: asyncio.Task[None] = asyncio.Task(body, loop=loop)
+        except BaseException:
+            # Ctrl-C can leave a task that is scheduled but not listed, which nothing would cancel.
+            self._is_spare = False
+            raise
 
     def carry(
         self, coroutine: Coroutine[Any, Any, Any], awaited: Any, context: Context, on_end: OnEnd
