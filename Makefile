@@ -143,17 +143,14 @@ test-slow-engine: $(DEV)
 test-slow-system: $(DEV)
 	@$(call run_system,slow and not manual)
 
-# Naming the files saves the collection of all the others.
-MANUAL_TESTS = $(shell grep -rl --include='test_*.py' 'pytest\.mark\.manual' tests)
-
 test-manual: $(DEV) ## build the manual, and run the quick tests that read its pages
 	@$(MAKE) --no-print-directory -j 2 docs unit-manual
 
 unit-manual: $(DEV)
-	@$(BIN)/python -m pytest -q -m 'manual and not slow and not real' $(MANUAL_TESTS)
+	@$(BIN)/python -m pytest -q -m 'manual and not slow and not real'
 
 test-manual-python: $(DEV) ## run the Python programs and the commands of the manual
-	@$(PYTEST) -m 'manual and (slow or real)' $(MANUAL_TESTS)
+	@$(PYTEST) -m 'manual and (slow or real)'
 
 test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
 	@$(PYTEST) $(COMPAT_TESTS)

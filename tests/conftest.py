@@ -21,7 +21,7 @@ from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.disk.file_systems import is_memory
 from fusee.io.disk.mounts import find_mount
 from fusee.runtime.late_imports import import_late_modules
-from tests.support import durations
+from tests.support import durations, marked_files
 from tests.support.startup import sitecustomize
 
 # Hypothesis changes its defaults when the variable CI is set. This profile makes a local run draw
@@ -67,6 +67,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(durations)
+    config.pluginmanager.register(marked_files)
     import_late_modules()  # Or the first tests of a process would differ from the later ones.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         # Whoever runs tests in the background ignores Ctrl-C, and each process they start would.
