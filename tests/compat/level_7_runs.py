@@ -156,5 +156,9 @@ async def check_runs_finish(engine):
     for name in ("left", "right"):
         for number in (1, 2):
             await engine.get(piece, f"{name}-{number}").signal(app.go, "done")
+
+
+async def check_assemblies_finish(engine):
+    """After `check_runs_finish`, these wait for the engine's periodic search for deadlocks."""
     for name in ("left", "right"):
         assert await engine.get(assembly, name).result() == ["done", "done"]

@@ -23,7 +23,8 @@ from fusee.testing import Replayer
 from tests.compat import hosted_runs, level_4_runs, level_5_runs, level_6_runs, level_7_runs
 from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
-from tests.support.aio import in_loop
+from tests.server.scripted import with_manual_time
+from tests.support.aio import advance, in_loop
 from tests.support.release import TYPESCRIPT_RELEASE
 
 pytestmark = pytest.mark.real
@@ -209,12 +210,16 @@ async def test_the_runs_of_level_6_finish(stored, kind):
 
 @from_version(7)
 @pytest.mark.parametrize("kind", ["level-7", "encrypted-7"])
-@in_loop
+@with_manual_time
 async def test_the_runs_of_level_7_finish(stored, kind):
     key = level_4_runs.KEY if kind == "encrypted-7" else None
     workflows = level_7_runs.LATER_WORKFLOWS
     async with Engine.open(stored / kind, workflows=workflows, key=key, build="later") as engine:
         await level_7_runs.check_runs_finish(engine)
+        checking = asyncio.create_task(level_7_runs.check_assemblies_finish(engine))
+        while not (await asyncio.wait([checking], timeout=0.02))[0]:
+            await advance(1.0, 15)
+        await checking
 
 
 @from_version(6)
