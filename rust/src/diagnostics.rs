@@ -29,7 +29,7 @@ pub(crate) fn print(level: Level, text: Arguments) {
     _ = catch(|| eprintln!("fusee {level}: {text}"));
 }
 
-/// Reports whether a warning that no host can take still needs its line. Past a bound, the memory begins anew.
+/// Reports whether a warning that no host can take still needs its line. It forgets all subjects past a bound.
 pub(crate) fn is_new(subject: &str) -> bool {
     static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let mut logged = lock(&LOGGED);

@@ -1,4 +1,4 @@
-//! Passes the diagnostic `lossy-value` to whoever can stop the value: a run, an attempt or a client.
+//! Passes the diagnostic `lossy-value` to the run, the attempt or the client that can stop the value.
 
 use crate::diagnostics::{is_new, log};
 use crate::session::Session;

@@ -39,7 +39,7 @@ EXCLUSIONS = {
         Exclusion("typescript/test/generated.test.ts", None, Reason.PRIVATE_NAME, "`ERROR_BASES`"),
     ],
 }
-"""By release. The next release's tests pass on that release, so its list begins anew."""
+"""By release. The next release's tests pass on that release, so its list starts empty."""
 
 
 def exclusions_in(folder):

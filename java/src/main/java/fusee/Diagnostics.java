@@ -15,7 +15,7 @@ final class Diagnostics {
 
     private final System.Logger logger;
 
-    /** The losses that this has logged itself. At its bound, it begins anew. */
+    /** The losses that this has logged itself. It is emptied at its bound. */
     private final Set<String> logged = ConcurrentHashMap.newKeySet();
 
     Diagnostics(System.Logger logger) {
