@@ -152,7 +152,10 @@ async def test_several_relays_deliver_the_rows_of_each_id_once_and_in_order(app)
     async with opened() as engine, app.db.relay(engine), app.db.relay(engine), app.db.relay(engine):
         for name in "abc":
             await until(
-                lambda name=name: name not in {row[0] for row in rows_of(app)}, every_s=0.02
+                # On the loop, this query could wait for a lock that a relay needs the loop to free.
+                lambda: asyncio.to_thread(rows_of, app),
+                lambda rows, name=name: name not in {row[0] for row in rows},
+                every_s=0.02,
             )
             assert await engine.get(cart, name).result() == [name, *words]
 

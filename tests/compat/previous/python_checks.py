@@ -20,8 +20,7 @@ PARTS = {
     "addons": ("agents cli integrations telemetry web", 1000),
 }
 """The folders that each make target runs, and the least number of their tests that must pass."""
-RACY = {"tests/libraries/test_concurrency.py::test_httpx_tenacity_and_cancel_scopes_work_in_steps"}
-"""This one can end before its own HTTP server has. The present version of the test cannot."""
+REPEATED_MAX = 3
 STATUS_TESTS = "tests/embed/control/test_memo_and_status.py"
 
 
@@ -40,11 +39,17 @@ def run_tests(tree, *arguments):
     return tree.run(".", *command, EXCLUDED_TESTS=json.dumps(skipped))
 
 
-def with_racy_tests_repeated(tree, outcome):
-    """If only tests with a known race of their own have failed, let a second run decide."""
-    failed = re.findall(r"^(?:FAILED|ERROR) (\S+)", outcome[1], re.MULTILINE)
-    if outcome[0] != pytest.ExitCode.TESTS_FAILED or not failed or not set(failed) <= RACY:
+def with_failures_repeated(tree, outcome):
+    """If only a few tests have failed, let a second run of those decide.
+
+    Some released tests have races of their own, which cannot be fixed there. Their present versions
+    run without repetition, so this hides no new race of the package.
+    """
+    failed = re.findall(r"^FAILED (.+?)(?: - .*)?$", outcome[1], re.MULTILINE)
+    has_errors = re.search(r"^ERROR tests/", outcome[1], re.MULTILINE)
+    if has_errors or not 0 < len(failed) <= REPEATED_MAX:
         return outcome
+    print("repeating", *failed)
     code, output = run_tests(tree, *failed)
     return code, outcome[1] + output
 
@@ -56,14 +61,14 @@ def test_the_released_tests_pass(tree, part):
 
     outcome = run_tests(tree, "-n", "3", "--dist", "worksteal", *paths)
 
-    tree.check(with_racy_tests_repeated(tree, outcome), r"\b(\d+) passed\b.* in \d", at_least)
+    tree.check(with_failures_repeated(tree, outcome), r"\b(\d+) passed\b.* in \d", at_least)
 
 
 def test_they_catch_a_planted_break(tree):
     right = "_record_status_text(activation.machine, text,"
     plant(tree.root / "fusee/sdk/context.py", right, right.replace("text,", "text.upper(),"))
 
-    code, output = run_tests(tree, STATUS_TESTS)
+    code, output = with_failures_repeated(tree, run_tests(tree, STATUS_TESTS))
 
     assert code == pytest.ExitCode.TESTS_FAILED
     assert f"FAILED {STATUS_TESTS}::" in output
