@@ -21,6 +21,7 @@ SET_UP = {
         "open __aenter__ _open backend_opener frontend health _health_monitor _serve_health"
         " _check_workflows"
     ),
+    "fusee.embed.switches": "_read with_hang_switch",
     "fusee.host.session": "__init__ _create_engine _replay _serve _simulate",
     "fusee.host.workflows": "registry_of",
     "fusee.io.encryption.keys": "cipher_of",

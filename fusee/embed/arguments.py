@@ -12,6 +12,7 @@ from msgspec import UNSET
 
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
+from fusee.embed.switches import with_hang_switch, with_switches
 from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
 from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, BackupConfig, EngineConfig, check_config
 
@@ -32,7 +33,7 @@ def resolve_config(
 
     `arguments` are fields of `EngineConfig`, each of them `UNSET` if the caller left it out. A
     caller that gives a directory and no source gets neither a file nor the environment, except for
-    `FUSEE_BUILD`: the deploy sets that variable, and the program need not know of it.
+    `FUSEE_BUILD` and the switches: the deploy sets those, and the program need not know of them.
     """
     _check_python()
     given = {name: value for name, value in arguments.items() if value is not UNSET}
@@ -41,7 +42,9 @@ def resolve_config(
     if isinstance(given.get("backup"), str | os.PathLike):
         given["backup"] = BackupConfig(url=given["backup"])
     if isinstance(source, EngineConfig) or (source is None and "dir" in given):
-        config = with_build_variable(replace(source or EngineConfig(), **given))
+        config = with_build_variable(
+            with_switches(replace(source or EngineConfig(), **given), given)
+        )
         check_config(config)
         if is_server_url(config):
             return _for_worker(config, cluster, given), None
@@ -51,7 +54,7 @@ def resolve_config(
     from fusee.runtime.config_loader import load_config
 
     loaded = load_config(source)
-    config = with_build_variable(replace(loaded.config, **given))
+    config = with_build_variable(with_switches(replace(loaded.config, **given), given))
     check_config(config)
     loaded.report(config)
     if is_server_url(config):
@@ -135,7 +138,7 @@ def _checked_cluster(config: EngineConfig, cluster: Cluster | None) -> Cluster |
             "a replica of a cluster needs a directory, because its log must survive a restart;"
             " pass a path instead of ':memory:'"
         )
-    return cluster
+    return with_hang_switch(cluster)
 
 
 def _check_python() -> None:

@@ -97,10 +97,7 @@ def load_config(
     entries += _given_entries(overrides or {})
     winners = {entry.setting.key: entry for entry in entries}
     for entry in winners.values():
-        try:
-            entry.setting.check(entry.value)
-        except (ValueError, TypeError) as error:
-            raise ConfigError(f"{entry.origin}: {error}") from None
+        _check_entry(entry)
     values = {key: entry.value for key, entry in winners.items() if "." not in key}
     for name, table in TABLES.items():
         if name != CLUSTER and (own := _values_of_table(winners, name)):
@@ -111,6 +108,20 @@ def load_config(
     findings = [Finding("misspelt-variable", text) for text in _misspelt_variables(environment)]
     findings += [Finding("duration-without-unit", text) for text in _bare_numbers(winners)]
     return LoadedConfig(config, path, origins, tuple(findings))
+
+
+def read_variable(setting: Setting, text: str) -> Any:
+    """Return the checked value of one setting's variable. Raises `ConfigError`."""
+    (entry,) = _environment_entries({setting.variable: text})
+    _check_entry(entry)
+    return entry.value
+
+
+def _check_entry(entry: _Entry) -> None:
+    try:
+        entry.setting.check(entry.value)
+    except (ValueError, TypeError) as error:
+        raise ConfigError(f"{entry.origin}: {error}") from None
 
 
 def load_policy(overrides: Mapping[str, Any] | None = None) -> Policy:

@@ -33,6 +33,12 @@ EXCLUSIONS = {
             Reason.PRIVATE_NAME,
             "the constructor of `LocalDispatcher`",
         ),
+        Exclusion(
+            "tests/cli/test_docs.py",
+            "test_every_option_is_written_down",
+            Reason.PINNED,
+            "the options that `--help` prints, which have gained `--unavailable-if`",
+        ),
         Exclusion("go/session_test.go", None, Reason.PRIVATE_NAME, "the type `session`"),
         Exclusion("typescript/test/attempt.test.ts", None, Reason.PRIVATE_NAME, "`Attempt`"),
         Exclusion("typescript/test/cpus.test.ts", None, Reason.PRIVATE_NAME, "`usableCpus`"),
