@@ -127,12 +127,12 @@ _REAL_PROCESSES = (
 )
 
 _COMPATIBILITY = (
-    Stage("compat", 2.9, "make test-compat-quick", "fusee tests/compat tests/agents/journals"),
+    Stage("compat", 2.3, "make test-compat-quick", "fusee tests/compat tests/agents/journals"),
     Stage("api-python", 0.5, "make test-api-python", f"fusee {_PUBLIC} tests/compat/api"),
     _api("typescript", 0.5),
     _api("go", 0.5),
     _api("java", 1.0),
-    _api("rust", 5.0),
+    _api("rust", 6.0),
     Stage(
         "previous-python",
         5.0,
@@ -152,10 +152,10 @@ _COMPATIBILITY = (
         f"{_PUBLIC} tests/compat/previous "
         + _below("fusee", "admin cli client integrations telemetry web"),
     ),
-    _previous("typescript", 3.0),
+    _previous("typescript", 4.5),
     _previous("go", 2.0),
     _previous("java", 2.0),
-    _previous("rust", 2.5),
+    _previous("rust", 3.0),
     _released_sdks("released-sdks", LAST_RELEASE),
     _released_sdks("older-sdks", f"not {LAST_RELEASE}"),
 )

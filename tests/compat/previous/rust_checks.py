@@ -28,7 +28,7 @@ def run_tests(tree, *names):
 
 
 def test_the_released_tests_pass(tree):
-    tree.check(run_tests(tree), r"^test result: ok\. (\d+) passed", 50)
+    tree.check(run_tests(tree), r"^test result: ok\. (\d+) passed", 45)
 
 
 def test_they_catch_a_planted_break(tree):

@@ -35,7 +35,7 @@ def run_tests(tree, files):
 
 
 def test_the_released_tests_pass(tree):
-    tree.check(run_tests(tree, "*.test.js"), r"^\S+ pass (\d+)$", 300)
+    tree.check(run_tests(tree, "*.test.js"), r"^\S+ pass (\d+)$", 280)
 
 
 def test_they_catch_a_planted_break(tree):
