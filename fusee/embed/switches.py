@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any
 from fusee.runtime.config import SETTINGS
 
 if TYPE_CHECKING:
-    from collections.abc import Collection
+    from collections.abc import Collection, Mapping
 
+    from fusee.base.diagnostics.entry import Action
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import EngineConfig
 
@@ -25,7 +26,8 @@ def with_switches(config: EngineConfig, given: Collection[str]) -> EngineConfig:
     """Return a configuration with the switches. `given` names the program's own arguments."""
     if "record_errors_on_close" not in given and _read("record_errors_on_close"):
         config = replace(config, record_errors_on_close=True)
-    if _NAN_CODE in (actions := _read("diagnostics", containing=_NAN_CODE) or {}):
+    actions: Mapping[str, Action] = _read("diagnostics", containing=_NAN_CODE) or {}
+    if _NAN_CODE in actions:
         diagnostics = {_NAN_CODE: actions[_NAN_CODE], **(config.diagnostics or {})}
         config = replace(config, diagnostics=diagnostics)
     return config
