@@ -147,7 +147,7 @@ _COMPATIBILITY = (
     ),
     Stage(
         "previous-addons",
-        4.0,
+        3.3,
         "make test-previous-addons",
         f"{_PUBLIC} tests/compat/previous "
         + _below("fusee", "admin cli client integrations telemetry web"),
@@ -163,7 +163,7 @@ _COMPATIBILITY = (
 _PARTS = (
     Stage(
         "addons",
-        4.0,
+        4.4,
         "make test-addons",
         f"fusee {_ADDON_TESTS} tests/support tests/conftest.py bench cluster/*.py cluster/grafana"
         " cluster/prometheus",
@@ -181,7 +181,7 @@ _PARTS = (
     ),
     Stage(
         "go",
-        1.9,
+        3.5,
         f"make test-go {_ONE_KILL}",
         f"go examples/go_shop examples/*/go {_HOSTED}",
         "docs/go.md",
@@ -189,7 +189,7 @@ _PARTS = (
     ),
     Stage(
         "java",
-        2.3,
+        3.5,
         f"make test-java {_ONE_KILL}",
         f"{_MAVEN} examples/manual/java {_HOSTED}",
         "docs/java.md",
@@ -313,7 +313,7 @@ _INTEGRATIONS = (
         1.0,
         "make test-helm",
         "cluster/helm cluster/prometheus cluster/grafana tests/helm docs/kubernetes.md .ci/helm",
-        "docs/metrics.md LICENSE-*",
+        "docs/metrics.md",
         "helm .venv-conda-helm-*",
     ),
     Stage(
@@ -449,7 +449,7 @@ _PLATFORMS = (
         "make test-bundle",
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
         f" go/internal/host java/pom.xml rust/Cargo.toml {_STARTER}",
-        f"fusee {_BOTH_SIDES} {_PAGES} LICENSE-*",
+        f"fusee {_BOTH_SIDES} {_PAGES}",
         f"{_ALL_SDKS} micromamba",
     ),
     Stage(
