@@ -43,7 +43,7 @@ class Inputs:
     def of(self, stage: Stage) -> list[str]:
         """Return the files of a stage's inputs."""
         named = f"{stage.reads} {COMMON}"
-        found = {path for path in self._files if stage.covers(path) or matches(named, path)}
+        found = {one for one in self._files if matches(stage.paths, one) or matches(named, one)}
         pending, seen = set(found), set[str]()
         while pending:
             name = pending.pop()

@@ -47,9 +47,9 @@ _ONE_KILL = "CONFORMANCE_ONE_KILL=1"
 _SDK_TOOLS = {"typescript": "node", "go": _GO, "java": _JAVA, "rust": "rust cc"}
 
 
-def _api(sdk: str, minutes: float) -> Stage:
+def _api(sdk: str, minutes: float, reads: str = "") -> Stage:
     paths = f"{sdk} {_PUBLIC} tests/compat/api"
-    return Stage(f"api-{sdk}", minutes, f"make test-api-{sdk}", paths, "", _SDK_TOOLS[sdk])
+    return Stage(f"api-{sdk}", minutes, f"make test-api-{sdk}", paths, reads, _SDK_TOOLS[sdk])
 
 
 def _previous(sdk: str, minutes: float) -> Stage:
@@ -105,7 +105,7 @@ ALWAYS = (
     # Its linters read all Python code, and its tests compare the SDKs with the engine's lists.
     Stage(
         "test",
-        7.0,
+        8.0,
         "make test",
         "*.py fusee tests protocol Makefile pyproject.toml .gitignore LICENSE-* .ci/ci",
         "*",
@@ -128,8 +128,10 @@ _REAL_PROCESSES = (
 
 _COMPATIBILITY = (
     Stage("compat", 2.3, "make test-compat-quick", "fusee tests/compat tests/agents/journals"),
-    Stage("api-python", 0.5, "make test-api-python", f"fusee {_PUBLIC} tests/compat/api"),
-    _api("typescript", 0.5),
+    Stage(
+        "api-python", 0.5, "make test-api-python", f"fusee {_PUBLIC} tests/compat/api", "docs/api"
+    ),
+    _api("typescript", 0.5, "examples/typescript_shop"),
     _api("go", 0.5),
     _api("java", 1.0),
     _api("rust", 6.0),
@@ -216,12 +218,12 @@ _MANUAL = (
     ),
     Stage(
         "manual-python",
-        2.0,
+        2.5,
         "make test-manual-python",
         "fusee examples/manual/python README.md docs/*.md !docs/internals/*.md !docs/start/*.md"
         f" !{_SPRING_PAGE} {' '.join(f'!{page}' for page in _SDK_PAGES.split())} "
         + _below("tests", "examples integrations manual testing web support"),
-        f"{_PAGES} examples",
+        "*",
         f"curl {_BROWSER}",
     ),
     Stage(
