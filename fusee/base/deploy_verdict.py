@@ -68,6 +68,8 @@ class DeployVerdict(msgspec.Struct, frozen=True):
     """The first fault of each of the first places that have any."""
     waits_for: str = ""
     """Why it is still checking, if it is not just replaying. The text names no run."""
+    has_skipped_inputs: bool = False
+    """Whether it has passed although it may not have read every stored input."""
 
     @property
     def rank(self) -> DeployRank:
@@ -94,7 +96,8 @@ class DeployVerdict(msgspec.Struct, frozen=True):
             what = "run or schedule" if self.failures == 1 else "runs or schedules"
             return f"has failed its deploy check for {self.failures:,} {what}"
         if self.state is DeployState.PASSED:
-            return f"has passed its deploy check with {self.coverage}"
+            skipped = ", but may not have read every stored input" * self.has_skipped_inputs
+            return f"has passed its deploy check with {self.coverage}{skipped}"
         if self.state is DeployState.ACCEPTED:
             return "runs a build that an operator has accepted"
         return "needs no deploy check"

@@ -38,11 +38,16 @@ class Survey(msgspec.Struct, frozen=True, array_like=True):
     places: list[Place]
     schedules: list[ScheduledCode]
     corrections: ClockCorrections = NO_CORRECTIONS
+    inputs: list[Place] = []
+    """By workflow version, the runs that may have an input which is yet to be decoded (DC-15)."""
+    has_all_inputs: bool = False
+    """False if the time or a bound has cut that list short, or if the server is too old for it."""
 
     def restricted_to(self, has_code: Callable[[str, str | None], bool]) -> "Survey":
         """Leave out the runs and schedules whose code the serving build lacks as well."""
         return replace(
             self,
             places=[one for one in self.places if has_code(one.workflow, one.version)],
+            inputs=[one for one in self.inputs if has_code(one.workflow, one.version)],
             schedules=[one for one in self.schedules if has_code(one.workflow, one.version)],
         )

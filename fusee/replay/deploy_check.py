@@ -91,6 +91,10 @@ class _Findings:
 
     def __init__(self, survey: Survey) -> None:
         self.survey = survey
+        self.places = [*survey.places, *survey.inputs]
+        """A place's number is its index here. The verdict counts only the sample's places."""
+        self.replayed: set[RunKey] = set()
+        self.has_all_inputs = survey.has_all_inputs
         self.checked_runs = self.failures = 0
         self.checked_places: set[int] = set()
         self.checked_code: set[tuple[str, str]] = set()
@@ -108,7 +112,8 @@ class _Findings:
         return has_replayed or bool(self.failures)
 
     def omit(self, place: int, why: str) -> None:
-        self.omissions[self.survey.places[place].workflow == SCHEDULE_WORKFLOW] = why
+        self.has_all_inputs &= place < len(self.survey.places)
+        self.omissions[self.places[place].workflow == SCHEDULE_WORKFLOW] = why
 
     def verdict(self, build: str | None) -> DeployVerdict:
         waits_for = ""
@@ -122,11 +127,12 @@ class _Findings:
             max(self.survey.open_runs, self.checked_runs),
             self.checked_runs,
             sum(not self.gone.issuperset(one.runs) for one in self.survey.places),
-            len(self.checked_places),
+            sum(nth < len(self.survey.places) for nth in self.checked_places),
             self.failures,
             tuple(map(_text_of, self.failed)),
             tuple(self.faults.values()),
             waits_for,
+            has_skipped_inputs=not (self.has_all_inputs or self.failures or waits_for),
         )
 
     def add(self, place: object, fault: DeployFault) -> None:
@@ -224,7 +230,21 @@ class DeployCheck:
                 continue
             await slices.next_piece()
             await self._check_run(source, key, nth, options, slices, found, has_limit=has_limit)
+        if not found.failures:
+            await self._check_inputs(source, options, slices, found)
         return found
+
+    async def _check_inputs(
+        self, source: RunSource, options: ReplayOptions, slices: Slices, found: _Findings
+    ) -> None:
+        """Replay the other runs with inputs. A changed type may refuse only one value (DC-15)."""
+        for nth, place in enumerate(found.survey.inputs, start=len(found.survey.places)):
+            for key in [one for one in place.runs if one not in found.replayed]:
+                if slices.is_late:
+                    found.has_all_inputs = False
+                    return
+                await slices.next_piece()
+                await self._check_run(source, key, nth, options, slices, found, has_limit=True)
 
     def _in_order(self, places: list[Place]) -> Iterator[tuple[int, RunKey, bool]]:
         """Yield one run of each place, then a second one, and so on, with the place's number.
@@ -282,9 +302,10 @@ class DeployCheck:
         if not is_done:
             found.omit(place, _LATE)
             return
+        found.replayed.add(key)
         if held is not None and held.reason in NOT_THE_CODE:
             return
-        surveyed = found.survey.places[place]
+        surveyed = found.places[place]
         found.checked_runs += 1
         found.checked_code.add((surveyed.workflow, surveyed.version))
         found.checked_places.add(place)

@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING, cast
 import msgspec
 
 from fusee.admin.status.schedules import code_to_start
-from fusee.base.run_survey import ScheduledCode, Survey
+from fusee.base.run_survey import Place, ScheduledCode, Survey
 from fusee.engine.hidden_runs import read_corrections
 from fusee.engine.run_index import StoredRun
 from fusee.engine.run_state import RunState
 from fusee.record.attributes import changed
 from fusee.record.group import decode_journal, decode_records, encode_journal
-from fusee.record.kinds import Completed, Described, Parked, Scheduled, Started
+from fusee.record.kinds import Completed, Described, NextStart, OpKind, Parked, Scheduled, Started
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.replay.sample import Sample
 
@@ -36,6 +36,8 @@ ROWS_AT_ONCE = 2_000
 JOURNALS_AT_ONCE = 100
 JOURNAL_BYTES_MAX = 64 * 1024
 """The survey reads no longer journal. Such runs are told apart only by their numbers of turns."""
+INPUTS_MAX = 100_000
+"""The most runs that a survey lists for their inputs. A check has time for fewer by default."""
 
 
 def stored_run(table: RunTable, key: RunKey) -> StoredRun | None:
@@ -58,7 +60,12 @@ async def survey_of(
         await surveyor.add_runs(table.open_runs())
         await surveyor.add_stored()
     return Survey(
-        table.open_count, surveyor.sample.places(), surveyor.schedules, read_corrections(table)
+        table.open_count,
+        surveyor.sample.places(),
+        surveyor.schedules,
+        read_corrections(table),
+        [Place(*code, runs) for code, runs in surveyor.inputs.items()],
+        has_all_inputs=surveyor.input_count <= INPUTS_MAX and not slices.is_late,
     )
 
 
@@ -66,6 +73,8 @@ class _Surveyor:
     def __init__(self, table: RunTable, slices: Slices, held: Container[RunKey]) -> None:
         self.sample = Sample()
         self.schedules: list[ScheduledCode] = []
+        self.inputs: dict[tuple[str, str], list[RunKey]] = {}
+        self.input_count = 0
         self._table = table
         self._slices = slices
         self._held = held
@@ -92,18 +101,25 @@ class _Surveyor:
         self._seen.add(key)
         started = run.facts()
         is_schedule = started.workflow == SCHEDULE_WORKFLOW
-        place = None
+        place, has_input = None, True
         is_short = not self._slices.is_late and sum(map(len, run.groups)) <= JOURNAL_BYTES_MAX
         if is_schedule or is_short:
             try:
                 turns = [decode_records(group) for group in run.groups]
             except msgspec.MsgspecError:
                 return  # Every build holds a run with a damaged journal.
-            place = _place_of(turns)
+            place, has_input = _place_of(turns)
             if is_schedule and (needed := _scheduled_code(turns)) is not None:
                 self.schedules.append(needed)
                 place = needed.workflow, needed.version  # That code must read its input.
         self.sample.add(key, started.workflow, started.version, place)
+        if has_input or is_schedule:
+            self._add_input(key, started.workflow, started.version)
+
+    def _add_input(self, key: RunKey, workflow: str, version: str) -> None:
+        self.input_count += 1
+        if self.input_count <= INPUTS_MAX:
+            self.inputs.setdefault((workflow, version), []).append(key)
 
     async def add_stored(self) -> None:
         unread = await self._find_representatives()
@@ -122,14 +138,16 @@ class _Surveyor:
         """Add the schedules. Return a run of each version and number of turns, by its number."""
         found: dict[tuple[str, str, int], tuple[int, RunKey]] = {}
         after = 0
-        while kinds := self._store.open_kinds(after, ROWS_AT_ONCE):
-            for number, workflow_id, ordinal, workflow, version, turns in kinds:
+        while kinds := self._store.open_kinds(after, ROWS_AT_ONCE, JOURNAL_BYTES_MAX):
+            for number, workflow_id, ordinal, workflow, version, turns, is_long in kinds:
                 await self._slices.next_piece()
                 key, after = (workflow_id, ordinal), max(after, number)
                 if workflow == SCHEDULE_WORKFLOW:
                     await self.add_runs([self._table.peek(*key)])
                 elif self._is_wanted(key):
                     found.setdefault((workflow, version, turns), (number, key))
+                    if is_long:  # Only its replay can tell whether it has an input.
+                        self._add_input(key, workflow, version)
         return {number: (key, kind[0], kind[1]) for kind, (number, key) in found.items()}
 
     def _add_stored(self, stored: StoredRun) -> None:
@@ -140,11 +158,18 @@ class _Surveyor:
             except msgspec.MsgspecError:
                 return
             if isinstance(started := turns[0][0], Started):
-                self.sample.add(key, started.workflow, started.version, _place_of(turns))
+                place, has_input = _place_of(turns)
+                self.sample.add(key, started.workflow, started.version, place)
+                if has_input:
+                    self._add_input(key, started.workflow, started.version)
 
 
-def _place_of(turns: Sequence[Sequence[StoredRecord]]) -> Hashable:
-    """Return which operations a run has called, and for which it waits. Repetitions count once."""
+def _place_of(turns: Sequence[Sequence[StoredRecord]]) -> tuple[Hashable, bool]:
+    """Return a run's place of waiting, and whether it may have an input that is yet to be decoded.
+
+    The place says which operations it has called, and for which it waits. Repetitions count once.
+    """
+    has_next_run = False
     called: set[tuple[int, str]] = set()
     pending: dict[int, tuple[int, str]] = {}
     for records in turns:
@@ -154,8 +179,12 @@ def _place_of(turns: Sequence[Sequence[StoredRecord]]) -> Hashable:
                 called.add(operation)
             elif type(record) is Completed:
                 pending.pop(record.position, None)
+            elif type(record) is NextStart:
+                has_next_run = True
     conditions = last.conditions if type(last := turns[-1][-1]) is Parked else ()
-    return frozenset(called), frozenset(pending.values()), conditions
+    has_step = any(op in (OpKind.STEP, OpKind.COMPLETION) for op, _ in pending.values())
+    has_input = has_step or has_next_run or not (called or conditions)
+    return (frozenset(called), frozenset(pending.values()), conditions), has_input
 
 
 def _scheduled_code(turns: Sequence[Sequence[StoredRecord]]) -> ScheduledCode | None:

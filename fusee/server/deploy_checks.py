@@ -152,7 +152,7 @@ class DeployChecks:
         except RunStoreDamaged as error:
             session.send(LookUpFailed(asked.number, str(error)))
         else:
-            runs = sum(len(place.runs) for place in survey.places)
+            runs = sum(len(place.runs) for place in (*survey.places, *survey.inputs))
             session.send(Surveyed(asked.number, survey), _SURVEYED_RUN_BYTES * runs)
 
     async def _survey(self, session: Session, asked: AskSurvey, limit_s: float) -> Survey:

@@ -110,14 +110,14 @@ SELECT * FROM runs INDEXED BY runs_by_status
 WHERE status = 0 AND number > ? AND journal_bytes <= ? ORDER BY number LIMIT ?
 """
 _OPEN_KINDS = f"""
-SELECT json_group_array(json_array(number, id, ordinal, workflow, version, turns)) FROM (
-    SELECT max(number) AS number, id, ordinal, workflow, version, turns FROM (
-        SELECT number, id, ordinal, workflow, version, turns FROM runs INDEXED BY runs_by_status
-        WHERE status = 0 AND number > ? ORDER BY number LIMIT ?
-    ) GROUP BY workflow, version, turns, iif(workflow = '{SCHEDULE_WORKFLOW}', number, 0)
+SELECT json_group_array(json_array(number, id, ordinal, workflow, version, turns, is_long)) FROM (
+    SELECT max(number) AS number, id, ordinal, workflow, version, turns, is_long FROM (
+        SELECT number, id, ordinal, workflow, version, turns, journal_bytes > ? AS is_long
+        FROM runs INDEXED BY runs_by_status WHERE status = 0 AND number > ? ORDER BY number LIMIT ?
+    ) GROUP BY workflow, version, turns, iif(is_long OR workflow = '{SCHEDULE_WORKFLOW}', number, 0)
 )
 """
-_decode_kinds = msgspec.json.Decoder(list[tuple[int, str, int, str, str, int]]).decode
+_decode_kinds = msgspec.json.Decoder(list[tuple[int, str, int, str, str, int, int]]).decode
 _decode_awake_in = msgspec.json.Decoder(list[tuple[str, int, int]]).decode
 _decode_ordinals = msgspec.json.Decoder(list[int]).decode
 _decode_due = msgspec.json.Decoder(list[Due]).decode
@@ -295,12 +295,17 @@ class Reader:
         found = self._journals(_OPEN_PAGE, (after, bytes_max, runs_max))
         return [(row.number, _stored(row, turns)) for row, turns in found]
 
-    def open_kinds(self, after: int, runs_max: int) -> list[tuple[int, str, int, str, str, int]]:
-        """Of the next open runs, return each schedule, and the last of each version and length.
+    def open_kinds(
+        self, after: int, runs_max: int, bytes_max: int
+    ) -> list[tuple[int, str, int, str, str, int, int]]:
+        """Of the next open runs, return the schedules, the long runs, and the last of each kind.
 
-        Each comes as its number, ID, ordinal, workflow, version and number of turns.
+        A long run's journal exceeds `bytes_max`. A kind is a version and a number of turns. Each
+        run comes as its number, ID, ordinal, workflow, version, turns, and whether it is long.
         """
-        return self._read(decoded, _decode_kinds, self._ask(_OPEN_KINDS, (after, runs_max)))
+        return self._read(
+            decoded, _decode_kinds, self._ask(_OPEN_KINDS, (bytes_max, after, runs_max))
+        )
 
     def first_expiry_us(self, after_us: int = 0) -> int | None:
         """Return the first expiry of a closed run after a time, or None."""

@@ -8,6 +8,7 @@ import pytest
 
 import fusee
 from fusee.base.deploy_verdict import DeployState
+from fusee.replay import sample, survey
 from fusee.server import Server
 from fusee.testing import Replayer
 from tests.replay.releases import first, reordered
@@ -90,6 +91,52 @@ async def test_a_build_must_decode_the_input_of_the_next_run(tmp_path):
         await engine.options(debounce="1s").start(wider_job, "a", "bob")
 
     assert "the run that follows a/1 cannot decode" in await refusal(tmp_path, "two", new_job)
+
+
+async def delay(engine, name, value):
+    await engine.options(delay="1h").start(wider_job, name, value)
+
+
+async def delay_long(engine, name, value):
+    text = "x" * survey.JOURNAL_BYTES_MAX
+    await delay(engine, name, text if isinstance(value, str) else Account(text))
+
+
+async def schedule(engine, name, value):
+    await engine.schedules.put(name, YEARLY, wider_job, value)
+
+
+async def follow(engine, name, value):
+    await waits(engine, wider_job, name, Account("ann"))
+    await engine.options(debounce="1s").start(wider_job, name, value)
+
+
+@pytest.mark.parametrize("leave", [delay, delay_long, schedule, follow])
+@in_loop
+async def test_the_check_reads_the_inputs_outside_its_sample(tmp_path, monkeypatch, leave):
+    monkeypatch.setattr(sample, "RUNS_PER_PLACE_MAX", 1)
+    async with opened(tmp_path, "one", wider_job) as engine:
+        for nth in range(9):
+            await leave(engine, f"job-{nth}", "rare" if nth == 3 else Account("ann"))
+
+    text = await refusal(tmp_path, "two", new_job)
+    found = await verdict(tmp_path, "three", wider_job)
+
+    assert ("job-3" in text, "for 1 run or schedule" in text) == (True, True)
+    assert found.outcome.endswith("with 9 of 9 open runs, at 1 of 1 places of waiting")
+
+
+@in_loop
+async def test_the_verdict_says_that_a_bound_has_left_inputs_unread(tmp_path, monkeypatch):
+    monkeypatch.setattr(sample, "RUNS_PER_PLACE_MAX", 1)
+    monkeypatch.setattr(survey, "INPUTS_MAX", 2)
+    async with opened(tmp_path, "one", wider_job) as engine:
+        for nth in range(9):
+            await delay(engine, f"job-{nth}", "ann")
+
+    found = await verdict(tmp_path, "two", wider_job)
+
+    assert found.outcome.endswith("but may not have read every stored input")
 
 
 @in_loop
