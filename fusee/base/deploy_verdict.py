@@ -13,6 +13,8 @@ UNKNOWN_BUILD = "unknown"
 FAULTS_NAMED_MAX = 5
 FAULT_CHARS_MAX = 1_500
 FAILED_RUNS_NAMED_MAX = 20
+UNREADABLE_MAX = 10_000
+"""The most inputs of which the log says that the serving build cannot decode them (DC-16)."""
 STARTING_S = 30
 """How long a build that has not passed waits for a process that may be starting (DC-13)."""
 CHECKING_S = 60

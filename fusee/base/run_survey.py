@@ -42,6 +42,8 @@ class Survey(msgspec.Struct, frozen=True, array_like=True):
     """By workflow version, the runs that may have an input which is yet to be decoded (DC-15)."""
     has_all_inputs: bool = False
     """False if the time or a bound has cut that list short, or if the server is too old for it."""
+    unreadable: tuple[int, ...] = ()
+    """The fingerprints of the inputs that the serving build cannot decode either (DC-16)."""
 
     def restricted_to(self, has_code: Callable[[str, str | None], bool]) -> "Survey":
         """Leave out the runs and schedules whose code the serving build lacks as well."""

@@ -9,13 +9,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
+from fusee.engine.hidden_runs import record_in
 from fusee.engine.run_table import SERVED_ID
 from fusee.record.kinds import BuildsServed
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Mapping, Sequence
 
     from fusee.engine.core import Core
+    from fusee.engine.run_table import RunTable
 
 
 def served_builds(core: Core) -> tuple[str, ...] | None:
@@ -26,14 +28,30 @@ def served_builds(core: Core) -> tuple[str, ...] | None:
     return None if record is None else record.builds
 
 
-def record_served(core: Core, builds: Iterable[str]) -> None:
-    """Record the builds that serve now, if that changes anything and the format level allows it."""
+def unreadable_inputs(table: RunTable) -> tuple[int, ...]:
+    """Return the fingerprints of the inputs that those builds cannot decode (DC-16)."""
+    record = record_in(table.latest(SERVED_ID), BuildsServed)
+    return () if record is None else record.unreadable
+
+
+def record_served(core: Core, builds: Mapping[str, Sequence[int] | None]) -> None:
+    """Record the builds that serve now, if that changes anything and the format level allows it.
+
+    Each comes with the inputs that it cannot decode, or with None if its process has not looked.
+    The record lists those that none of the builds can decode.
+    """
+    if core.log.format_level < FormatLevel.SERVED_BUILDS:
+        return
+    last = core.hidden.latest(SERVED_ID, BuildsServed) or BuildsServed(0, ())
+    known = dict.fromkeys(last.builds, last.unreadable)
+    each = [set(known.get(name, ()) if own is None else own) for name, own in builds.items()]
     names = tuple(sorted(builds))
-    if core.log.format_level >= FormatLevel.SERVED_BUILDS and names != (served_builds(core) or ()):
-        core.hidden.replace(SERVED_ID, BuildsServed(core.log.now_us(), names))
+    unreadable = tuple(sorted(each[0].intersection(*each))) if each else ()
+    if (names, unreadable) != (last.builds, last.unreadable):
+        core.hidden.replace(SERVED_ID, BuildsServed(core.log.now_us(), names, unreadable))
 
 
 def forget_unless_served(core: Core, build: str | None) -> None:
     """Empty the record if it lacks a build. Call this before that build takes its first turn."""
     if (builds := served_builds(core)) and build not in builds:
-        record_served(core, ())
+        record_served(core, {})

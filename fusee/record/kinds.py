@@ -927,6 +927,8 @@ class BuildsServed(Record, frozen=True, tag=98):
 
     at_us: int
     builds: tuple[str, ...]
+    unreadable: tuple[int, ...] = ()
+    """The fingerprints of the stored inputs that those builds cannot decode (DC-16)."""
 
 
 class QueueRule(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -1,4 +1,4 @@
-"""Check whether a build can continue the open runs and schedules (DC-1 to DC-6, DC-14, DC-15).
+"""Check that a build can continue the open runs and schedules (DC-1 to DC-6, DC-14 to DC-16).
 
     checking ──> passed
         ├──────> failed ──its failed runs have ended──> another check
@@ -16,10 +16,12 @@ from typing import TYPE_CHECKING, Protocol
 
 from msgspec.structs import replace
 
+from fusee.base.checksum import hash128
 from fusee.base.deploy_verdict import (
     FAILED_RUNS_NAMED_MAX,
     FAULT_CHARS_MAX,
     FAULTS_NAMED_MAX,
+    UNREADABLE_MAX,
     DeployFault,
     DeployState,
     DeployVerdict,
@@ -27,7 +29,9 @@ from fusee.base.deploy_verdict import (
 from fusee.base.errors import FuseeError, RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
+from fusee.engine.accepted_inputs import UNREADABLE_INPUT
 from fusee.engine.encryption import hold_text_without_data
+from fusee.engine.program import detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.reserved_ids import is_schedule
 from fusee.engine.run_index import NothingStored
@@ -58,6 +62,8 @@ REPEAT_FACTOR = 4
 SURVEYS_MAX = 3
 """How often one check surveys the runs if all that it has sampled have ended meanwhile."""
 _LATE = "it has finished no replay within deploy_check_timeout"
+_CANNOT_DECODE = ("decode", detailed("diagnostic", UNREADABLE_INPUT))
+_SOURCE_ERRORS = (FuseeError, DamagedTable, sqlite3.Error)
 
 
 class RunSource(Protocol):
@@ -95,6 +101,9 @@ class _Findings:
         """A place's number is its index here. The verdict counts only the sample's places."""
         self.replayed: set[RunKey] = set()
         self.has_all_inputs = survey.has_all_inputs
+        self.unreadable_before = frozenset(survey.unreadable)
+        self.unreadable: dict[RunKey, int] = {}
+        """The fingerprints of the inputs that this build cannot decode."""
         self.checked_runs = self.failures = 0
         self.checked_places: set[int] = set()
         self.checked_code: set[tuple[str, str]] = set()
@@ -154,6 +163,9 @@ class DeployCheck:
     ) -> None:
         self.build = options.build
         self.verdict = DeployVerdict(DeployState.CHECKING, self.build)
+        self.unreadable: list[int] | None = None
+        """The fingerprints of the inputs that the build cannot decode although it counts as passed.
+        None if this process has not looked (DC-16)."""
         self.on_verdict: Callable[[DeployVerdict], None] = lambda verdict: None
         self._registry = registry
         self._options = options
@@ -161,6 +173,8 @@ class DeployCheck:
         self._codec = TurnCodec(cipher)
         self._limit_s = limit_s
         self._failed: list[RunKey] = []
+        self._fingerprints: dict[RunKey, int] = {}
+        """Those of the inputs that the last check could not decode."""
         self._took_s = 0.0
 
     def waive(self, state: DeployState) -> None:
@@ -183,9 +197,22 @@ class DeployCheck:
                 await self.check(source)
                 if self.verdict.state is DeployState.CHECKING:
                     await self._pause()
-            except (FuseeError, DamagedTable, sqlite3.Error) as error:
+            except _SOURCE_ERRORS as error:
                 LOGGER.info("the deploy check cannot read the runs, and tries again: %s", error)
                 self.explain(unreadable_text(error))
+                await asyncio.sleep(RETRY_S)
+
+    async def find_unreadable(self, source: RunSource) -> None:
+        """Find the inputs that an accepted build cannot decode, so that they fail no later one."""
+        slices = Slices(self.environment, self._limit_s)
+        while self.verdict.state is DeployState.ACCEPTED and self.unreadable is None:
+            try:
+                found = _Findings(await source.survey(self._limit_s / 2))
+                await self._check_inputs(source, slices, found)
+                self.unreadable = list(found.unreadable.values())[:UNREADABLE_MAX]
+            except _SOURCE_ERRORS as error:
+                if slices.is_late or isinstance(error, RunStoreDamaged):
+                    return
                 await asyncio.sleep(RETRY_S)
 
     async def _pause(self) -> None:
@@ -194,7 +221,11 @@ class DeployCheck:
     async def _wait_for_change(self, source: RunSource) -> None:
         """A repeated replay of the same runs could let nondeterministic code pass by chance."""
         await self._pause()
-        while self._failed and (await source.survey(0.0, self._failed)).places:  # noqa: ASYNC110
+        while self._failed:
+            survey = await source.survey(0.0, self._failed)
+            runs = (key for place in survey.places for key in place.runs)
+            if all(self._fingerprints.get(key) in survey.unreadable for key in runs):
+                return
             await asyncio.sleep(REPEAT_S_MIN)
 
     async def check(self, source: RunSource, *, is_bounded: bool = False) -> None:
@@ -209,8 +240,11 @@ class DeployCheck:
             if found.gone and not (found.has_evidence or found.omissions):
                 found = await self._check_survey(source, is_bounded=is_bounded)
         self._failed, self._took_s = found.failed, time() - began_s
+        self._fingerprints = found.unreadable
         if self.verdict.rank:  # Otherwise the check was waived meanwhile.
-            self._conclude(found.verdict(self.build))
+            if not (verdict := found.verdict(self.build)).rank:
+                self.unreadable = list(found.unreadable.values())[:UNREADABLE_MAX]
+            self._conclude(verdict)
 
     async def _check_survey(self, source: RunSource, *, is_bounded: bool) -> _Findings:
         """The survey gets half of the time. If it takes longer, the replays keep their half."""
@@ -221,7 +255,6 @@ class DeployCheck:
         for schedule in survey.schedules:
             if (fault := self._fault_of_schedule(schedule)) is not None:
                 found.add(schedule, fault)
-        options = replace(self._options, corrections=survey.corrections)
         for nth, key, lacks_code in self._in_order(survey.places):
             code = survey.places[nth].workflow, survey.places[nth].version
             has_limit = is_bounded or code in found.checked_code
@@ -229,14 +262,12 @@ class DeployCheck:
                 found.omit(nth, _LATE)
                 continue
             await slices.next_piece()
-            await self._check_run(source, key, nth, options, slices, found, has_limit=has_limit)
+            await self._check_run(source, key, nth, slices, found, has_limit=has_limit)
         if not found.failures:
-            await self._check_inputs(source, options, slices, found)
+            await self._check_inputs(source, slices, found)
         return found
 
-    async def _check_inputs(
-        self, source: RunSource, options: ReplayOptions, slices: Slices, found: _Findings
-    ) -> None:
+    async def _check_inputs(self, source: RunSource, slices: Slices, found: _Findings) -> None:
         """Replay the other runs with inputs. A changed type may refuse only one value (DC-15)."""
         for nth, place in enumerate(found.survey.inputs, start=len(found.survey.places)):
             for key in [one for one in place.runs if one not in found.replayed]:
@@ -244,7 +275,7 @@ class DeployCheck:
                     found.has_all_inputs = False
                     return
                 await slices.next_piece()
-                await self._check_run(source, key, nth, options, slices, found, has_limit=True)
+                await self._check_run(source, key, nth, slices, found, has_limit=True)
 
     def _in_order(self, places: list[Place]) -> Iterator[tuple[int, RunKey, bool]]:
         """Yield one run of each place, then a second one, and so on, with the place's number.
@@ -272,7 +303,6 @@ class DeployCheck:
         source: RunSource,
         key: RunKey,
         place: int,
-        options: ReplayOptions,
         slices: Slices,
         found: _Findings,
         *,
@@ -287,6 +317,7 @@ class DeployCheck:
             found.gone.add(key)
             return
         table, run = copy
+        options = replace(self._options, corrections=found.survey.corrections)
         replay = Replay(self._registry, table, options, self.environment)
         try:
             is_done, held = await _replay(replay, run, slices, has_limit=has_limit)
@@ -305,6 +336,10 @@ class DeployCheck:
         found.replayed.add(key)
         if held is not None and held.reason in NOT_THE_CODE:
             return
+        if held is not None and held.reason in _CANNOT_DECODE:
+            found.unreadable[key] = self._fingerprint(run, replay.scheduled_input)
+            if found.unreadable[key] in found.unreadable_before:
+                return
         surveyed = found.places[place]
         found.checked_runs += 1
         found.checked_code.add((surveyed.workflow, surveyed.version))
@@ -313,6 +348,15 @@ class DeployCheck:
             found.add(place, self._fault_of_run(run, held, replay.source))
             if len(found.failed) < FAILED_RUNS_NAMED_MAX:
                 found.failed.append(key)
+
+    def _fingerprint(self, run: RunState, scheduled_input: bytes) -> int:
+        """Identify an input by its run. That of a schedule outlasts the run, and can be replaced.
+
+        The log has the fingerprint in the clear, so of an encrypted value only the length counts.
+        """
+        name = run.workflow_id if is_schedule(run) else run.key
+        value = scheduled_input if self._codec.cipher is None else b"%d" % len(scheduled_input)
+        return int.from_bytes(hash128(name.encode(), b"\0", value)[:8], signed=True)
 
     def _fault_of_run(self, run: RunState, held: Hold, source: str) -> DeployFault:
         subject, is_secret = f"run {run.key}", self._codec.cipher is not None

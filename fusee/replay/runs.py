@@ -326,6 +326,12 @@ class Replay:
             return mismatch.source
         return "" if program.ending is None else program.ending.called.source
 
+    @property
+    def scheduled_input(self) -> bytes:
+        """The input of the runs that it starts, if the last replay was that of a schedule."""
+        state = None if self._program is None else self._program.schedule_state
+        return b"" if state is None or state.definition is None else state.definition.input
+
     def _failure(self, run: RunState) -> str:
         """Return a message if this code has failed after the run's last recorded operation."""
         program = self._program

@@ -17,6 +17,7 @@ from fusee.base.run_survey import Place, ScheduledCode, Survey
 from fusee.engine.hidden_runs import read_corrections
 from fusee.engine.run_index import StoredRun
 from fusee.engine.run_state import RunState
+from fusee.engine.served_builds import unreadable_inputs
 from fusee.record.attributes import changed
 from fusee.record.group import decode_journal, decode_records, encode_journal
 from fusee.record.kinds import Completed, Described, NextStart, OpKind, Parked, Scheduled, Started
@@ -66,6 +67,7 @@ async def survey_of(
         read_corrections(table),
         [Place(*code, runs) for code, runs in surveyor.inputs.items()],
         has_all_inputs=surveyor.input_count <= INPUTS_MAX and not slices.is_late,
+        unreadable=unreadable_inputs(table),
     )
 
 

@@ -55,6 +55,7 @@ class DeployChecks:
         self._leases = leases
         self._on_change = on_change
         self._surveys: dict[Session, asyncio.Task[None]] = {}
+        self._unreadable: dict[Session, list[int]] = {}
         self._surveying = asyncio.Lock()
         """One survey at a time, so that many new workers cannot take the whole loop."""
         self._noted_s = self._loop.time()
@@ -66,6 +67,8 @@ class DeployChecks:
         before, verdict = session.deploy_check, message.verdict
         if verdict.rank and session.has_joined and session.has_passed:
             return  # It has crossed a `WaiveCheck`.
+        if message.unreadable is not None:
+            self._unreadable[session] = message.unreadable
         self._set(session, verdict)
         self._waive(session)
         if rank_of(session.deploy_check) is DeployRank.FAILED and verdict != before:
@@ -120,7 +123,8 @@ class DeployChecks:
             self._record(_builds_of(owners))
 
     def _record(self, builds: Sequence[str]) -> None:
-        record_served(self._core, builds)
+        reported = {session.build: inputs for session, inputs in self._unreadable.items()}
+        record_served(self._core, {build: reported.get(build) for build in builds})
         self._recorded = served_builds(self._core)
 
     def note_served(self) -> None:
@@ -174,6 +178,7 @@ class DeployChecks:
     def on_ended(self, session: Session) -> None:
         """Forget a session. Call it before its leases end."""
         self._cancel(session)
+        self._unreadable.pop(session, None)
         if session.leases:
             self.note_served()
 

@@ -20,7 +20,7 @@ import msgspec
 from msgspec import Meta
 
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
-from fusee.base.deploy_verdict import FAILED_RUNS_NAMED_MAX, DeployVerdict
+from fusee.base.deploy_verdict import FAILED_RUNS_NAMED_MAX, UNREADABLE_MAX, DeployVerdict
 from fusee.base.diagnostics.tracker import RECENT_MAX, Tally
 from fusee.base.limits import (
     ID_BYTES_MAX,
@@ -455,6 +455,8 @@ class DeployChecked(Message, frozen=True, tag="deploy_checked"):
     """A worker's verdict. It precedes the session's first heartbeat, and follows each change."""
 
     verdict: DeployVerdict
+    unreadable: Annotated[list[int], Meta(max_length=UNREADABLE_MAX)] | None = None
+    """The fingerprints of the inputs that it cannot decode, if it has looked for them (DC-16)."""
 
 
 class WaiveCheck(Message, frozen=True, tag="waive_check"):

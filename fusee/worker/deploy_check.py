@@ -61,8 +61,17 @@ class WorkerCheck:
             )
             self._check.waive(DeployState.SKIPPED)
         self._report(self._check.verdict)
-        if not self.has_passed:
-            self._task = asyncio.create_task(self._check.until_passed(self), context=Context())
+        self._resume()
+
+    def _resume(self) -> None:
+        if self._is_heard:
+            work = self._find_unreadable() if self.has_passed else self._check.until_passed(self)
+            self._task = asyncio.create_task(work, context=Context())
+
+    async def _find_unreadable(self) -> None:
+        await self._check.find_unreadable(self)
+        if self._check.unreadable:
+            self._send()
 
     def end_session(self) -> None:
         """Stop checking. The verdict stays, and the next session begins another check."""
@@ -74,12 +83,16 @@ class WorkerCheck:
         """Pass without the check."""
         self.end_session()
         self._check.waive(DeployState.ACCEPTED if waiver.is_accepted else DeployState.SKIPPED)
+        self._resume()
 
     def _report(self, verdict: DeployVerdict) -> None:
         if not verdict.rank:
             self._on_passed()
         if self._is_heard:
-            self._link.send(DeployChecked(verdict))
+            self._send()
+
+    def _send(self) -> None:
+        self._link.send(DeployChecked(self._check.verdict, self._check.unreadable))
 
     async def survey(self, limit_s: float, only: Collection[RunKey] = ()) -> Survey:
         """See `RunSource.survey`."""

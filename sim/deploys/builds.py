@@ -115,11 +115,14 @@ BUILDS: Final[dict[str, Workflow[Any, Any]]] = {
 BAD_BUILDS: Final = tuple(name for name in BUILDS if name not in (OLD, HARMLESS))
 FAIL_ANY_SAMPLE: Final = ("reordered", "raising", "missing-version")
 """These differ on every order. A check with a short time limit may miss the other faults."""
+CHANGED_INPUTS: Final = ("delayed-input", "scheduled-input")
+AGAIN: Final = "-again"
+"""This suffix names a later build with the same code."""
 
 
 def workflows_of(build: str) -> list[Workflow[Any, Any]]:
     """Return the code of a build."""
-    code = echo, order, invoice, statement, payout, BUILDS[build]
+    code = echo, order, invoice, statement, payout, BUILDS[build.removesuffix(AGAIN)]
     return list({one.name: one for one in code}.values())
 
 

@@ -18,7 +18,9 @@ from fusee.testing.world.world import SMALL, Settings
 from sim.cluster.growth import Growth
 from sim.cluster.snapshots import Snapshot
 from sim.deploys.builds import (
+    AGAIN,
     BAD_BUILDS,
+    CHANGED_INPUTS,
     CHECK_LIMIT_S,
     OLD,
     RARE,
@@ -313,6 +315,19 @@ class DeployTrial:
         await self.world.sleep(PASS_S)
         if (states := set(map(_state_of, new))) != {DeployState.ACCEPTED}:
             self._blame(f"an accepted build has the verdicts {states}")
+        is_remembered = self._plan.format_level >= FormatLevel.SERVED_BUILDS
+        if is_remembered and self._plan.build in CHANGED_INPUTS:
+            await self._deploy_same_code(new)
+
+    async def _deploy_same_code(self, new: list[Any]) -> None:
+        """Finish the rollout. The inputs that it cannot read must not fail the next one (DC-16)."""
+        for machine in [one for one in self._runners if one not in new]:
+            await self._restart(machine, self._plan.build)
+            await self.world.sleep(PASS_S)
+        await self._restart(new[0], self._plan.build + AGAIN)
+        await self.world.sleep(PASS_S)
+        if (state := _state_of(new[0])) is not DeployState.PASSED:
+            self._blame(f"the build after an accepted one has the verdict {state}")
 
     async def _finish_orders(self) -> None:
         """Every order ends as the old code would end it, so no check has changed a run."""

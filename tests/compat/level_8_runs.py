@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import fusee
+from fusee.runtime.admin_target import OwnerTarget
 from fusee.server import Server
 from tests.support.waiting import until
 
@@ -24,6 +25,14 @@ async def takes_a_text(ctx: fusee.Context, input: str) -> None: ...
 async def takes_a_number(ctx: fusee.Context, input: int) -> None: ...
 
 
+@fusee.workflow(name="retyped")
+async def took_a_text(ctx: fusee.Context, input: str) -> None: ...
+
+
+@fusee.workflow
+async def retyped(ctx: fusee.Context, input: int) -> None: ...
+
+
 @fusee.workflow
 async def delegates(ctx: fusee.Context) -> None:
     """Start a child whose code this worker lacks, so that its input is marked as unchecked."""
@@ -38,21 +47,29 @@ def worker_of(directory, build, *others):
 
 
 async def record_served_build(directory):
-    """Leave a server whose log alone says that the build "fixture" has served last."""
-    async with Server.open(directory), worker_of(directory, "fixture") as worker:
-        await worker.start(waits, "waits")
-        await worker.run(delegates, "delegates")
-        await asyncio.sleep(RECORDED_AFTER_S)
-    (directory / "last-served.json").unlink()
+    """Leave a server whose log alone says that the build "fixture" has served last.
+
+    The log also says that this build cannot read the input of one delayed run.
+    """
+    async with Server.open(directory) as server:
+        async with worker_of(directory, "earlier", took_a_text) as worker:
+            await worker.options(delay="36500d").start(took_a_text, "unreadable", "text")
+        OwnerTarget(server.engine.runtime).accept_build("fixture", "operator")
+        async with worker_of(directory, "fixture", retyped) as worker:
+            await worker.start(waits, "waits")
+            await worker.run(delegates, "delegates")
+            await asyncio.sleep(RECORDED_AFTER_S)
+    for name in ("last-served.json", "accepted-builds.json"):
+        (directory / name).unlink()
 
 
 async def check_served_build(directory):
-    async with Server.open(directory), worker_of(directory, "fixture") as worker:
+    async with Server.open(directory), worker_of(directory, "fixture", retyped) as worker:
         await until(lambda: not worker.runtime.deploy_verdict.rank)
         assert worker.runtime.deploy_verdict.state == "skipped"
         await worker.get(waits, "waits").signal("go", "done")
         assert await worker.get(waits, "waits").result() == "done"
 
-        async with worker_of(directory, "next", takes_a_number) as other:
+        async with worker_of(directory, "next", retyped, takes_a_number) as other:
             await until(lambda: other.runtime.deploy_verdict.state != "checking")
             assert other.runtime.deploy_verdict.state == "passed"

@@ -3,6 +3,8 @@
 import pytest
 
 from cluster.local.ports import free_ports
+from fusee.io.host.environment import Environment
+from fusee.replay.deploy_files import DeployFiles
 from tests.host.conftest import held
 from tests.host.driver import HANG_S, Failure, Program, Stopped
 from tests.host.test_groups import command
@@ -133,6 +135,15 @@ def test_a_running_step_is_held_and_a_rollback_saves_it(deploy, features):
     assert (is_refused(checked), checked.attempts) == (True, {})
     assert deploy(int, features, strict=True).hold_of("a") == HOLD
     assert deploy(str, features).result("a") == "paid"
+
+
+def test_an_input_that_an_accepted_build_cannot_read_fails_no_later_one(deploy, tmp_path):
+    leave_retry(deploy(str, program=BankIsDown))
+    assert is_refused(deploy(int, deploy_check=True))
+    DeployFiles(tmp_path / "data", Environment()).accept("int")
+    assert deploy(int, deploy_check=True).close() == 0
+
+    assert deploy(int, build="later", deploy_check=True).close() == 0
 
 
 def test_the_switch_lets_the_step_fail(deploy):

@@ -8,7 +8,9 @@ import pytest
 
 import fusee
 from fusee.base.deploy_verdict import DeployState
+from fusee.io.host.environment import Environment
 from fusee.replay import sample, survey
+from fusee.replay.deploy_files import DeployFiles
 from fusee.server import Server
 from fusee.testing import Replayer
 from tests.replay.releases import first, reordered
@@ -159,6 +161,38 @@ async def test_a_schedule_that_already_fails_for_its_input_does_not_count(tmp_pa
     found = await verdict(tmp_path, "three", new_job)
 
     assert (found.state, found.checked_runs) == (DeployState.PASSED, 0)
+
+
+async def accept_new_job(directory, leave, **settings):
+    async with opened(directory, "one", old_job, parent, **settings) as engine:
+        await leave(engine)
+    DeployFiles(directory, Environment()).accept("two")
+    for state in (DeployState.ACCEPTED, DeployState.SKIPPED):
+        assert (await verdict(directory, "two", new_job, parent, **settings)).state is state
+
+
+@pytest.mark.parametrize("key", [None, KEY], ids=["plain", "encrypted"])
+@pytest.mark.parametrize("leave", [delayed, queued, child, scheduled])
+@in_loop
+async def test_an_input_counts_only_while_the_serving_build_can_read_it(tmp_path, leave, key):
+    settings = {"key": key, "queues": [LINE]}
+    await accept_new_job(tmp_path, leave, **settings)
+
+    for build, job, runs in (("three", new_job, 0), ("four", new_job, 0), ("five", wider_job, 1)):
+        found = await verdict(tmp_path, build, job, parent, **settings)
+        assert (found.state, found.checked_runs) == (DeployState.PASSED, runs)
+
+    assert "(decode)" in await refusal(tmp_path, "six", new_job, parent, **settings)
+
+
+@pytest.mark.parametrize("key", [None, KEY], ids=["plain", "encrypted"])
+@in_loop
+async def test_a_schedule_counts_again_once_its_input_is_replaced(tmp_path, key):
+    await accept_new_job(tmp_path, scheduled, key=key)
+    async with opened(tmp_path, "two", new_job, key=key) as engine:
+        await engine.schedules.put("yearly", YEARLY, new_job, Account("ann"))
+
+    assert "schedule yearly (decode)" in await refusal(tmp_path, "three", old_job, key=key)
 
 
 @pytest.mark.real

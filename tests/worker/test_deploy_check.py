@@ -9,6 +9,7 @@ from fusee.base.deploy_verdict import DeployState
 from fusee.base.limits import SHARD_COUNT
 from fusee.runtime.admin_target import OwnerTarget
 from tests.replay.releases import SECRET, first, harmless, reordered, second
+from tests.replay.test_stored_inputs import delayed, new_job, old_job
 from tests.server.scripted import with_manual_time
 from tests.support.waiting import until
 from tests.worker.deployment import deployed, in_time, pass_time, shards_of
@@ -120,6 +121,22 @@ async def test_an_accepted_build_serves_and_its_holds_do_not_count_again(tmp_pat
         await deployment.start_server()
 
         assert state_of(await join(deployment, "three", reordered)) is DeployState.PASSED
+
+
+@with_manual_time
+async def test_an_input_counts_until_no_serving_build_can_read_it(tmp_path):
+    async with deployed(tmp_path) as deployment:
+        old = await join(deployment, "one", old_job)
+        await in_time(delayed(old))
+        operator(deployment).accept_build("two", "ops")
+        accepted = await join(deployment, "two", new_job)
+        await soon(lambda: shards_of(accepted))
+        await pass_time(3)
+        later = await join(deployment, "three", new_job)
+        assert state_of(later) is DeployState.FAILED
+
+        await in_time(old.close())
+        await soon(lambda: state_of(later) is DeployState.PASSED)
 
 
 @with_manual_time

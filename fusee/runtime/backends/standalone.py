@@ -25,7 +25,7 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import RESTORED
 from fusee.engine.hidden_runs import read_corrections
-from fusee.engine.served_builds import forget_unless_served
+from fusee.engine.served_builds import forget_unless_served, record_served
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
@@ -178,6 +178,8 @@ class StandaloneBackend(msgspec.Struct):
         if not parts.registry.is_empty:  # A group or a server may get this directory later.
             with suppress(RunStoreDamaged):
                 forget_unless_served(parts.core, parts.core.build)
+                if (check := parts.deploy_check) and check.build and check.unreadable:
+                    record_served(parts.core, {check.build: check.unreadable})
 
     def attach(self, parts: EngineParts) -> None:
         """Report commits to the pump. A server does only this, because it resumes no runs."""

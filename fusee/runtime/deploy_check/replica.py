@@ -92,6 +92,7 @@ class ReplicaCheckService(Service):
                 await asyncio.sleep(POLL_S)
         if checking is not None:
             checking.cancel()
+        self._tasks.append(asyncio.create_task(check.find_unreadable(self)))
         while True:
             self._note_served(self._monitor.primary())
             self._guarded(self._record_build)
@@ -140,7 +141,7 @@ class ReplicaCheckService(Service):
         core, build = self._core, self._check.build
         if build is not None and self._controller.leads and not (core.draining or core.closing):
             with suppress(RunStoreDamaged):
-                record_served(core, [build])
+                record_served(core, {build: self._check.unreadable})
 
     def _has_same_code(self, primary: KnownPrimary) -> bool:
         own = self._monitor.keys().own

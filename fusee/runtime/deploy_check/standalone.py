@@ -56,13 +56,15 @@ async def check_or_refuse(check: DeployCheck, table: RunTable, files: DeployFile
 
     If the time limit leaves the check without evidence, `ServedService` goes on with it (DC-14).
     """
+    source = _Directory(table, files.served, check.environment)
     if check.build in files.served.builds:
         check.waive(DeployState.SKIPPED)
     elif files.is_accepted(check.build):
         check.waive(DeployState.ACCEPTED)
+        await check.find_unreadable(source)
     else:
         try:
-            await check.check(_Directory(table, files.served, check.environment), is_bounded=True)
+            await check.check(source, is_bounded=True)
         except RunStoreDamaged as error:  # That must not keep an engine from opening.
             LOGGER.diagnose("deploy-check-incomplete", "the deploy check must wait: %s", error)
             check.explain(unreadable_text(error))
