@@ -2,8 +2,11 @@
 
 import pytest
 
+from bundle.names import PLACEHOLDERS
+from tests.bundle.owner import OWNER
 from tests.compat.api import unexplained
 from tests.compat.previous.exclusions import EXCLUSIONS, Exclusion, Reason, unmatched
+from tests.compat.previous.mixed_tree import rename_release
 from tests.support.release import PREVIOUS_RELEASE
 
 
@@ -45,3 +48,21 @@ def test_an_exclusion_must_name_a_test_of_the_release(tmp_path, path, test, is_m
     exclusion = Exclusion(path, test, Reason.PINNED, "a message")
 
     assert unmatched([exclusion], tmp_path) == ([] if is_matched else [exclusion])
+
+
+@pytest.mark.parametrize("names", [PLACEHOLDERS, OWNER], ids=["placeholders", "renamed"])
+def test_the_released_tests_import_the_sdks_by_their_present_names(tmp_path, names):
+    files = {
+        "go/go.mod": "module {0.go}",
+        "go/a_test.go": 'import "{0.go}/fuseetest"',
+        "typescript/a.test.ts": 'import "{0.npm}/testing";',
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text.format(PLACEHOLDERS))
+    (tmp_path / "binary").write_bytes(b"\xff")
+
+    rename_release(tmp_path, names)
+
+    for name, text in files.items():
+        assert (tmp_path / name).read_text() == text.format(names)

@@ -3,10 +3,30 @@
 import os
 import re
 import shutil
+from contextlib import suppress
+from fnmatch import fnmatchcase
 
+from bundle.names import NAMES, PLACEHOLDERS
+from bundle.replacements import KEPT, rules
 from tests.compat.previous.exclusions import exclusions_in, unmatched
 from tests.compat.trees import copy_present, run
 from tests.support.release import PREVIOUS_RELEASE, ROOT, unpack_release
+
+
+def rename_release(root, names):
+    """Give a release from before `make rename` the names under which its tests find the SDKs."""
+    if names.are_placeholders or PLACEHOLDERS.go not in (root / "go/go.mod").read_text():
+        return
+    replacements = rules(names)
+    for path in root.rglob("*"):
+        name = path.relative_to(root).as_posix()
+        is_kept = path.is_symlink() or any(fnmatchcase(name, f"{one}*") for one in KEPT)
+        if path.is_file() and not is_kept:
+            with suppress(UnicodeDecodeError):
+                text = path.read_bytes().decode()
+                for rule in replacements:
+                    text = rule.apply(name, text)
+                path.write_bytes(text.encode())
 
 
 class MixedTree:
@@ -22,6 +42,7 @@ class MixedTree:
         self.root = unpack_release(root, PREVIOUS_RELEASE, ".")
         self.exclusions = exclusions_in(tests)
         assert unmatched(self.exclusions, root) == []
+        rename_release(root, NAMES)
         released = unpack_release(root / "replaced", PREVIOUS_RELEASE, *product)
         for path in released.rglob("*"):
             if path.is_file():
