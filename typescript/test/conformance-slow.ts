@@ -23,7 +23,10 @@ function plant(t: TestContext, file: string, right: RegExp, wrong: string): stri
 test("the scenarios and generated programs have their journals, in each mode and after kills", async () => {
   const words = await check(PACKAGE, "--seeds", "0:40", "--with-written", ...WITHOUT);
 
-  assert.match(words, /^passed: \d{3} scen.*\n.* a server: \d{3} .*\n.* a group: \d{3} /);
+  assert.match(
+    words,
+    /^passed: \d{3} scen.*\n.* \d+ diagnostics\n.* a server: \d{3} .*\n.* a group: \d{3} /,
+  );
 });
 
 test("the suite catches a replay that draws new values", async (t) => {
