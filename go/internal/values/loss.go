@@ -52,6 +52,12 @@ func isMessage(t reflect.Type) bool {
 	return t.NumField() > 0 && strings.HasPrefix(t.Field(0).Type.PkgPath(), "google.golang.org/protobuf/internal/")
 }
 
+// isEdgeFlags reports whether a field is the one in which Ent notes the edges that a query has loaded.
+// Ent's other unexported fields, such as foreign keys, are data.
+func isEdgeFlags(f reflect.StructField, owner reflect.Type) bool {
+	return f.Name == "loadedTypes" && f.Type.Kind() == reflect.Array && strings.HasSuffix(owner.Name(), "Edges")
+}
+
 // isEmpty is like IsZero, but also true for an empty slice or map, and for a struct that has only locks.
 func isEmpty(v reflect.Value) bool {
 	switch v.Kind() {

@@ -46,6 +46,11 @@ type (
 		Euros int
 		cents int
 	}
+	// cartEdges has the shape that Ent generates for the relations of an entity.
+	cartEdges struct {
+		Prices      []*price
+		loadedTypes [1]bool
+	}
 	chain struct {
 		Next  *chain
 		depth int
@@ -100,6 +105,7 @@ func TestALossNamesItsFieldOrTypeAndNoData(t *testing.T) {
 			{lossesOf(t, codec, map[string][1]*price{"classified": {&lossy}}), "price.cents"},
 			{lossesOf(t, codec, struct{ price }{lossy}), "price.cents"},
 			{lossesOf(t, codec, parsed{Price: lossy, raw: "{}"}), "price.cents"},
+			{lossesOf(t, codec, cartEdges{[]*price{&lossy}, [1]bool{true}}), "price.cents"},
 			{lossesOf(t, codec, chain{Next: &chain{depth: 1}}), "chain.depth"},
 			{lossesOf(t, codec, &withState{format: func() string { return "" }}), "withState.format"},
 			{lossesOf(t, codec, entry{audit: audit{ID: "classified"}}), `entry.ID, of an embedded struct, because another field has its key "ID"`},
@@ -144,6 +150,7 @@ func TestWhatIsNoLoss(t *testing.T) {
 			lossesOf(t, codec, event{rounded{9, 90}}),
 			lossesOf(t, codec, event{struct{ Cents int }{5}}),
 			lossesOf(t, codec, row),
+			lossesOf(t, codec, cartEdges{loadedTypes: [1]bool{true}}),
 			lossesOf(t, textCodec{}, price{"EUR", 990}),
 		} {
 			if got != "" {

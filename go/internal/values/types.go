@@ -129,7 +129,7 @@ func (s *shape) addFields(t reflect.Type, path []int, outer []reflect.Type) {
 			s.isHidden = s.isHidden || isData(f) && !(f.Anonymous && key != "")
 			s.inexact = fmt.Errorf("JSON would drop the unexported field %v.%s; export it, tag it `json:\"-\"`,"+
 				" or give the type MarshalJSON and UnmarshalJSON", t, f.Name)
-			if !isMessage(t) {
+			if !isMessage(t) && !isEdgeFlags(f, t) {
 				s.drop(f, t, "which is unexported; export it, tag it `json:\"-\"`, or give the type MarshalJSON and UnmarshalJSON")
 			}
 		case key == "":
