@@ -1,18 +1,25 @@
 """Provoke each diagnostic that the engine finds in a program of any language (DG-5).
 
-All cases share one interpreter, which has three lives. The last life has another build.
+The cases share one interpreter, which has three lives. The last life has another build. Only
+`old-clock` has an interpreter of its own, because it needs a directory whose time is wrong.
 """
 
 from __future__ import annotations
 
+import asyncio
+import subprocess
+import sys
+import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any, NamedTuple
+from unittest.mock import patch
 
 from conformance.modes import Standalone
 from conformance.process import InterpreterProcess
 from conformance.runner import Copy, drive
 from conformance.scenario import Scenario
+from fusee import Context, Engine, workflow
 from fusee.base.limits import JOURNAL_WARN_PERCENTS, OPERATIONS_MAX_MIN, STEP_INPUT_BYTES_WARN
 
 if TYPE_CHECKING:
@@ -21,6 +28,7 @@ if TYPE_CHECKING:
     from conformance.scenario import Json
 
 _BUILDS = ("one", "one", "two")
+_YEAR_NS = 365 * 86_400 * 10**9
 _SETTINGS = (
     f"journal_operations = {OPERATIONS_MAX_MIN}",
     "check_inputs = false",
@@ -76,7 +84,13 @@ def _deploy(program: list[Json], when: str = "go") -> list[Json]:
 _MANY_READS = [{"do": "now"}] * (OPERATIONS_MAX_MIN * JOURNAL_WARN_PERCENTS[0] // 100)
 _LARGE = {"call": "start", "input": "x" * STEP_INPUT_BYTES_WARN}
 _CHANGE = {"call": "update", "name": "change", "value": 1, "update_id": "u", "when": "go"}
+_OLD_CLOCK = Case(
+    "old-clock",
+    [{"do": "now"}, _WAIT, {"do": "now"}],
+    [_START, {"call": "kill", "when": "go"}, _signal("go", "go")],
+)
 CASES = (
+    _OLD_CLOCK,
     Case("run-held", [{"do": "raise", "holds": True}]),
     Case("unobserved-failure", [_RAISE]),
     Case("unread-signals", [_WAIT], [_START, _signal("other", "go"), _signal("go", "go")]),
@@ -149,6 +163,34 @@ class _Lives(Standalone):
         self.processes.append(process)
 
 
+@workflow
+async def _read_time(ctx: Context) -> None:
+    ctx.now()
+
+
+class _CorrectedLives(_Lives):
+    """An interpreter whose time is a year ahead, until an operator corrects it before a kill."""
+
+    def __init__(self, command: Sequence[str], folder: Path) -> None:
+        super().__init__(command, folder)
+        self._is_ahead, real_ns = True, time.time_ns
+        with patch("time.time_ns", lambda: real_ns() + _YEAR_NS):
+            asyncio.run(self._record_time())
+
+    async def _record_time(self) -> None:
+        async with Engine.open(self.log.directory, workflows=[_read_time]) as engine:
+            await engine.run(_read_time, "ahead")
+
+    def kill(self) -> None:
+        if self._is_ahead:
+            self._is_ahead = False
+            command = "-m", "fusee.cli", "cluster", "correct-time", "--yes", "--dir"
+            arguments = sys.executable, *command, self.log.directory
+            with self.errors.open("ab") as errors:  # The case shows this file if it fails.
+                subprocess.run(arguments, stdout=errors, stderr=errors, check=False)
+        super().kill()
+
+
 class _Provocation(Copy):
     """A copy that ends when the log has its code."""
 
@@ -177,5 +219,9 @@ class _Provocation(Copy):
 def check_diagnostics(command: Sequence[str], cases: Sequence[Case]) -> None:
     """Raise `Difference` unless the interpreter logs the code of each case."""
     with TemporaryDirectory(prefix="fusee-conformance-") as name:
-        lives = _Lives(command, Path(name, "lives"))
-        drive(lives, [_Provocation(case, lives.errors) for case in cases])
+        if shared := [case for case in cases if case is not _OLD_CLOCK]:
+            lives = _Lives(command, Path(name, "lives"))
+            drive(lives, [_Provocation(case, lives.errors) for case in shared])
+        if _OLD_CLOCK in cases:
+            lives = _CorrectedLives(command, Path(name, "corrected"))
+            drive(lives, [_Provocation(_OLD_CLOCK, lives.errors)])

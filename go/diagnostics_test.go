@@ -177,6 +177,37 @@ func TestOneSlowTurnIsTriedAgain(t *testing.T) {
 	contains(t, log, "code=slow-turn", "diagnostics_test.go:")
 }
 
+func TestTheHostReportsABlockedProgram(t *testing.T) {
+	t.Parallel()
+	config, log, mayEnd := newConfig(), &logBuffer{}, make(chan none)
+	config.HostLog, config.Settings = log, map[string]any{"blocked_after": "50ms"}
+	defer close(mayEnd)
+	run := start(t, open(t, config), func(ctx *fusee.Context, _ int) (string, error) {
+		_, err := Poke.Wait(ctx, fusee.Forever)
+		<-mayEnd
+		return "", err
+	})
+	go func() { _ = Poke.Send(t.Context(), run, 1) }()
+	logs(t, log, "[blocked-program]")
+}
+
+func TestAStepThatOutlivesItsEngineIsReported(t *testing.T) {
+	t.Parallel()
+	config, log := newLoggedConfig()
+	config.Settings = map[string]any{"drain": time.Millisecond}
+	engine, begun, mayEnd := open(t, config), make(chan none), make(chan none)
+	defer close(mayEnd)
+	hang := func(context.Context, none) (string, error) {
+		close(begun)
+		<-mayEnd
+		return "", nil
+	}
+	start(t, engine, func(ctx *fusee.Context, _ int) (string, error) { return fusee.Step(ctx, "hang", hang, none{}) })
+	<-begun
+	ok(t, engine.Close())
+	contains(t, log, "[step-outlives-engine]")
+}
+
 func TestAStepThatFailsWhileItsEngineClosesRunsAgain(t *testing.T) {
 	t.Parallel()
 	config := newConfig()

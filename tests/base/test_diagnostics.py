@@ -189,8 +189,6 @@ TESTS_OF = {
     "Java": ("java/src/test", "*.java"),
     "Rust": ("rust/tests", "*.rs"),
 }
-OF_THE_HOST = ("blocked-program", "old-clock")
-"""No SDK has a part in these, and they need a blocked program or a corrected clock."""
 
 
 def provoked_in(language):
@@ -200,8 +198,6 @@ def provoked_in(language):
     paths = {path for path in (ROOT / folder).rglob(pattern) if path.parent not in (host, rust)}
     paths |= set(rust.glob("*.py")) if language == "Rust" else set()
     found = set().union(*map(words_in, paths - {Path(__file__).resolve()}))
-    if language != "Python":
-        found |= set(OF_THE_HOST) & set().union(*map(words_in, host.glob("*.py")))
     return found | {case.code for case in CASES}
 
 

@@ -69,6 +69,16 @@ def test_two_requests_get_their_answers(connections):
     assert "\r\nAuthorization: Bearer secret\r\n" in heads[0]
 
 
+def test_an_outage_is_reported_once(caplog):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        connections = [[b""], [b""], [PLAIN]]
+        threading.Thread(target=serve, args=(listener, connections, []), daemon=True).start()
+        with closing(Connection(StepApi([f"127.0.0.1:{listener.getsockname()[1]}"]))) as connection:
+            connection.post("poll", {})
+
+    assert caplog.text.count("[engine-unreachable]") == 1
+
+
 def post_large(answer, timeout_s):
     """Post a body that no socket buffer holds. `answer` gets each connection and its reader."""
 

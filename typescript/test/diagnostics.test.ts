@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Context, Engine, type EngineOptions, signal, step, workflow } from "fusee";
@@ -109,6 +109,21 @@ test("the work that a run or a step loses has its code", async (t) => {
   });
   const lines = mock.calls.map((call) => call.arguments[0]).join();
   for (const code of Object.keys(mistakes)) assert.ok(lines.includes(`[${code}]`), code);
+});
+
+test("the host reports a blocked program", async (t) => {
+  const log = join(temporaryDirectory(t), "log");
+  const blocks = workflow("blocks", async () => {
+    for (let tries = 0; tries < 6000; tries++) {
+      if (readFileSync(log, "utf8").includes("[blocked-program]")) return "reported";
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+    }
+    return "not reported";
+  });
+  const command = ["sh", "-c", 'exec "$@" 2> "$0"', log, FUSEE];
+  const settings = { blocked_after: "50ms" };
+  const engine = await open(t, { workflows: [blocks], command, settings });
+  assert.equal(await engine.run(blocks, "a"), "reported");
 });
 
 test("a predicate that reads the time warns below format level 6", async (t) => {

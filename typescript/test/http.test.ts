@@ -185,6 +185,7 @@ test("TypeScript beside a Python application", async (t) => {
 
     assert.equal(await engine.run(hanging, "later", false), "done");
     assert.match(String(warn.mock.calls[0]?.arguments[0]), /"hang" \(hung\/1\/1\) still runs/);
+    assert.match(String(warn.mock.calls[0]?.arguments[0]), /\[hung-step\]$/);
     assert.throws(() => StepWorker.start({ ...options, abandonSeconds: -1 }), /abandonSeconds/);
   });
 

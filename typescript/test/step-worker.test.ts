@@ -54,6 +54,17 @@ test("a step worker", async (t) => {
     assert.equal(await Promise.race([engine.run(acting, "pages", 1), worker.stopped]), 1);
   });
 
+  await t.test("reports an outage, and goes on after it", async (t) => {
+    const { mock } = t.mock.method(console, "warn", () => {});
+    const isReported = () =>
+      mock.calls.some((call) => /\[engine-unreachable\]$/.test(call.arguments[0]));
+    action = () => {};
+    const proxy = await proxyTo(t, url, (_, response) => !isReported() && response.destroy());
+    await using worker = StepWorker.start({ ...options, url: proxy });
+    await until(isReported);
+    assert.equal(await Promise.race([engine.run(acting, "outage", 1), worker.stopped]), 1);
+  });
+
   await t.test("ends at an address that has never been the API", async (t) => {
     const proxy = await proxyTo(t, url, (_, response) => response.writeHead(404).end());
     await assert.rejects(StepWorker.start({ ...options, url: proxy }).stopped, /not from Fusee/);

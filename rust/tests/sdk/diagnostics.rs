@@ -99,6 +99,42 @@ async fn a_redirected_standard_error_and_the_logger_both_get_a_warning() -> Resu
     Ok(())
 }
 
+#[tokio::test]
+async fn the_host_reports_a_blocked_program() -> Result<()> {
+    static MAY_END: std::sync::Once = std::sync::Once::new();
+    let (dir, mut command) = (TempDir::new(), fusee(&[]));
+    command.stderr(std::fs::File::create(dir.path("log"))?);
+    let engine = Engine::open(config().command(command).setting("blocked_after", "50ms")).await?;
+    let run = start(&engine, script!(|ctx| ctx.wait_for(POKE).await.map(|_| MAY_END.wait())?)).await?;
+    tokio::spawn(run.signal(POKE, &1).into_future());
+    let log = || std::fs::read_to_string(dir.path("log")).unwrap();
+    eventually(async || log().contains("[blocked-program]")).await;
+    MAY_END.call_once(|| {});
+    run.result().await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_step_that_outlives_its_engine_is_reported() -> Result<()> {
+    static BEGUN: tokio::sync::Notify = tokio::sync::Notify::const_new();
+    static MAY_END: std::sync::Once = std::sync::Once::new();
+    let hang = async |step: Step, ()| {
+        step.spawn_blocking(|_| {
+            BEGUN.notify_one();
+            MAY_END.wait();
+            Ok(())
+        })
+        .await
+    };
+    let engine = Engine::open(config().setting("drain", "1ms")).await?;
+    let run = start(&engine, script!(|ctx| ctx.step("hang", hang, &()).await?)).await?;
+    BEGUN.notified().await;
+    let closed = engine.close().await;
+    MAY_END.call_once(|| {});
+    assert_eq!(logged(&run, "[step-outlives-engine]"), 1);
+    Ok(closed?)
+}
+
 /// It runs itself in another process, because the level of the log is global.
 #[tokio::test]
 async fn standard_error_gets_a_warning_once_if_no_logger_takes_it() -> Result<()> {

@@ -81,6 +81,7 @@ async fn a_blocked_turn_names_its_run_and_holds_it_only_if_it_keeps_blocking() -
     MAY_END.call_once(|| {});
     run.result().await?;
     assert_eq!(logged(&run, "tries a turn again"), 1);
+    assert_eq!(logged(&run, "[slow-turn]"), 2);
 
     let spinning = script!(|ctx| while !ctx.is_cancelled() {
         tokio::task::yield_now().await

@@ -477,6 +477,7 @@ async def test_an_old_primary_warns_of_a_function_that_outlives_its_permit(tmp_p
         may_end.set()
 
     assert "a/1 still runs on this former primary" in caplog.text
+    assert "[step-outlives-engine]" in caplog.text
 
 
 @in_loop

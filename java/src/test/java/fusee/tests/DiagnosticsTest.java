@@ -10,12 +10,14 @@ import fusee.Run;
 import fusee.Signal;
 import fusee.TestEngine;
 import fusee.Update;
+import fusee.Workflow;
 import fusee.errors.ConfigException;
 import fusee.errors.UpdateFailedException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -115,6 +117,57 @@ class DiagnosticsTest extends Scripts {
             assertThrows(UpdateFailedException.class, () -> forking.update(change, 1));
             awaitLine(forking, "forks-of-failed-update");
         }
+    }
+
+    @Test
+    void aHandlerThatStillRunsAtAContinuationIsReported() {
+        var rounds = Workflow.of("rounds", Integer.class, String.class);
+        var builder = builder().workflow(rounds, (ctx, round) -> {
+            if (round > 0) {
+                return "done";
+            }
+            ctx.onSignal(POKE, value -> sleep(ctx));
+            ctx.await(() -> !ctx.handlersDone());
+            return ctx.continueAsNew(rounds, 1);
+        });
+        try (TestEngine engine = TestEngine.open(builder)) {
+            Run<String> run = engine.start(rounds, "busy-handler", 0);
+            run.signal(POKE, 1);
+            assertEquals("done", run.result());
+            awaitLine(run, "handlers-at-continue");
+        }
+    }
+
+    @Test
+    void theHostReportsABlockedProgram() {
+        var lines = new CopyOnWriteArrayList<String>();
+        var builder = builder().setting("blocked_after", "50ms").hostLog(lines::add);
+        try (Engine engine = builder.open()) {
+            Run<String> run = start(engine, ctx -> {
+                eventually(() -> lines.toString().contains("[blocked-program]"));
+                return "released";
+            });
+            assertEquals("released", heldText(run));
+        }
+    }
+
+    @Test
+    void aStepThatOutlivesItsEngineIsReported() {
+        var mayEnd = new CompletableFuture<Void>();
+        var calls = new AtomicInteger();
+        try (Engine engine = builder().setting("drain", "1ms").open()) {
+            start(engine, ctx -> {
+                ctx.run("hang", () -> {
+                    calls.incrementAndGet();
+                    mayEnd.join();
+                });
+                return "done";
+            });
+            eventually(() -> calls.get() > 0);
+        } finally {
+            mayEnd.complete(null);
+        }
+        contains(LOG, "[step-outlives-engine]");
     }
 
     /** It needs a process of its own, because it sets the level of the log. */

@@ -30,7 +30,7 @@ class TestEngineTest extends Scripts {
                 start(engine, ctx -> ctx.step(RemoteStep.of("p", "far", int.class, int.class), 1)),
                 IllegalStateException.class);
         contains(assertThrows(AssertionError.class, engine::close), "'stamp'", "\"far\" needs a stub");
-        contains(LOG, "no step has used the stub \"typo\"");
+        contains(LOG, "no step has used the stub \"typo\" [unused-stub]");
     }
 
     record Sent(int cents) {}
