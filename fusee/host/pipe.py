@@ -238,6 +238,8 @@ class Pipe:
                 message = _decode(line)
             except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
                 self.refuse(f"a malformed message ({fault_in(line, error)})")
+            except Exception as error:  # The lost lines may have the answer that a turn awaits.
+                self.fail(type(error).__name__, f"a message could not be handled: {error}")
             if type(message) is not Commands:
                 self._messages.append(message)
             elif message.early:

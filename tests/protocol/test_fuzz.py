@@ -73,6 +73,16 @@ def test_a_refusal_says_what_is_wrong(parser, line, reason):
         parser.take(line)
 
 
+def test_an_unexpected_error_of_the_parser_ends_the_host(parser, monkeypatch):
+    def without_memory(line):
+        raise MemoryError
+
+    monkeypatch.setattr("fusee.host.pipe._decode", without_memory)
+
+    with pytest.raises(Fatal, match="MemoryError"):
+        parser.take(b"{}")
+
+
 def fuzz(*arguments):
     return children.run("tests.protocol.fuzz", *arguments)
 
