@@ -16,7 +16,8 @@ from ci.stages import ALWAYS, SETUP, STAGES
 if TYPE_CHECKING:
     from ci.stage import Stage
 
-MINUTES_MAX = 60.0
+MINUTES_MAX = 55.0
+"""A run must end within an hour, even if its last stage first has to install or compile a lot."""
 BY_NAME = {stage.name: stage for stage in (SETUP, *STAGES)}
 
 
