@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import re
 import socket
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -24,6 +25,14 @@ if TYPE_CHECKING:
 
 # A host name may resolve to an address family that this machine does not have.
 _UNAVAILABLE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
+HANG_UPS_MAX = 3
+"""How many handshakes in a row a host may abandon before that counts as a fault."""
+_BURST_S = 1.0
+"""Hang-ups within this time count as one. A process that was paused finds many at once."""
+_HOSTS_MAX = 1024
+_CLIENT_HELLO = re.compile(rb"\x16\x03...\x01", re.DOTALL)
+"""The header of a TLS handshake record, and the type of its first message."""
+_PEEK_BYTES = 6
 
 
 class Listener:
@@ -48,6 +57,8 @@ class Listener:
         """Those that listen without TLS."""
         self._acceptors: dict[socket.socket, Acceptor] = {}
         self._handshakes: dict[asyncio.Task[None], str] = {}  # The oldest first.
+        self._hang_ups: dict[str, tuple[int, float]] = {}
+        """By host, the number of hang-ups since a complete handshake, and the last one's time."""
 
     async def open(self, host: str, port: int) -> int:
         """Start listening and return the port. Raises OSError if the address cannot be bound."""
@@ -97,10 +108,11 @@ class Listener:
             client.close()  # The task may have been cancelled before a transport took the socket.
 
     async def _handshake(self, client: socket.socket, client_address: str) -> None:
+        host, start = client_address.rpartition(":")[0], b""
         try:
             async with asyncio.timeout(self._handshake_s):
-                is_port_probe = not await _first_byte(client)
-            if is_port_probe:  # Some load balancers only check that the port is open.
+                start = await _first_bytes(client)
+            if not start:  # Some load balancers only check that the port is open.
                 client.close()
                 return
             await asyncio.get_running_loop().connect_accepted_socket(
@@ -113,14 +125,39 @@ class Listener:
             client.close()
             self._on_refused(client_address, "no TLS", "the client sent nothing")
         except OSError as error:  # A TLS error, a timeout or a disconnect.
-            self._on_refused(client_address, reason_of(error), str(error) or "cut off")
+            has_hung_up = isinstance(error, ConnectionResetError | BrokenPipeError)
+            if not (has_hung_up and _CLIENT_HELLO.match(start)):
+                self._on_refused(client_address, reason_of(error), str(error) or "cut off")
+            elif self._count_hang_up(host) > HANG_UPS_MAX:
+                text = (
+                    "the client keeps hanging up during the handshake. It may reject the"
+                    " certificate of this process, or time out; check its log"
+                )
+                self._on_refused(client_address, "no TLS", text)
+        else:
+            self._hang_ups.pop(host, None)
+
+    def _count_hang_up(self, host: str) -> int:
+        """Return how many handshakes in a row a host has abandoned, including this one.
+
+        A healthy client hangs up when it cancels a poll or exits. One that rejects our certificate
+        looks the same, because asyncio sends no TLS alert, but it never completes a handshake.
+        """
+        now_s = asyncio.get_running_loop().time()
+        count, last_s = self._hang_ups.pop(host, (0, 0.0))
+        if not count or now_s - last_s >= _BURST_S:
+            count, last_s = count + 1, now_s
+        self._hang_ups[host] = count, last_s
+        if len(self._hang_ups) > _HOSTS_MAX:
+            del self._hang_ups[next(iter(self._hang_ups))]
+        return count
 
 
-async def _first_byte(client: socket.socket) -> bytes:
-    """Peek at the first byte. Return b"" if the client disconnects before sending one."""
+async def _first_bytes(client: socket.socket) -> bytes:
+    """Peek at the first bytes. Return b"" if the client disconnects before sending any."""
     await _readable(client)
     try:
-        return client.recv(1, socket.MSG_PEEK)
+        return client.recv(_PEEK_BYTES, socket.MSG_PEEK)
     except OSError:
         return b""
 
