@@ -179,8 +179,10 @@ class ReplicaConnection:
     async def ask(self, question: Question, timeout_s: float) -> Answer:
         """Return the replica's answer. Raises `NoAnswer`, after which only `close` may follow."""
         address, self._was_sent = self.address, False
+        now = asyncio.get_running_loop().time
+        deadline = now() + timeout_s
         try:
-            async with asyncio.timeout(timeout_s):
+            async with asyncio.timeout_at(deadline):
                 return await self._exchange(question)
         except TimeoutError:
             text = f"no answer from {address} within {timeout_s:g} s"
@@ -193,6 +195,10 @@ class ReplicaConnection:
             raise NoAnswer(PollFailure.NOT_UNDERSTOOD, text, was_sent=self._was_sent) from None
         except OSError as error:
             trouble, text = _classify_error(error, address, self._tls)
+            # A replica that requires TLS hangs up at the hello, but so does one that dies.
+            may_need_tls = trouble is PollFailure.HUNG_UP and not (self._tls or self._was_sent)
+            if may_need_tls and await _presents_certificate(address, deadline - now()):
+                text += ", but presents a certificate; if it requires TLS, give --tls-cert"
             is_expired = is_out_of_date(error)
             raise NoAnswer(trouble, text, was_sent=self._was_sent, is_expired=is_expired) from None
         except ValueError as error:  # A malformed address from another replica's member table.
@@ -225,7 +231,8 @@ class ReplicaConnection:
 
     async def _exchange(self, question: Question) -> Answer:
         if self._streams is None:
-            self._streams = reader, writer = await self._connect(*split_address(self.address))
+            context = None if self._tls is None else self._tls.calling
+            self._streams = reader, writer = await _connect(self.address, context)
             self._decoder = FrameDecoder()
             writer.write(encode_frame(WireFrameKind.HELLO, _encode_hello(AdminHello(ADMIN_FORMAT))))
             _, body = await self._frame(reader, (WireFrameKind.HELLO,))
@@ -241,24 +248,6 @@ class ReplicaConnection:
             if len(answer) > ADMIN_ANSWER_BYTES_MAX:
                 raise BadFrame(WireFrameFault.TOO_LARGE)
         return decode_answer(answer)
-
-    async def _connect(
-        self, name: str, port: int
-    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        errors: list[OSError] = []
-        for host in await _hosts_of(name):
-            try:
-                return await asyncio.open_connection(
-                    host,
-                    port,
-                    ssl=self._tls.calling if self._tls is not None else None,
-                    server_hostname="" if self._tls is not None else None,
-                )
-            except (ssl.SSLError, ConnectionResetError):
-                raise  # A process is listening here, so do not try other addresses.
-            except OSError as error:
-                errors.append(error)
-        raise next((one for one in errors if isinstance(one, ConnectionRefusedError)), errors[0])
 
     def _check_welcome(self, body: bytes) -> None:
         said = _decode_welcome(body)
@@ -278,6 +267,36 @@ class ReplicaConnection:
         if frame.kind not in kinds:
             raise BadFrame(WireFrameFault.UNEXPECTED_KIND, frame.kind.name)
         return frame.kind, frame.body
+
+
+async def _connect(
+    address: str, context: ssl.SSLContext | None
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    name, port = split_address(address)
+    errors: list[OSError] = []
+    for host in await _hosts_of(name):
+        try:
+            return await asyncio.open_connection(
+                host, port, ssl=context, server_hostname=None if context is None else ""
+            )
+        except (ssl.SSLError, ConnectionResetError):
+            raise  # A process is listening here, so do not try other addresses.
+        except OSError as error:
+            errors.append(error)
+    raise next((one for one in errors if isinstance(one, ConnectionRefusedError)), errors[0])
+
+
+async def _presents_certificate(address: str, timeout_s: float) -> bool:
+    """Return whether an address answers a TLS handshake with a certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # It has no authority, so it rejects each.
+    context.check_hostname = False
+    try:
+        async with asyncio.timeout(min(timeout_s, MEMBER_S)):
+            _, writer = await _connect(address, context)
+    except OSError as error:
+        return isinstance(error, ssl.SSLCertVerificationError)
+    writer.transport.abort()  # Only a simulated network, which has no TLS, gets here.
+    return False
 
 
 async def _hosts_of(name: str) -> list[str]:
@@ -320,9 +339,6 @@ def _classify_error(error: OSError, address: str, tls: Tls | None) -> tuple[Poll
             return PollFailure.CONNECTION_REFUSED, f"connection refused at {address}"
         case socket.gaierror():
             return PollFailure.NO_ROUTE, f"{address}: no such host ({error.strerror})"
-        case ConnectionError() if tls is None:
-            text = f"{address} hung up without an answer; if it requires TLS, give --tls-cert"
-            return PollFailure.HUNG_UP, text
         case ConnectionError():
             return PollFailure.HUNG_UP, f"{address} hung up without an answer"
         case _:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 
 import pytest
@@ -13,6 +14,7 @@ from fusee.admin.status.replies import PollFailure
 from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
 from fusee.wire.admin_messages import GetStatus
+from fusee.wire.frame import MAGIC
 from tests.support.aio import in_loop
 from tests.support.fake_replicas import ScriptedHandler, listening
 from tests.support.replica_statuses import standing
@@ -65,6 +67,34 @@ async def test_who_speaks_tls_to_who_does_not_is_told_so(tmp_path):
     async with listening(ScriptedHandler(None)) as address:
         error = await trouble_of(address, tls)
         assert "does not speak TLS" in str(error) or error.trouble is PollFailure.HUNG_UP
+
+
+@pytest.mark.parametrize("moment", ["hello", "hello behind a proxy", "request"])
+@in_loop
+async def test_a_replica_that_dies_is_no_reason_to_advise_tls(moment):
+    received = []
+
+    async def die(reader, writer):
+        received.append(await reader.read(4096))
+        if moment == "hello":
+            server.close()
+        elif moment == "request":
+            from_replica, to_replica = await asyncio.open_connection(*replica.split(":"))
+            to_replica.write(received[0])
+            writer.write(await from_replica.read(4096))
+            to_replica.close()
+            await reader.read(4096)
+        writer.close()
+
+    server = await asyncio.start_server(die, "127.0.0.1", 0)
+    async with server, listening(ScriptedHandler(None)) as replica:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        error = await trouble_of(address, None)
+
+    assert str(error) == f"{address} hung up without an answer"
+    assert error.was_sent == (moment == "request")
+    if error.was_sent:  # A replica without TLS would log a handshake as a fault.
+        assert all(data.startswith(MAGIC) for data in received)
 
 
 def test_a_certificate_that_has_ended_is_not_taken_for_a_foreign_one():

@@ -10,7 +10,7 @@ import pytest
 from fusee import Context, Signal, workflow
 from fusee.admin import handler, messages
 from fusee.admin.socket.client import OwnerClient
-from fusee.admin.status.poll import ReplicaConnection
+from fusee.admin.status import poll
 from fusee.api.requests import ControlRequest
 from fusee.base.errors import NoQuorum, StorageFull
 from fusee.runtime.admin_target import OwnerTarget
@@ -184,17 +184,17 @@ def test_an_engine_of_an_earlier_release_gets_one_request_at_a_time(runs, sizes,
 @pytest.mark.real
 @in_loop
 async def test_a_group_gets_all_requests_on_one_connection(fusee, tmp_path, monkeypatch):
-    connected, connect = [], ReplicaConnection._connect
+    connected, connect = [], poll._connect
 
-    def counted(connection, *address):
-        connected.append(connection.address)
-        return connect(connection, *address)
+    def counted(address, context):
+        connected.append(address)
+        return connect(address, context)
 
     async with replicas(tmp_path, waits) as group:
         primary = await group.primary()
         await group.until_connected()
         await start_runs(group.engines[primary])
-        monkeypatch.setattr(ReplicaConnection, "_connect", counted)
+        monkeypatch.setattr(poll, "_connect", counted)
         monkeypatch.setattr("fusee.cli.target.replicas.BRIEF_S", 300)
         monkeypatch.setattr("fusee.cli.target.replicas._obstacle", lambda _: "")
         seed = next(address for name, address in group.addresses.items() if name != primary)
