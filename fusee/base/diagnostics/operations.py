@@ -17,6 +17,15 @@ ENTRIES = (
         "Check the disk, and replace it if this repeats.",
     ),
     Diagnostic(
+        "disk-full",
+        "The disk of the data directory is nearly full. A standalone engine, a standalone server"
+        " or a primary then refuses starts.",
+        "Free space on the disk or enlarge it, but delete no file of the data directory. Also"
+        " check its quota and its inodes.",
+        per="shortage",
+        lines_max=10,
+    ),
+    Diagnostic(
         "log-segment-delayed",
         "The next segment of the log cannot be created yet, so writes may wait.",
         "Free space or file descriptors.",

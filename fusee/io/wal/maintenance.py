@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import StorageFull
+from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.base.logging import logger
 from fusee.io.wal.paced_fill import paced_fill
 from fusee.log.device import NotBegun
@@ -49,7 +50,7 @@ class LogMaintenance:
         self._start_long_job = environment.start_long_job
         self._monotonic_ns = environment.clock.monotonic_ns
         self._pacer = environment.pacer
-        self._working = self._is_closing = False
+        self._working = self._is_closing = self._is_low = False
         self._job: BackgroundJob | None = None
         self._retry: asyncio.TimerHandle | None = None
         self._space_due_ns = 0
@@ -101,12 +102,28 @@ class LogMaintenance:
             self._log.fail(error)
             self._stop(error)
             return
+        if is_low != self._is_low:
+            self._is_low = is_low
+            self._log_space_change()
         self._on_space(is_low)
         if self._space_timer is not None:
             self._space_timer.cancel()
         # Set a timer: an engine that refuses all work may have no more turns to call this.
         self._space_timer = (
             self._loop.call_later(SPACE_CHECK_S, self._recheck_space) if is_low else None
+        )
+
+    def _log_space_change(self) -> None:
+        if not self._is_low:
+            LOGGER.info("the disk of the data directory has room again")
+            return
+        LOGGER.diagnose(
+            "disk-full",
+            "the disk of the data directory has less than %d MiB free, or is out of quota or"
+            " inodes, so this process refuses starts if it is standalone or the primary. Free"
+            " space on the disk or enlarge it, but delete no file of the data directory",
+            STORAGE_RESERVE_BYTES // MIB,
+            subject=self._space_due_ns,  # It differs for each shortage.
         )
 
     def _recheck_space(self) -> None:

@@ -219,6 +219,22 @@ def test_starts_are_refused_before_the_disk_is_full_and_open_runs_finish():
     asyncio.run(main())
 
 
+def test_each_shortage_of_space_is_logged_once_with_its_remedy(caplog):
+    async def main() -> None:
+        device = formatted(CrashDevice())
+        device.free = 0
+        async with engine_on(device, Shop()) as engine:
+            for free, shortages in ((0, 1), (1, 1), (STORAGE_RESERVE_BYTES, 1), (0, 2), (0, 2)):
+                device.free = free
+                upkeep_of(engine)._check_space()
+                assert caplog.text.count("[disk-full]") == shortages
+
+    with caplog.at_level("INFO", "fusee"):
+        asyncio.run(main())
+    assert "Free space on the disk or enlarge it" in caplog.text
+    assert caplog.text.count("has room again") == 1
+
+
 class _Quota(CrashDevice):
     """A device with free space, of which its user gets no more."""
 
@@ -230,7 +246,7 @@ class _Quota(CrashDevice):
         super().create(file, chunks)
 
 
-def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
+def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing(caplog):
     async def main() -> None:
         shop = Shop()
         device = formatted(_Quota())
@@ -248,6 +264,7 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
                 await until(lambda: not upkeep_of(engine)._working)
             await run.signal("approve", "yes")
             assert (await run.result())[-2] == "yes"
+            assert caplog.text.count("[disk-full]") == 1
             device.is_spent = False
             upkeep_of(engine)._plan_again()
             await until(lambda: not engine.runtime.core.storage_full)
