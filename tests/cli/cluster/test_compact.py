@@ -65,8 +65,9 @@ def run(*arguments):
 class Shop(OrderGroup):
     """Processes of `customer_app` and of `fusee server`. One name means a standalone directory."""
 
-    def __init__(self, directory, names, *, has_servers=False, **settings):
+    def __init__(self, directory, names, *, has_servers=False, worker_settings=None, **settings):
         super().__init__(directory, names)
+        self.worker_settings = worker_settings or {}
         self.names, self.has_servers, self.settings = names, has_servers, settings
         self.target = ["--seed", self.seeds] if len(names) > 1 else ["--dir", directory / "a"]
         self.ports = dict(zip(names, free_ports(len(names)), strict=True))
@@ -94,7 +95,8 @@ class Shop(OrderGroup):
             self.launch(name)
         if self.has_servers:
             url = "fusee://" + ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
-            self._launch("worker", ["-m", "tests.support.customer_app"], {"dir": url})
+            settings = {"dir": url, **self.worker_settings}
+            self._launch("worker", ["-m", "tests.support.customer_app"], settings)
         self.until_healthy()
         return "worker" if self.has_servers else "a"
 
@@ -208,20 +210,49 @@ def test_the_primary_is_compacted_last_and_as_a_backup(tmp_path):
         assert done.stdout.count("the run store has") == 3
 
 
+def runbook_commands():
+    runbook = (children.ROOT / "docs/monitoring.md").read_text().split("### FuseeDiskWillFill")[1]
+    return re.findall(r"^ +fusee (.*)", runbook.split("###")[0], re.MULTILINE)
+
+
+def follow(group, line):
+    words = re.findall(r'"([^"]*)"|(\S+)', line.replace("now - 1d", "now"))
+    arguments = [(quoted or word).replace("WORKFLOW", "note") for quoted, word in words]
+    done = run(*arguments, *group.target)
+    assert done.exit_code == 0, done.output
+
+
+@pytest.mark.manual
+@pytest.mark.parametrize(
+    ("names", "has_servers"),
+    [(("a",), True), (NAMES, True), (NAMES, False)],
+    ids=["server", "group of servers", "group of engines"],
+)
+def test_the_runbook_frees_the_encrypted_stores_of_the_other_modes(tmp_path, names, has_servers):
+    assert run("keys", "add", tmp_path / "keys").exit_code == 0
+    status, delete, compact = runbook_commands()
+    key = {"encryption_key_file": str(tmp_path / "keys")}
+    settings = {"worker_settings": key} if has_servers else key
+    with shop(tmp_path, names, has_servers=has_servers, **settings) as group:
+        group.flood(group.begin())
+        follow(group, status)
+        follow(group, f"{delete} --yes")
+        before = {name: store_bytes(tmp_path / name) for name in names}
+
+        follow(group, compact)
+
+        assert group.count("workflow = 'note'") == 0
+        for name in names:
+            assert store_bytes(tmp_path / name) < before[name] / 10
+
+
 @pytest.mark.manual
 @pytest.mark.parametrize("is_running", [True, False], ids=["running", "closed"])
 def test_the_runbook_frees_an_encrypted_store_without_its_key(tmp_path, is_running):
     assert run("keys", "add", tmp_path / "keys").exit_code == 0
-    runbook = (children.ROOT / "docs/monitoring.md").read_text().split("### FuseeDiskWillFill")[1]
-    status, delete, compact = re.findall(r"^ +fusee (.*)", runbook.split("###")[0], re.MULTILINE)
+    status, delete, compact = runbook_commands()
     (port,) = free_ports(1)
     settings = {"encryption_key_file": str(tmp_path / "keys"), "health": f"127.0.0.1:{port}"}
-
-    def follow(line):
-        words = re.findall(r'"([^"]*)"|(\S+)', line.replace("now - 1d", "now"))
-        arguments = [(quoted or word).replace("WORKFLOW", "note") for quoted, word in words]
-        done = run(*arguments, *group.target)
-        assert done.exit_code == 0, done.output
 
     def metric(name):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -231,8 +262,8 @@ def test_the_runbook_frees_an_encrypted_store_without_its_key(tmp_path, is_runni
 
     with shop(tmp_path, **settings) as group:
         group.flood(group.begin())
-        follow(status)
-        follow(f"{delete} --yes")
+        follow(group, status)
+        follow(group, f"{delete} --yes")
         assert group.stop("a") == 0
         if is_running:
             group.reopen("a")
@@ -240,7 +271,7 @@ def test_the_runbook_frees_an_encrypted_store_without_its_key(tmp_path, is_runni
             assert metric("fusee_store_size_bytes") > metric("fusee_store_free_bytes")
         before = store_bytes(tmp_path / "a")
 
-        follow(compact)
+        follow(group, compact)
 
         assert store_bytes(tmp_path / "a") < before / 10
 

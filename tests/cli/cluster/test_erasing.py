@@ -8,15 +8,18 @@ from __future__ import annotations
 import asyncio
 import re
 import shlex
+from contextlib import AsyncExitStack
 from functools import partial
 from itertools import count
 
 import pytest
 from click.testing import CliRunner
 
+from cluster.local.ports import free_ports
 from fusee import BackupConfig, Cluster, Engine, EngineConfig, RunNotFound, WorkflowFailed
 from fusee.base.limits import KIB, MIB
 from fusee.cli.main import cli
+from fusee.embed.arguments import resolve_cipher
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
@@ -31,12 +34,14 @@ from fusee.runtime.backends import replicated
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.standalone import open_device_backend
 from fusee.sdk.registry import Registry
+from fusee.server import Server
 from fusee.store.location import FileLocation
 from fusee.store.stores import StoreFiles
 from tests.support.aio import in_loop
 from tests.support.children import ROOT
 from tests.support.clusters import NAMES, found
 from tests.support.customer_app import WORKFLOWS, customer, noise, note, order
+from tests.support.server_mode import LEASE_S
 from tests.support.timings import PATIENT
 from tests.support.waiting import until
 
@@ -49,14 +54,36 @@ STEPS = re.findall(r"^ +fusee (.*)", (ROOT / "docs/erasing.md").read_text(), re.
 
 
 class Site:
-    """A standalone engine or a group in this process, with a backup in a directory."""
+    """A standalone engine or a group in this process, with a backup in a directory.
 
-    def __init__(self, path, names):
+    With `has_servers`, its members are servers, and a worker runs the workflows. Only the engines
+    that run workflows get the key.
+    """
+
+    def __init__(self, path, names, has_servers, key):
         self.path, self.names, self.engines = path, names, {}
+        self.key, self.servers = key, {}
+        self.ports = dict(zip(names, free_ports(len(names)), strict=True)) if has_servers else {}
         self.addresses = found(path) if len(names) > 1 else {}
         seeds = ",".join(self.addresses.values())
         self.target = ["--seed", seeds] if seeds else ["--dir", str(path / "a")]
-        self._numbers = count()
+        self._numbers, self._worker = count(), AsyncExitStack()
+
+    async def open_all(self, retention="7d", *, stores_start=False):
+        """With `stores_start`, the servers get one order before they have a worker."""
+        await asyncio.gather(*(self.open(name, retention) for name in self.names))
+        self.application = self.engines["a"]
+        if self.ports:
+            url = "fusee://" + ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
+            if stores_start:
+                async with Engine.open(url, key=self.key) as client:
+                    found_by = client.options(
+                        wait_for_worker=False, search=[customer.set(CUSTOMER)]
+                    )
+                    await found_by.start(order, f"{ORDER}-stored", ADDRESS)
+                assert ORDER in await self.run("calls list")
+            self.application = Engine.open(url, workflows=WORKFLOWS, key=self.key, drain=0.2)
+            await self._worker.enter_async_context(self.application)
 
     async def open(self, name, retention="7d"):
         backup = BackupConfig(url=self.path / "backup", interval=0.02, retention=retention)
@@ -64,7 +91,14 @@ class Site:
         environment = Environment(timing=PATIENT)
         opening = self._open_replica if self.addresses else self._open_standalone
         backend = partial(opening, name, environment)
-        engine = Engine(backend, Registry(WORKFLOWS), config, environment=environment)
+        if self.ports:
+            settings = {"listen": f"127.0.0.1:{self.ports[name]}", "lease": LEASE_S}
+            server = Server.open(config=config, environment=environment, **settings)
+            server._open_inner = backend
+            self.servers[name], self.engines[name] = await server.__aenter__(), server.engine
+            return
+        registry, cipher = Registry(WORKFLOWS), resolve_cipher(self.key, config)
+        engine = Engine(backend, registry, config, environment=environment, cipher=cipher)
         self.engines[name] = await engine.__aenter__()
 
     async def _open_standalone(self, name, environment, clock, wake):
@@ -87,8 +121,13 @@ class Site:
         backend.archive_hold, backend.full_trim = hold, trim
         return backend
 
+    async def close_one(self, name):
+        engine = self.engines.pop(name)
+        await self.servers.pop(name, engine).close()
+
     async def close(self):
-        await asyncio.gather(*(self.engines.pop(name).close() for name in list(self.engines)))
+        await self._worker.aclose()
+        await asyncio.gather(*map(self.close_one, list(self.engines)))
 
     async def run(self, line):
         arguments = [*shlex.split(line), *self.target]
@@ -98,7 +137,7 @@ class Site:
 
     async def write(self):
         """Record some of the customer's data and some of another's, and let the logs be trimmed."""
-        engine = self.engines["a"]
+        engine = self.application
         for owner, prefix, text in ((CUSTOMER, ORDER, ADDRESS), ("other", "kept", "Oak-Lane")):
             found_by = engine.options(search=[customer.set(owner)])
             await found_by.run(note, f"{prefix}-{next(self._numbers)}", noise(30_000) + text * 9)
@@ -131,7 +170,7 @@ def kind_of(path, data):
 
 async def spread_the_customer(site):
     """Put the customer's data into each kind of file."""
-    orders = site.engines["a"].options(search=[customer.set(CUSTOMER)])
+    orders = site.application.options(search=[customer.set(CUSTOMER)])
     await orders.run(order, f"{ORDER}-done", ADDRESS)
     await orders.start(order, f"{ORDER}-open", ADDRESS, "waits")
     with pytest.raises(WorkflowFailed):
@@ -145,7 +184,7 @@ async def spread_the_customer(site):
 
     await until(write_and_search, wanted.issubset, retry_on=FileNotFoundError)
     if site.addresses:  # A replica that has lost its store fetches chunks from another one.
-        await site.engines.pop("c").close()
+        await site.close_one("c")
         for path in (site.path / "c").glob("runs.db*"):
             path.unlink()
         await site.open("c")
@@ -155,18 +194,20 @@ async def spread_the_customer(site):
 
 
 @pytest.mark.parametrize("names", [("a",), NAMES], ids=["standalone", "group"])
+@pytest.mark.parametrize("has_servers", [False, True], ids=["engine", "server"])
+@pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])
 @in_loop
-async def test_the_procedure_removes_a_customer_from_every_file(tmp_path, names):
+async def test_the_procedure_removes_a_customer_from_every_file(tmp_path, names, has_servers, key):
     terminate, delete, compact, back_up = STEPS
-    site = Site(tmp_path, names)
+    site = Site(tmp_path, names, has_servers, key)
     try:
-        await asyncio.gather(*map(site.open, names))
+        await site.open_all(stores_start=True)
         await spread_the_customer(site)
-        kept = (await site.engines["a"].count("Customer = 'other'")).total
+        kept = (await site.application.count("Customer = 'other'")).total
 
         await site.run(f"{terminate} --yes")
         assert "remain" not in await site.run(f"{delete} --yes --rate 1000")
-        assert (await site.engines["a"].count()).total == kept
+        assert (await site.application.count()).total == kept
         await site.until_found_in(lambda kinds: {"recycled segment", "backup log"} <= kinds)
 
         await site.run(compact)
@@ -177,14 +218,15 @@ async def test_the_procedure_removes_a_customer_from_every_file(tmp_path, names)
         await site.close()
         assert site.kinds_with(PERSONAL) == in_backup  # Their retention has not passed.
 
-        await asyncio.gather(*(site.open(name, retention=0.001) for name in names))
+        await site.open_all(retention="1s")
         await site.until_found_in(lambda kinds: not kinds)
 
-        assert (await site.engines["a"].count()).total == kept
+        assert (await site.application.count()).total == kept
         with pytest.raises(RunNotFound, match=f"deleted it at .* with the reason '{REASON}'"):
-            await site.engines["a"].get(order, f"{ORDER}-done").describe()
+            await site.application.get(order, f"{ORDER}-done").describe()
     finally:
         await site.close()
-    assert {"runs.db", "backup bases"} <= site.kinds_with(re.compile(REASON.encode()))
+    with_reason = site.kinds_with(re.compile(REASON.encode()))
+    assert not with_reason if key else {"runs.db", "backup bases"} <= with_reason
     verify = ["backup", "verify", "--url", str(tmp_path / "backup")]
     assert CliRunner().invoke(cli, verify).exit_code == 0
