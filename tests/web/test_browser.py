@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import fusee
 from tests.support import ui_shop as shop
+from tests.support.aio import in_loop
 from tests.support.browser import chromium, find_chromium
 from tests.web import long_content
 from tests.web.screenshots import PAGES
@@ -174,6 +176,35 @@ def test_long_content_is_neither_cut_off_nor_squeezed(tmp_path):
             for width in (1300, 390):
                 page.set_viewport_size({"width": width, "height": 700})
                 assert page.evaluate(LAYOUT_FAULTS, width > 390) == [], (path, width)
+
+
+def test_a_long_stream_says_who_has_written_it_and_what_is_left_out(tmp_path):
+    with long_content.served(tmp_path) as port, chromium() as browser:
+        page = browser.new_page()
+        page.set_default_timeout(HANG_MS)
+        for width in (1300, 390):
+            page.set_viewport_size({"width": width, "height": 700})
+            page.goto(f"http://127.0.0.1:{port}/{long_content.PAGES['streams']}")
+            top = "one => one.getBoundingClientRect().top"
+            assert page.eval_on_selector(".items dt", top) >= page.eval_on_selector(".items", top)
+        assert "are left out. This is its end" in page.inner_text(".stream header")
+
+
+@in_loop
+async def test_the_table_of_workers_shows_all_columns_of_long_content(tmp_path):
+    def look(port):
+        with chromium() as browser:
+            page = browser.new_page()
+            page.set_default_timeout(HANG_MS)
+            page.goto(f"http://127.0.0.1:{port}/cluster")
+            for width in (1300, 390):
+                page.set_viewport_size({"width": width, "height": 700})
+                assert page.evaluate(LAYOUT_FAULTS, width > 390) == [], width
+                hidden = "one => one.scrollWidth - one.clientWidth"
+                assert page.eval_on_selector("#workers .scroll", hidden) == 0, width
+
+    async with long_content.served_with_workers(tmp_path) as port:
+        await asyncio.to_thread(look, port)
 
 
 def test_an_operator_acts_on_ticked_runs_and_on_all_that_match(visit):
