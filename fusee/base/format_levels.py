@@ -203,6 +203,8 @@ class FormatLevel(IntEnum):
     """A group or a server records which builds have served last."""
     UNCHECKED_INPUTS = 8
     """A run marks an input that it passes to code which has not accepted that input."""
+    STORE_COMPACTION = 8
+    """A process that reads this level can compact its run store, at any level of its group."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -246,7 +246,7 @@ async def _checked_usage(process: _Process) -> StoreUsage:
         why = f": {info.text}" if isinstance(info, Refusal) else ""
         text = f"the engine of {process.name} does not answer{why}; nothing was changed"
         raise CommandFailed(ExitCode.UNAVAILABLE, text)
-    if info.store is None and info.readable_level < FormatLevel.SERVED_BUILDS:
+    if info.store is None and info.readable_level < FormatLevel.STORE_COMPACTION:
         raise _refusal(
             f"{process.name} runs an older release of Fusee ({info.version}), which cannot compact"
             " its run store. Upgrade it first; the upgrade need not be finalized"
