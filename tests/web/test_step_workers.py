@@ -449,6 +449,14 @@ def test_an_argument_that_the_step_workers_function_lacks_is_not_dropped():
 # ---------------------------------------------------------------- the routes
 
 
+def test_the_api_does_not_look_for_an_sdk_in_a_step_workers_requests(monkeypatch):
+    scanned = []
+    monkeypatch.setattr("fusee.web.api.app._is_from_sdk", scanned.append)
+    with served() as (engine, client), working(client.port):
+        assert engine.run(filling, "a", 1, {}) == "x"
+    assert scanned == []
+
+
 def test_only_the_role_work_may_poll_and_it_may_do_nothing_else(tmp_path):
     tokens = tmp_path / "tokens"
     tokens.write_text(

@@ -117,7 +117,8 @@ async def answer_route(
     """Answer a request that has been routed and has passed the guard."""
     headers: dict[str, str] = {}
     identity = identity_of(request.scope)
-    source = FROM_SDK.set(FROM_SDK.get() or _is_from_sdk(request))
+    # Step workers send the most requests, and their source makes no difference.
+    source = FROM_SDK.set(FROM_SDK.get() or (route.role is not Role.WORK and _is_from_sdk(request)))
     try:
         if route.role is not None:
             identity.require(route.role)
