@@ -27,7 +27,8 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
-from fusee.runtime.config_loader import load_policy, load_process_config
+from fusee.runtime.config import policy_of
+from fusee.runtime.config_loader import load_process_config
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
@@ -156,7 +157,8 @@ def work(
         if "NOTIFY_SOCKET" in os.environ:
             SystemdNotifier(asyncio.get_running_loop(), lambda: False).report_ready()
 
-    PROCESS.policy = load_policy()
+    config = load_process_config()
+    PROCESS.policy = policy_of(config)
     reset_stop_signals_in_children()
     for stop in STOP_SIGNALS:
         signal.signal(stop, on_signal)
@@ -171,7 +173,7 @@ def work(
             on_ready=on_ready,
             on_hung=lambda: ends.put("hung"),
             kill_after_s=kill_after_s,
-            records_errors_on_close=load_process_config().record_errors_on_close,
+            records_errors_on_close=config.record_errors_on_close,
         )
         worker.start()
         end = ends.get()

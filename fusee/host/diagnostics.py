@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.logging import CODE_FIELD, PROCESS, diagnose_definition, logger
 from fusee.host.messages import outgoing
-from fusee.runtime.config_loader import load_policy
+from fusee.runtime.config import EngineConfig, policy_of
 
 if TYPE_CHECKING:
     from fusee.host.messages import incoming
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 
 
-def begin_diagnostics(pipe: Pipe, opening: incoming.Open) -> None:
+def begin_diagnostics(pipe: Pipe, opening: incoming.Open, config: EngineConfig) -> None:
     """Apply what `open` says about diagnostics. An engine later has a policy of its own."""
-    PROCESS.policy = load_policy(opening.settings)
+    PROCESS.policy = policy_of(config)
     if "diagnostics" in opening.features:
         forwarder = LogForwarder(pipe, keeps_copies="log_copies" in opening.features)
         logging.getLogger("fusee").addHandler(forwarder)

@@ -42,7 +42,7 @@ from fusee.node.node_thread import new_loop
 from fusee.record.failure.recorded import text_of
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import MEMORY, policy_of
-from fusee.runtime.config_loader import load_config
+from fusee.runtime.config_loader import load_config, load_process_config
 from fusee.telemetry.export import exporting
 from fusee.web import is_installed
 
@@ -84,7 +84,8 @@ async def _serve(input_fd: int, output_fd: int) -> None:
     try:
         if opening.simulation is not None:
             _simulate(pipe, opening)
-        begin_diagnostics(pipe, opening)
+        process_config = load_process_config(opening.settings)
+        begin_diagnostics(pipe, opening, process_config)
         attempts = Attempts(
             pipe, opening.clock, Codecs(is_plain="plain_values" in opening.features)
         )
@@ -93,7 +94,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
             from fusee.host.step_worker import HostedStepWorker  # An engine needs none of it.
 
             attach(PROCESS)
-            await HostedStepWorker(pipe, attempts, opening.work).run()
+            await HostedStepWorker(pipe, attempts, opening.work, process_config).run()
         elif opening.replay is None:
             await Session(pipe, attempts, opening).run()
         else:
@@ -156,7 +157,7 @@ def _simulate(greeted: Pipe, opening: incoming.Open) -> NoReturn:
 
     pipe = SimulationPipe(greeted)
     try:
-        begin_diagnostics(pipe, opening)
+        begin_diagnostics(pipe, opening, load_process_config(opening.settings))
         attach(PROCESS)
         simulate(pipe, opening, _config_of(opening))
     except (FuseeError, OSError, ValueError, TypeError) as error:

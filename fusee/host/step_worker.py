@@ -20,7 +20,6 @@ from fusee.host.diagnostics import report
 from fusee.host.messages import incoming, outgoing
 from fusee.host.messages.terms import NO_VALUE
 from fusee.io.encryption.keys import cipher_of, read_key_file
-from fusee.runtime.config_loader import load_process_config
 from fusee.step_worker.connection import StepApi, tls_context
 from fusee.step_worker.job import outcome_of, raised, returned, unrecorded
 from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from fusee.host.attempts import Attempts
     from fusee.host.messages.terms import WorkFields
     from fusee.host.pipe import Pipe
+    from fusee.runtime.config import EngineConfig
     from fusee.step_worker.job import Job
 
 _HUNG = (
@@ -40,7 +40,9 @@ _HUNG = (
 class HostedStepWorker:
     """One step worker, and the program that has its functions."""
 
-    def __init__(self, pipe: Pipe, attempts: Attempts, work: WorkFields) -> None:
+    def __init__(
+        self, pipe: Pipe, attempts: Attempts, work: WorkFields, config: EngineConfig
+    ) -> None:
         if not (work.urls and work.steps):
             raise ConfigError("give the step worker at least one URL and one step")
         if not 1 <= work.slots <= STEP_SLOTS_MAX:
@@ -64,7 +66,7 @@ class HostedStepWorker:
             on_ready=self._on_ready,
             on_hung=partial(self._fail, EngineStopped(_HUNG)),
             kill_after_s=None if work.kill_after is None else seconds(work.kill_after),
-            records_errors_on_close=load_process_config().record_errors_on_close,
+            records_errors_on_close=config.record_errors_on_close,
         )
 
     async def run(self) -> None:

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from fusee.base.diagnostics.entry import Finding
-from fusee.base.diagnostics.policy import Policy
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
 from fusee.base.patterns import lazy_pattern
@@ -122,11 +121,6 @@ def _check_entry(entry: _Entry) -> None:
         entry.setting.check(entry.value)
     except (ValueError, TypeError) as error:
         raise ConfigError(f"{entry.origin}: {error}") from None
-
-
-def load_policy(overrides: Mapping[str, Any] | None = None) -> Policy:
-    """Return the settings for diagnostics of a process that has no engine."""
-    return policy_of(load_process_config(overrides))
 
 
 def load_process_config(overrides: Mapping[str, Any] | None = None) -> EngineConfig:
