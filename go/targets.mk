@@ -3,6 +3,8 @@
 ##@ Go
 STATICCHECK_VERSION := v0.8.2
 STATICCHECK := build/staticcheck-$(STATICCHECK_VERSION)/staticcheck
+GOTESTSUM_VERSION := v1.13.0
+GOTESTSUM := build/gotestsum-$(GOTESTSUM_VERSION)/gotestsum
 GO_EXAMPLES := examples/go_shop/ examples/five_languages/go/ examples/manual/go/
 # This leaves out go/bench/rivals and the modules of test-go-libraries, whose dependencies are large.
 GO_MODULES := $(filter-out go/libraries/ go/fuseeproto/,$(dir $(wildcard go/go.mod go/*/go.mod))) $(GO_EXAMPLES)
@@ -32,22 +34,24 @@ go-lint: $(STATICCHECK)
 	@for module in $(GO_MODULES) go/fuseeproto; do (cd $$module && "$(CURDIR)/$(STATICCHECK)" ./...) || exit; done
 
 # Go's cache of results does not know the host's code, hence -count=1. go-vet runs vet.
-GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" go test -count=1 -vet=off
+# gotestsum runs `go test`, and writes each test's time into a report for the present directory.
+GO_TEST := FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" "$(CURDIR)/$(GOTESTSUM)" --format standard-quiet --hide-summary skipped \
+	--junitfile "$(CURDIR)/build/junit/go-$$(pwd | cksum | cut -d' ' -f1).xml" -- -count=1 -vet=off
 # Examples cannot run in parallel, and each starts a host.
 GO_SLOW_TESTS := '^Example|TestGeneratedPrograms|TestTheSuiteCatchesPlantedBugs'
 
-go-race: $(DEV)
+go-race: $(DEV) $(GOTESTSUM)
 	@for module in $(filter-out go/bench/ go/fuseevet/,$(GO_MODULES)); do \
 		(cd $$module && $(GO_TEST) -race -skip $(GO_SLOW_TESTS) ./...) || exit; done
 
 # fuseevet starts no goroutine. It has staticcheck's version of x/tools, so that Go compiles that once.
-go-checks: $(DEV)
+go-checks: $(DEV) $(GOTESTSUM)
 	@cd go && $(GO_TEST) -race -run '^Example' . ./fuseetest
 	@cd go/internal/conformance && $(GO_TEST)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
 
-test-manual-go: $(DEV) ## test only the code of docs/go.md
+test-manual-go: $(DEV) $(GOTESTSUM) ## test only the code of docs/go.md
 	@cd go && $(GO_TEST) -run TestTheGuidesCode .
 	@cd go/fuseevet && $(GO_TEST) -run TestTheGuidesCode
 
@@ -58,3 +62,8 @@ $(STATICCHECK):
 	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
 	@echo "environment: staticcheck"
 	@GOBIN="$(CURDIR)/$(@D)" go install honnef.co/go/tools/cmd/staticcheck@$(STATICCHECK_VERSION)
+
+$(GOTESTSUM):
+	@command -v go > /dev/null || { echo "the checks of the Go SDK need Go 1.26 or later"; exit 1; }
+	@echo "environment: gotestsum"
+	@GOBIN="$(CURDIR)/$(@D)" go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)

@@ -18,6 +18,7 @@ from typing import IO, TYPE_CHECKING
 
 from ci import CACHE, ROOT, record
 from ci.plan import expect_minutes
+from ci.times import append_times, find_reports
 from ci.tools import MissingTool, find_versions
 
 if TYPE_CHECKING:
@@ -103,6 +104,7 @@ def _run(stage: Stage) -> Result:
     times = CACHE / "times" / f"{stage.name}.tsv"
     times.parent.mkdir(parents=True, exist_ok=True)
     times.unlink(missing_ok=True)
+    reports = find_reports()
     # .ci/missing and tests/support/durations.py read these.
     variables = os.environ | {"CI_NEEDS_ALL_TOOLS": "1", "CI_TEST_TIMES": str(times)}
     for name in ("MAKEFLAGS", "MAKELEVEL", "MFLAGS"):  # `make check` runs a stage as CI does.
@@ -122,6 +124,7 @@ def _run(stage: Stage) -> Result:
     reader.start()
     exit_code = process.wait()
     reader.join(LAST_OUTPUT_S)
+    append_times(times, reports)
     verdict = f"FAILED with exit code {exit_code}" if exit_code else "passed"
     return Result(stage, verdict, not exit_code, time.monotonic() - started, list(last_lines))
 

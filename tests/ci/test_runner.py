@@ -311,3 +311,15 @@ def test_a_stage_records_the_time_of_each_test(checkout):
     assert len(lines) == 2
     assert seconds.keys() == {"test_times.py::test_slow", "test_times.py::test_quick"}
     assert seconds["test_times.py::test_slow"] >= 0.5
+
+
+def test_the_times_of_a_stage_include_only_its_own_junit_reports(checkout):
+    report = '<testsuite><testcase classname="sdk" name="{}" time="1.5"/></testsuite>'
+    checkout.write("build/junit/old.xml", report.format("old"))
+    checkout.write("build/new/whole.xml", report.format("new"))
+    checkout.write("build/new/half.xml", report[:20])
+
+    done = checkout.run("go", DURING='[ "$1" != go ] || cp build/new/* build/junit')
+
+    assert done.returncode == 0, done.stderr
+    assert (checkout.place / "build/ci/times/go.tsv").read_text() == "1.50\tsdk::new\n"
