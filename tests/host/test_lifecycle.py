@@ -247,8 +247,20 @@ def test_opening_fails_with_the_reason(open_host, fields, words):
     assert program.wait() == 1
 
 
-@pytest.mark.slow
-def test_encryption_probes_and_the_command_work_and_a_parked_run_is_evicted(open_host, tmp_path):
+HOST_THAT_PARKS_EARLY = """
+import functools
+from fusee.cli.main import cli
+from fusee.host import session
+
+session.Environment = functools.partial(session.Environment, park_after_s=0.1)
+cli(["host"])
+"""
+
+
+def test_encryption_probes_and_the_command_work_and_a_parked_run_is_evicted(
+    open_host, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("tests.host.driver.Program.arguments", ("-c", HOST_THAT_PARKS_EARLY))
     (port,) = free_ports(1)
     key = tmp_path / "key"
     key.touch(0o600)
