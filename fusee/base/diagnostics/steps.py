@@ -48,8 +48,8 @@ ENTRIES = (
     ),
     Diagnostic(
         "step-outlives-engine",
-        "A step's function ignores the request to stop, and still runs after its engine has"
-        " closed or has lost its run.",
+        "A step's function ignores the request to stop, and still runs under a limit on a former"
+        " primary. Go, Java and Rust also report one that outlives its closed engine.",
         "Make the function stop when it is cancelled.",
     ),
     Diagnostic(
