@@ -4,6 +4,7 @@ The scenarios cover every operation, with kills. Only `make test-released-sdks` 
 because it needs Node, Go, Maven and Cargo.
 """
 
+import json
 import os
 import sys
 
@@ -17,8 +18,11 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 
 def typescript(sdk):
     (sdk / "node_modules").symlink_to(ROOT / "typescript/node_modules")
-    for project in ("tsconfig.build.json", "tsconfig.json"):
-        output_of(sdk, sdk / "node_modules/.bin/tsc", "-p", project)
+    # The release's other tests import the code of its manual.
+    project = {"extends": "./tsconfig.json", "include": ["test/conformance"]}
+    (sdk / "interpreter.json").write_text(json.dumps(project))
+    for name in ("tsconfig.build.json", "interpreter.json"):
+        output_of(sdk, sdk / "node_modules/.bin/tsc", "-p", name)
     return "node", sdk / "build/test/conformance/main.js"
 
 
