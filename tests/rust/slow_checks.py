@@ -119,9 +119,8 @@ def test_the_runs_of_a_release_go_on(upgrade, tmp_path, commit):
         "ann",
         "old a, ann, false true" if is_first else "old a, ann, true true",
     ]
-    assert [
-        line for line in after.stderr.splitlines() if not re.search("stale/1.*unread", line)
-    ] == []
+    (loss,) = [line for line in after.stderr.splitlines() if not re.search("stale/1.*unread", line)]
+    assert re.search(r"values/1 .* would come back as `None`.*\[lossy-value\]", loss)
 
 
 @pytest.mark.timeout(600)
