@@ -1,6 +1,6 @@
 """The bytes that the run store writes and keeps for the order, against those of another commit.
 
-As a program, this module is one side: `python -m bench.store_bytes DIRECTORY WAVES`.
+As a program, this module is one side: `python -m bench.store_bytes DIRECTORY WAVES WAVE_RUNS`.
 """
 
 from __future__ import annotations
@@ -32,30 +32,38 @@ GAINS = (
 )
 
 
-async def run_waves(directory: Path, waves: int) -> None:
+async def run_waves(directory: Path, waves: int, wave_runs: int) -> None:
     """Execute the runs and close the engine, which moves all pages to the store's main file."""
     async with fusee.Engine.open(directory, workflows=[chain]) as engine:
         for wave in range(waves):
-            ids = (f"{wave:04}-{number:04}" for number in range(WAVE_RUNS))
+            ids = (f"{wave:04}-{number:04}" for number in range(wave_runs))
             await asyncio.gather(
                 *(engine.run(chain, one, "pydantic", STEPS, ORDER_LINES) for one in ids)
             )
         await engine.count("id = 'none'")  # The run store must catch up to answer.
 
 
-def bytes_per_step(tree: Path, place: Path, waves: int) -> list[float]:
+def bytes_per_step(tree: Path, place: Path, waves: int, wave_runs: int = WAVE_RUNS) -> list[float]:
     """Return what a tree's store writes and keeps."""
     variables = preloading("store_writes", place)
     with tempfile.TemporaryDirectory(dir=place) as name:
         data, log = Path(name, "data"), Path(name, "engine.log")
-        arguments = ["-m", "bench.store_bytes", str(data), str(waves)]
+        arguments = ["-m", "bench.store_bytes", str(data), str(waves), str(wave_runs)]
         with closing(ChildProcess(tree, arguments, log, variables=variables)) as process:
             source, written = process.receive()
         kept = sum(path.stat().st_size for path in data.glob("runs.db*"))
     check_source(source, tree)
     if not 0 < kept <= written:
         raise BenchmarkError(f"the store has {kept} bytes, but {written} were counted as written")
-    return [total / (waves * WAVE_RUNS * STEPS) for total in (written, kept)]
+    return [total / (waves * wave_runs * STEPS) for total in (written, kept)]
+
+
+def _side(tree: Path, place: Path, waves: int) -> tuple[float, float]:
+    written, _ = bytes_per_step(tree, place, waves)
+    # A run that spans two transactions compresses less, and timing decides how many runs of a wave
+    # do. With one run at a time, each transaction divides at most one.
+    _, kept = bytes_per_step(tree, place, waves * WAVE_RUNS, wave_runs=1)
+    return written, kept
 
 
 def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
@@ -64,13 +72,13 @@ def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -
         return []
     with progress(NAME):
         try:
-            sides = [bytes_per_step(t, place, 1 if quick else WAVES) for t in (ROOT, baseline)]
+            sides = [_side(tree, place, 1 if quick else WAVES) for tree in (ROOT, baseline)]
         except BenchmarkError as error:
             return [failed_row(NAME, str(error))]
     return [gain.row(ours, theirs) for gain, ours, theirs in zip(GAINS, *sides, strict=True)]
 
 
 if __name__ == "__main__":
-    asyncio.run(run_waves(Path(sys.argv[1]), int(sys.argv[2])))
+    asyncio.run(run_waves(Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])))
     counter = ctypes.c_longlong.in_dll(ctypes.CDLL(None), "store_written_bytes")
     print(json.dumps([str(Path(fusee.__file__).parents[1]), counter.value]), flush=True)
