@@ -147,6 +147,8 @@ class DeployTrial:
             await self.world.sleep(PASS_S + 1)
             await self._require_service()
             await self._end(new)
+            if watching.done():
+                watching.result()  # A checker that has raised an error has seen nothing since.
         finally:
             watching.cancel()
 
