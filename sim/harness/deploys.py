@@ -17,9 +17,9 @@ class DeployHarness:
     def __init__(self) -> None:
         self._wrong: list[str] = []
 
-    def deploy(self, **choices: Any) -> None:
+    def deploy(self, seed: int = 0, **choices: Any) -> None:
         """Play one `Plan`."""
-        trial = DeployTrial(0, Plan(**choices))
+        trial = DeployTrial(seed, Plan(**choices))
         try:
             trial.world.run(trial.play())
         finally:

@@ -148,6 +148,8 @@ class StoreFeeder:
 
     _is_closed = False
     _upkeep: StoreUpkeep | None = None
+    _was_mark_refused = False
+    """A peer has asked this backup for a checkpoint. If it begins to lead, it writes the mark."""
 
     def __init__(self, parts: FeederParts, stored: OpenedStore, link: StoreLink) -> None:
         core, loop, node = parts.scheduler.core, parts.loop, parts.node
@@ -245,8 +247,8 @@ class StoreFeeder:
         self._check_lag()
 
     def _check_lag(self) -> None:
-        if self._marks.is_wanted() and self.store.await_mark():
-            self._marks.mark_now()
+        if self._marks.is_wanted() and (self.store.await_mark() or self._was_mark_refused):
+            self._was_mark_refused = not self._marks.mark_now()
         self.backpressure.update(self.store.is_behind)
 
     def _feed_some(self) -> bool:

@@ -67,9 +67,9 @@ class MarkScheduler:
         elif self._timer_due_s > self._loop.time() + RECHECK_S:
             self._check_in(RECHECK_S)
 
-    def mark_now(self) -> None:
-        """Request a mark now. This has no effect on a backup."""
-        self._mark()
+    def mark_now(self) -> bool:
+        """Request a mark now. Return False if that has no effect, as on a backup."""
+        return self._mark()
 
     def _mark(self) -> bool:
         """Request a mark that says which runs have expired, if the group's level allows that."""

@@ -34,7 +34,7 @@ class StoreUpkeep:
         place: FileLocation,
         index: Reader,
         full_trim: FullTrim,
-        mark: Callable[[], None],
+        mark: Callable[[], object],
     ) -> None:
         """`mark` appends a mark to the log, if this engine leads."""
         self.compactor = compactor
