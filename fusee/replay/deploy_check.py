@@ -207,8 +207,7 @@ class DeployCheck:
         slices = Slices(self.environment, self._limit_s)
         while self.verdict.state is DeployState.ACCEPTED and self.unreadable is None:
             try:
-                found = _Findings(await source.survey(self._limit_s / 2))
-                await self._check_inputs(source, slices, found)
+                found = await self._check_survey(source, is_bounded=True)
                 self.unreadable = list(found.unreadable.values())[:UNREADABLE_MAX]
             except _SOURCE_ERRORS as error:
                 if slices.is_late or isinstance(error, RunStoreDamaged):
@@ -263,7 +262,7 @@ class DeployCheck:
                 continue
             await slices.next_piece()
             await self._check_run(source, key, nth, slices, found, has_limit=has_limit)
-        if not found.failures:
+        if not found.failures or self.verdict.state is DeployState.ACCEPTED:
             await self._check_inputs(source, slices, found)
         return found
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 import fusee
+from bench.parked import until_parked
 from fusee.base.deploy_verdict import DeployState
 from fusee.io.host.environment import Environment
 from fusee.replay import sample, survey
@@ -163,6 +164,13 @@ async def test_a_schedule_that_already_fails_for_its_input_does_not_count(tmp_pa
     assert (found.state, found.checked_runs) == (DeployState.PASSED, 0)
 
 
+async def begun(engine):
+    """Leave a parked run. No engine holds it until it is due."""
+    engine.runtime.feeder.eviction.park_after_s = 0.01
+    await engine.start(old_job, "a", "CANARY")
+    await until_parked(engine)
+
+
 async def accept_new_job(directory, leave, **settings):
     async with opened(directory, "one", old_job, parent, **settings) as engine:
         await leave(engine)
@@ -172,7 +180,7 @@ async def accept_new_job(directory, leave, **settings):
 
 
 @pytest.mark.parametrize("key", [None, KEY], ids=["plain", "encrypted"])
-@pytest.mark.parametrize("leave", [delayed, queued, child, scheduled])
+@pytest.mark.parametrize("leave", [delayed, queued, child, scheduled, begun])
 @in_loop
 async def test_an_input_counts_only_while_the_serving_build_can_read_it(tmp_path, leave, key):
     settings = {"key": key, "queues": [LINE]}
