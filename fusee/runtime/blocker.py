@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import sys
 from contextvars import Context
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.executor.attempt import Attempt
 from fusee.executor.eager_task import RESUME_CODE
 from fusee.executor.runner import StepRunner
+from fusee.io.host.frames import frame_of
 from fusee.sdk.current import CURRENT
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
 
@@ -42,7 +42,7 @@ def find_blocker(
     watch: TurnMonitor, runner: StepRunner, loop: asyncio.AbstractEventLoop, thread_id: int
 ) -> Blocker:
     """Return what the thread of an engine's loop is executing."""
-    frame = sys._current_frames().get(thread_id)  # pyright: ignore[reportPrivateUsage]
+    frame = frame_of(thread_id)
     where, stack = callback_site(frame)
     if not where:
         where, stack = innermost_site(frame), turn_stack(frame)

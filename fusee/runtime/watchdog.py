@@ -16,6 +16,7 @@ import threading
 from typing import TYPE_CHECKING
 
 from fusee.base.logging import logger
+from fusee.io.host.frames import frame_of
 from fusee.io.host.loop_probe import LoopProbe
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
 
@@ -77,7 +78,7 @@ class Watchdog:
         if seen[1] < self._blocked_after_ns or watch.number == self._blocked_turn:
             return
         run, took_ns = seen
-        frame = sys._current_frames().get(self._owner)  # pyright: ignore[reportPrivateUsage]
+        frame = frame_of(self._owner)
         stack, where = turn_stack(frame), innermost_site(frame)
         del frame  # The frame would keep the code's objects alive until the next sample.
         if not watch.is_same_turn():
@@ -94,7 +95,7 @@ class Watchdog:
         self._silent_samples = self._silent_samples + 1 if silent_ms else 0
         if self._silent_samples < SAMPLES or silent_ms * 1e6 < self._blocked_after_ns:
             return
-        where, stack = callback_site(sys._current_frames().get(self._owner))  # pyright: ignore[reportPrivateUsage]
+        where, stack = callback_site(frame_of(self._owner))
         if not where:
             return
         LOGGER.diagnose(
@@ -119,7 +120,7 @@ def is_debugged(thread_id: int) -> bool:
             return True
     if "bdb" not in sys.modules:
         return False
-    frame = sys._current_frames().get(thread_id)  # pyright: ignore[reportPrivateUsage]
+    frame = frame_of(thread_id)
     while frame is not None and (caller := frame.f_back) is not None:
         # `bdb` calls `user_line` and its like to stop. A post-mortem session begins in `pdb`.
         stop = _STOPS.get(caller.f_globals.get("__name__", ""))

@@ -11,13 +11,13 @@ If some outlast the pause, it takes attempts until those have ended, and then pa
 
 from __future__ import annotations
 
-import sys
 from dataclasses import dataclass
 from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, Protocol
 
 from fusee.base.language import worded
 from fusee.base.logging import logger
+from fusee.io.host.frames import frame_of
 from fusee.sdk.source import application_site
 
 if TYPE_CHECKING:
@@ -144,7 +144,7 @@ def _report(job: Watched, waited_s: float, consequence: str) -> None:
 def _stack_of(runs_in: object) -> list[tuple[FrameType, int]]:
     """Return the frames of a thread or a coroutine with their lines, outermost first."""
     if isinstance(runs_in, int):
-        frame = sys._current_frames().get(runs_in)  # pyright: ignore[reportPrivateUsage]
+        frame = frame_of(runs_in)
         return list(walk_stack(frame))[::-1] if frame else []
     stack: list[tuple[FrameType, int]] = []
     while (frame := getattr(runs_in, "cr_frame", None)) is not None:
