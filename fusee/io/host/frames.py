@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import sys
 from operator import call
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,7 +23,8 @@ def frame_of(thread_id: int) -> FrameType | None:
     read_frames = sys._current_frames  # pyright: ignore[reportPrivateUsage]
     if not (_COLLECTS_IN_ALLOCATIONS and gc.isenabled()):
         return read_frames().get(thread_id)
-    calls: tuple[Callable[[], Any], ...] = gc.disable, read_frames, gc.enable
+    calls: list[Callable[[], Any]] = [gc.disable, read_frames, gc.enable]
+    frames: dict[int, FrameType]
     try:
         # No bytecode runs between these, so no other thread or fork finds the collector disabled.
         _, frames, _ = map(call, calls)
@@ -31,6 +32,6 @@ def frame_of(thread_id: int) -> FrameType | None:
         gc.enable()
         raise
     try:
-        return cast("FrameType | None", frames.get(thread_id))
+        return frames.get(thread_id)
     finally:
         frames.clear()  # It has this function's frame, which would be a reference cycle.
