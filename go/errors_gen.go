@@ -139,6 +139,10 @@ const (
 	// attempt of a step.
 	ErrStepWorkerLost ErrorKind = "StepWorkerLost"
 
+	// ErrPoolTimeout: No step worker took an attempt within PoolTimeout. No retry policy repeats
+	// the step.
+	ErrPoolTimeout ErrorKind = "PoolTimeout"
+
 	// ErrStreamLimitExceeded: A step's items would pass a bound of its run's streams. No retry
 	// policy repeats the step.
 	ErrStreamLimitExceeded ErrorKind = "StreamLimitExceeded"
@@ -254,6 +258,7 @@ var errorBases = map[ErrorKind]ErrorKind{
 	"StepTimeout":          "StepError",
 	"HeartbeatTimeout":     "StepError",
 	"StepWorkerLost":       "StepError",
+	"PoolTimeout":          "StepError",
 	"StreamLimitExceeded":  "StepError",
 	"CompletionFailed":     "StepError",
 	"StepCancelled":        "StepError",

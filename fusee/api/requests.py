@@ -1377,6 +1377,8 @@ class ReadAuditRequest(Request[list[list[AuditEntry]]], frozen=True, tag="read-a
     traits = replace(_AUDIT_TRAITS, clear_fields=("subjects",))
 
 
+FOR_POOLS: ContextVar[bool] = ContextVar("fusee_for_pools", default=False)
+"""Whether the present task talks to the broker. It still may while served pools drain (RP-15)."""
 _BROKER_TRAITS = Traits(
     changes=False,
     level=FormatLevel.REMOTE_STEPS,

@@ -335,6 +335,10 @@ class StepWorkerLost(StepError):
     """Several step workers in a row died or were cut off while they ran one attempt of a step."""
 
 
+class PoolTimeout(StepError, TimeoutError):
+    """No step worker took an attempt within `pool_timeout`. No retry policy repeats the step."""
+
+
 class StreamLimitExceeded(StepError):
     """A step's items would pass a bound of its run's streams. No retry policy repeats the step."""
 

@@ -309,6 +309,8 @@ WEB_CONNECTIONS_MAX = 1_000
 """Fusee's own web server refuses further connections, and earlier if descriptors run short."""
 STEP_SLOTS_MAX = 500
 """How many attempts one step worker may run at a time. Each may need a connection."""
+SERVED_SLOTS_MAX = 5_000
+"""The same for all pools that an engine serves. Each may need one of `WAITING_CALLS_MAX`."""
 STEP_LEASE_S = 10.0
 STEP_LOSSES_MAX = 3
 """An attempt fails when this many step workers were lost while they ran it."""

@@ -23,6 +23,7 @@ from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
 from fusee.cli.options import LOG_FORMAT, log_level_option
+from fusee.cli.pool_options import PoolOptions, pool_options
 from fusee.cli.relays import Relays, relay_arguments, relay_options
 from fusee.cli.supervisor import (
     FD_OPTION,
@@ -54,6 +55,7 @@ LOGGER = logger("fusee")
     help="With --workers: the first worker serves its probes and metrics here, and the others at"
     " the following ports.",
 )
+@pool_options
 @interceptors_option
 @relay_options
 @click.option(FD_OPTION, type=int, hidden=True, help="The socket to the supervising process.")
@@ -61,9 +63,13 @@ LOGGER = logger("fusee")
 @click.pass_context
 def run(
     ctx: click.Context,
+    *,
     target: str,
     workers: int | None,
     worker_health: str | None,
+    pools: tuple[str, ...],
+    steps: str | None,
+    slots: int | None,
     interceptors: str | None,
     relays: tuple[str, ...],
     no_relay: bool,
@@ -79,6 +85,8 @@ def run(
     """
     if workers is None and worker_health is not None:
         raise click.UsageError("--worker-health needs --workers; one engine has the setting health")
+    served = PoolOptions(pools, steps, slots)
+    pool_arguments = served.arguments()
     loaded = loaded_config()
     is_worker = is_server_url(loaded.config)
     cluster = None if is_worker else cluster_of(loaded)
@@ -90,7 +98,7 @@ def run(
         logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
         loaded.report()
         arguments = [target, f"--log-level={log_level}", *relay_arguments(relays, no_relay)]
-        arguments += interceptors_arguments(interceptors)
+        arguments += interceptors_arguments(interceptors) + pool_arguments
         ctx.exit(run_workers(loaded, arguments, workers, worker_health))
     if supervisor_fd is not None:
         end_with_supervisor()
@@ -111,6 +119,7 @@ def run(
         engine = Engine.open(workflows=workflows, interceptors=loaded_interceptors, config=config)
     except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
+    served.serve(engine, target, workflows)
     if supervisor_fd is not None and not wait_for_supervisor(supervisor_fd):
         return
     if supervisor_fd is not None:

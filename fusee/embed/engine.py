@@ -23,6 +23,7 @@ from fusee.base.errors import (
     ConfigError,
     EncodeError,
     EngineError,
+    EngineStopped,
     OutcomeUnknown,
     UnknownWorkflow,
 )
@@ -75,6 +76,7 @@ if TYPE_CHECKING:
     from fusee.runtime.systemd import SystemdNotifier
     from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.queues import Queue
+    from fusee.step_worker.serving import Serving
     from fusee.web.frontend import WebFrontend
     from fusee.wire.calls import StartMessage
 
@@ -106,6 +108,7 @@ class _OpenState:
         self.health_server: HealthServer | None = None
         self.frontend: WebFrontend | None = None
         self.bridge = LoopBridge()
+        self.servings: list[Serving] = []
 
 
 class Engine(OpenableEngine):
@@ -158,6 +161,7 @@ class Engine(OpenableEngine):
         journal_bytes: int | UnsetType = UNSET,
         stream_bytes: int | UnsetType = UNSET,
         application: str | UnsetType | None = UNSET,
+        fleet: str | UnsetType | None = UNSET,
         build: str | UnsetType | None = UNSET,
         check_inputs: bool | UnsetType = UNSET,
         accept_inputs_for: Sequence[str] | UnsetType = UNSET,
@@ -217,6 +221,8 @@ class Engine(OpenableEngine):
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
             application: The name of the application. A server serves one application, and refuses
                 a worker or client with another name (docs/modes.md).
+            fleet: The fleet of this worker. Each fleet has its own workflows and builds, and
+                callers name none (docs/placement.md). Only a worker uses this setting.
             build: The name of the deployed code, such as a commit. Each run records it, so that
                 Fusee can tell a deploy from nondeterminism (docs/builds.md). The default is
                 `FUSEE_BUILD`, and then a digest of the application's source.
@@ -297,6 +303,7 @@ class Engine(OpenableEngine):
             journal_bytes=journal_bytes,
             stream_bytes=stream_bytes,
             application=application,
+            fleet=fleet,
             build=build,
             check_inputs=check_inputs,
             accept_inputs_for=accept_inputs_for,
@@ -370,6 +377,7 @@ class Engine(OpenableEngine):
             command_target=_command_target,
             has_admin=self._has_admin,
             cipher=self._cipher,
+            servings=self._state.servings,
         )
         if self._has_health_app or self.config.health is not False:
             self._state.runtime.enable_metrics()
@@ -445,6 +453,47 @@ class Engine(OpenableEngine):
     def sync(self) -> SyncEngine:
         """The same calls in blocking form, for threads that run no event loop."""
         return SyncEngine(self, self._state.bridge)
+
+    def serve(
+        self,
+        *pools: str,
+        steps: Iterable[Callable[..., Any]],
+        slots: int = 1,
+        own_loop: bool = False,
+    ) -> None:
+        """Run steps for pools until the engine closes (docs/placement.md).
+
+        Any engine can serve: a standalone one, each replica of a group, a worker or a client. Call
+        this before or after you enter the engine, from any thread. It returns at once.
+
+        Args:
+            *pools: The names of the pools. One that begins with "private:" gets no metrics.
+            steps: Functions, static methods, or methods of this process's objects. Each is served
+                in all of the pools.
+            slots: How many of them run at a time. With 0 none does, but this process's workflows
+                may send these methods to the pools.
+            own_loop: Run async steps on a separate event loop, so that one that blocks does not
+                stall the engine. They then cannot use clients of the application's loop.
+
+        Raises:
+            TypeError: A step cannot run in a pool, such as a partial or a transactional step.
+            ValueError: A name or `slots` is invalid, or two steps of a pool have the same name.
+            EngineStopped: The engine is closed.
+        """
+        from fusee.step_worker.serving import Serving, steps_by_name  # A late import (LI-1).
+
+        self._add_serving(Serving(pools, steps_by_name(steps), slots, own_loop))
+
+    def _add_serving(self, serving: Serving) -> None:
+        from fusee.step_worker.serving import check_serving  # A late import (LI-1).
+
+        state = self._state
+        check_serving(serving, state.servings)
+        if state.runtime is not None and state.runtime.was_opened and state.runtime.core.closing:
+            raise EngineStopped("the engine is closed, so it cannot serve a pool")
+        state.servings.append(serving)
+        if (runtime := state.runtime) is not None:
+            runtime.wake_loop(runtime.serve_pools)
 
     async def close(self, drain: Duration | None = None) -> None:
         """Close the engine. Open runs continue when the directory is opened again.

@@ -32,6 +32,7 @@ from fusee.base.errors import Overloaded
 from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.measurements import PoolUsage
 from fusee.engine.last_calls import LastCalls
+from fusee.engine.passed_pools import PassedPools
 from fusee.engine.permits import LimitUse
 from fusee.wire.calls import OfferEvent
 
@@ -56,6 +57,8 @@ EVENTS_MAX = 10_000
 ENDED_MAX = 20_000
 POOLS_MAX = 200
 """How many pools have metrics."""
+PRIVATE_PREFIX = "private:"
+"""A pool whose name begins with this belongs to one process, and gets no metrics."""
 _UNWANTED = ("left", "closed")
 
 
@@ -164,6 +167,7 @@ class Broker:
         self._ready: dict[str, dict[str, OrderedDict[_Offered, None]]] = {}
         """By pool and step, the offers that wait for a step worker, oldest first."""
         self._last_calls: LastCalls[_Offered] = LastCalls(LAST_CALL_TICKS_MAX)
+        self._passed = PassedPools(TICKS_PER_LEASE, WAIT_TICKS)
         self._has_new_ready = False
         self._polls: dict[Poll, None] = {}
         self._finishers: dict[str, list[Poll]] = {}
@@ -339,6 +343,7 @@ class Broker:
         for other in list(self._polls) if asked.is_closing else ():
             if other.asked.worker == asked.worker:
                 other.has_news, self._woken[other] = True, None
+        self._has_new_ready |= self._passed.note(asked)
         for pool in asked.pools:
             self._note_pool(pool)
         for token in asked.running:
@@ -444,6 +449,7 @@ class Broker:
 
     def tick(self) -> None:
         """Let leases lapse, give up on silent owners, and end waits and the quiet period."""
+        self._passed.tick()
         changed = list(self._active)
         for attempt in changed:
             attempt.orphan_ticks += 1
@@ -587,6 +593,8 @@ class Broker:
     def _claim(self, poll: Poll) -> None:
         """Ask for the oldest offers. They are of one owner, so that a lost one delays no other."""
         asked, owner, size_bytes = poll.asked, None, 0
+        if asked.is_unchecked:
+            asked = replace(asked, pools=self._passed.without_passed(asked.pools))
         last_calls = self._last_calls
         if asked.slots and (last_calls.queues or last_calls.alone):
             heads = last_calls.choose(asked)
@@ -623,7 +631,7 @@ class Broker:
             self._ended.popitem(last=False)
 
     def _note_pool(self, pool: str) -> None:
-        if len(self._pools) < POOLS_MAX:
+        if len(self._pools) < POOLS_MAX and not pool.startswith(PRIVATE_PREFIX):
             self._pools.setdefault(pool, 0)
 
 

@@ -57,6 +57,10 @@ class StepCall(Protocol):
     """The longest allowed time between two heartbeats of an attempt."""
     limits: tuple[LimitUse, ...]
     """The limits whose permits each attempt needs."""
+    pool: str
+    """The pool whose step workers call the function, or "" if this engine does."""
+    pool_timeout_s: float | None
+    """How long an attempt may wait for a step worker."""
     may_have_committed: bool
     """Whether an earlier call of a transactional step may have committed. A replay sets it, and the
     step keeps it current."""

@@ -250,6 +250,20 @@ class Attempt(ObservedStep):
         return is_lost(self.task)
 
     @property
+    def is_over(self) -> bool:
+        """See `ProcessStep.is_over`."""
+        return self.is_lost or self.task.is_partial
+
+    def apply(self, function: Callable[..., Any]) -> Any:
+        """See `ProcessStep.apply`."""
+        return self.call(function)
+
+    def process_fields(self) -> tuple[bytes, float | None, str, bytes]:
+        """See `ProcessStep.process_fields`."""
+        task = self.task
+        return task.details, task.call.heartbeat_s, task.name, task.started.headers
+
+    @property
     def may_act(self) -> bool:
         """Whether its function may be called now. That of an abandoned step may outlive its run."""
         is_wanted = not self.is_lost or self.task.call.on_cancel == "abandon"

@@ -13,20 +13,17 @@ An attempt whose run moves is *left*: it goes on, and the next owner's offer fin
 
 from __future__ import annotations
 
-import asyncio
-from collections import Counter, OrderedDict, defaultdict, deque
-from contextvars import Context
+from collections import Counter, OrderedDict, defaultdict
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Raw
 from msgspec.structs import replace
 
 from fusee.api.plain_values import read_or_untag
-from fusee.api.requests import OfferEventsRequest, OffersRequest
 from fusee.api.step_documents import (
     ABSENT,
     GIVEN_BACK,
@@ -42,16 +39,15 @@ from fusee.api.step_documents import (
 from fusee.base.checksum import hash128
 from fusee.base.errors import (
     DecodeError,
-    EngineStopped,
-    FuseeError,
     PayloadError,
+    PoolTimeout,
     StepCancelled,
     StepWorkerLost,
     UpgradeRequired,
 )
 from fusee.base.exceptions import add_note
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX, STEP_LOSSES_MAX
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.logging import logger
 from fusee.engine.accepted_inputs import unreadable_input, was_step_accepted
 from fusee.engine.commands.limits import permits_of
@@ -61,19 +57,21 @@ from fusee.engine.permits import key_digest
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.run_state import AttemptState
 from fusee.engine.streams.writes import REFUSALS, count_of, take_items
+from fusee.executor.broker_link import BrokerLink
 from fusee.executor.unstorable import mark_unstorable
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import AttemptFailed, Status
-from fusee.sdk.step import spec_of
+from fusee.sdk.step import check_remote, needs_serving, spec_of
 from fusee.wire.calls import Offer, StepReport
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Coroutine, Iterator
+    import asyncio
+    from collections.abc import Callable, Collection, Iterator
 
-    from fusee.api.requests import Caller, Request
+    from fusee.api.requests import Caller
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
@@ -85,14 +83,13 @@ if TYPE_CHECKING:
     from fusee.sdk.step import StepSpec
     from fusee.wire.calls import FinishStatus, OfferEvent, OfferState
 
-T = TypeVar("T")
-
 LOGGER = logger("fusee")
 OFFERS_MAX = 100_000
 """The most offers of one owner for one pool. Further attempts wait in the owner."""
-BATCH_MAX = 5_000
 RETRY_S = 0.05
-"""The pause before an attempt is offered again that could not begin, and before a failed call."""
+"""The pause before an attempt is offered again that could not begin."""
+UNSERVED_S = 5.0
+"""How long a step waits in silence for `Engine.serve`, which often follows the opening."""
 _read_arguments = msgspec.json.Decoder(dict[str, Raw]).decode
 _read_result = msgspec.json.Decoder(StepResult).decode
 
@@ -113,6 +110,12 @@ class _Remote:
     """Whether a step worker has had it, and has then lost it or stopped its function."""
     incomplete: tuple[str, ...] = ()
     """The tokens of the calls of which the run lacks items. Their outcomes do not count (SW-4)."""
+    is_unserved: bool = False
+    """It belongs to an object that this engine has not been given yet (RP-14)."""
+    wait: asyncio.TimerHandle | None = None
+    """Ends at its `pool_timeout`."""
+    is_overdue: bool = False
+    """That time is over, so it fails if the broker says that no step worker has it (RP-19)."""
 
 
 class RemoteAttempts:
@@ -137,7 +140,7 @@ class RemoteAttempts:
         self._timeouts = timeouts
         self._begin_span = begin_span
         entropy = environment.entropy
-        self._link = _BrokerLink(caller, loop, entropy, self._on_event, self._offer_again)
+        self._link = BrokerLink(caller, loop, entropy, self._on_event, self._offer_again)
         self._numbers = count(1)
         self._by_task: dict[StepTask, _Remote] = {}
         """The attempts whose outcome is wanted."""
@@ -145,6 +148,10 @@ class RemoteAttempts:
         """The attempts that the broker is told of, also those that only wait to return permits."""
         self._modules: dict[tuple[str, str], str] = {}
         """By pool and name, the module of a step's function; "" after the warning about two."""
+        self._served: dict[str, dict[str, object]] = {}
+        """By step and pool, the callable that was given to `Engine.serve`."""
+        self._plain: dict[str, StepSpec] = {}
+        """By name, the last step that was found to need no `Engine.serve`."""
         self._counts: Counter[str] = Counter()
         self._backlog: defaultdict[str, OrderedDict[_Remote, None]] = defaultdict(OrderedDict)
 
@@ -166,6 +173,12 @@ class RemoteAttempts:
     def start(self, attempt: Attempt) -> None:
         """Offer an attempt."""
         task, spec = attempt.task, spec_of(attempt.spec.fn)  # Not the spec of an older level.
+        pool = task.call.pool
+        try:
+            is_unserved = self._plain.get(spec.name) is not spec and self._is_unserved(spec, pool)
+        except TypeError as error:
+            self._reporter.fail(attempt, error, is_final=True)
+            return
         try:
             if self._core.log.format_level < FormatLevel.REMOTE_STEPS:
                 feature = f"running step '{task.name}' in a pool"
@@ -176,24 +189,69 @@ class RemoteAttempts:
             return
         if spec.is_elsewhere:
             data = plain_payload(bytes(_read_arguments(data)["input"]))
-        elif self._modules.get((spec.pool, spec.name)) != spec.fn.__module__:
-            self._note_module(spec)
-        task.pool, task.awaits_pool = spec.pool, True
+        elif self._modules.get((pool, spec.name)) != spec.fn.__module__:
+            self._note_module(spec, pool)
+        task.pool, task.awaits_pool = pool, True
         # After a restore, or in a new directory, a key may return with another input (RP-2).
         started = task.started
         names = task.run_key, task.position, task.attempt, spec.name, started.request_id
         attempt_id = hash128(msgspec.msgpack.encode(names), data).hex()
         size_bytes = len(data) + len(task.details) + len(started.headers)
-        offer = Offer(next(self._numbers), 0, attempt_id, spec.pool, spec.name, size_bytes)
+        offer = Offer(next(self._numbers), 0, attempt_id, pool, spec.name, size_bytes)
         if task.call.limits:
             offer = replace(offer, limits=self._limits_of(task))
-        remote = self._by_task[task] = _Remote(attempt, offer, data)
-        self._backlog[spec.pool][remote] = None
-        self._admit(spec.pool)
+        remote = self._by_task[task] = _Remote(attempt, offer, data, is_unserved=is_unserved)
+        if is_unserved:
+            self._loop.call_later(UNSERVED_S, self._warn_if_unserved, remote)
+        self._backlog[pool][remote] = None
+        self._admit(pool)
 
-    def _note_module(self, spec: StepSpec) -> None:
+    def _is_unserved(self, spec: StepSpec, pool: str) -> bool:
+        """Return whether a step must wait for `Engine.serve` (RP-14). Raises `TypeError`."""
+        check_remote(spec)
+        if not needs_serving(spec):
+            if len(self._plain) >= OFFERS_MAX:
+                self._plain.clear()
+            self._plain[spec.name] = spec
+            return False
+        served = self._served.get(spec.name, {})
+        if served.get(pool, spec.fn) != spec.fn:
+            raise TypeError(
+                f"pool '{pool}' runs step '{spec.name}' on another object than the one of this"
+                " call; call the object that was given to engine.serve, and pass what differs as"
+                " arguments"
+            )
+        return spec.fn not in served.values()
+
+    def _warn_if_unserved(self, remote: _Remote) -> None:
+        if remote.is_unserved and remote.attempt.task in self._by_task:
+            text = (
+                "step '%s' waits, because it belongs to an object or a closure that this engine has"
+                " not been given. Call engine.serve('%s', steps=[...]) with it, and add slots=0 if"
+                " this process should not run it"
+            )
+            name = remote.offer.step
+            LOGGER.diagnose("step-not-served", text, name, remote.offer.pool, subject=name)
+
+    def note_served(self, pools: Collection[str], steps: Collection[StepSpec]) -> None:
+        """Let workflows send these steps to pools, and go on with those that have waited."""
+        for spec in steps:
+            self._served.setdefault(spec.name, {}).update(dict.fromkeys(pools, spec.fn))
+        for remote in [one for one in self._by_task.values() if one.is_unserved]:
+            try:
+                remote.is_unserved = self._is_unserved(remote.attempt.spec, remote.offer.pool)
+            except TypeError as error:
+                if not remote.is_running:
+                    self._fail(remote, error, is_final=True)
+                continue
+            is_offered = remote.offer.number in self._by_number
+            if is_offered and not remote.is_unserved and remote.offer.state == "waiting":
+                _end_wait(remote)
+                self._change(remote, "waiting")  # The broker answers "idle".
+
+    def _note_module(self, spec: StepSpec, pool: str) -> None:
         """Warn if two modules have this step. It is no error, as one may be a stub or a copy."""
-        key, module = (spec.pool, spec.name), spec.fn.__module__
+        key, module = (pool, spec.name), spec.fn.__module__
         if len(self._modules) >= OFFERS_MAX:
             self._modules.clear()
         if (first := self._modules.setdefault(key, module)) != module:
@@ -202,7 +260,7 @@ class RemoteAttempts:
                 " one function for both; if they differ, give one of them another pool or name"
             )
             LOGGER.diagnose(
-                "ambiguous-remote-step", text, first, module, spec.name, spec.pool, subject=key
+                "ambiguous-remote-step", text, first, module, spec.name, pool, subject=key
             )
 
     def _limits_of(self, task: StepTask) -> list[tuple[LimitRule, str | None]]:
@@ -268,6 +326,7 @@ class RemoteAttempts:
         # A server keeps the permits of a session that ends, and its broker takes them over (RP-9).
         is_remote = permits_of(self._core).is_remote
         for remote in list(self._by_number.values()):
+            _end_wait(remote)
             self._end(remote.attempt, keeps_permits=is_remote and remote.is_running)
         for known in (self._by_task, self._by_number, self._counts, self._backlog):
             known.clear()
@@ -308,9 +367,28 @@ class RemoteAttempts:
             remote, _ = backlog.popitem(last=False)
             self._counts[pool] += 1
             self._by_number[remote.offer.number] = remote
-            # It asks for permits when the broker has said whether it runs already (RP-6).
+            # It asks for permits when the broker has said whether it runs already (RP-6). Its
+            # `pool_timeout` begins then too, because a new broker withholds old attempts (RP-19).
             call = remote.attempt.task.call
-            self._change(remote, "waiting" if call.limits else "ready", is_gated=call.read_only)
+            is_timed = call.pool_timeout_s and not self._is_new(remote)
+            must_wait = call.limits or is_timed or remote.is_unserved
+            self._change(remote, "waiting" if must_wait else "ready", is_gated=call.read_only)
+        if not backlog:
+            self._backlog.pop(pool, None)  # Private pools come and go without end.
+
+    def _is_new(self, remote: _Remote) -> bool:
+        return remote.attempt.task.started.at_us > self._core.reign_began_us
+
+    def _begin_wait(self, remote: _Remote) -> None:
+        limit_s = remote.attempt.task.call.pool_timeout_s
+        if limit_s and remote.wait is None:
+            remote.wait = self._loop.call_later(limit_s, self._on_overdue, remote)
+
+    def _on_overdue(self, remote: _Remote) -> None:
+        """Withdraw the offer. Only the broker knows whether a step worker has the attempt."""
+        remote.is_overdue = True
+        if remote.offer.state in ("ready", "waiting"):
+            self._change(remote, "waiting")
 
     @property
     def _is_takeover(self) -> bool:
@@ -328,7 +406,8 @@ class RemoteAttempts:
 
     def _make_ready(self, remote: _Remote) -> None:
         if remote.attempt.task in self._by_task and remote.offer.state == "waiting":
-            self._change(remote, "waiting" if remote.is_running else "ready")
+            must_wait = remote.is_running or remote.is_overdue or remote.is_unserved
+            self._change(remote, "waiting" if must_wait else "ready")
 
     def _change(
         self,
@@ -341,6 +420,8 @@ class RemoteAttempts:
     ) -> None:
         """Tell the broker a new state. A gated one waits until all records so far are committed."""
         core, attempt = self._core, remote.attempt
+        if state == "ready":
+            self._begin_wait(remote)
         remote.is_early = bool(remote.offer.limits) and self._is_takeover
         # The warning about a queue's slot needs to know when the function ends (LM-8).
         is_watched = state == "closed" and remote.is_running and core.queues is not None
@@ -348,7 +429,7 @@ class RemoteAttempts:
             remote.offer,
             version=remote.offer.version + 1,
             state=state,
-            is_new=state != "left" and attempt.task.started.at_us > core.reign_began_us,
+            is_new=state != "left" and self._is_new(remote),
             has_permits=attempt.has_permits or (is_watched and not remote.offer.limits),
             token=token,
         )
@@ -368,6 +449,9 @@ class RemoteAttempts:
         """Tell everything again to a broker that has dropped this owner's session."""
         for remote in list(self._by_number.values()):
             state = remote.offer.state
+            if remote.wait is not None:  # The time without a broker does not count.
+                _end_wait(remote)
+                state = "waiting" if state == "ready" else state
             token = remote.offer.token if state == "closed" else ""
             self._change(remote, state, token, is_gated=state != "left")
 
@@ -382,6 +466,7 @@ class RemoteAttempts:
         """Stop wanting an outcome. A function that still runs keeps its permits (LM-1)."""
         attempt = remote.attempt
         self._by_task.pop(attempt.task, None)
+        _end_wait(remote)
         self._end(attempt, keeps_permits=remote.is_running)
         if remote.offer.number in self._by_number:
             self._change(remote, state, token, is_gated=state == "closed")
@@ -391,9 +476,12 @@ class RemoteAttempts:
     def _forget(self, remote: _Remote) -> None:
         self._end(remote.attempt)
         del self._by_number[remote.offer.number]
-        self._counts[remote.offer.pool] -= 1
-        if self._backlog[remote.offer.pool]:  # Not at once: many attempts may be leaving.
-            self._loop.call_soon(self._admit, remote.offer.pool)
+        pool = remote.offer.pool
+        self._counts[pool] -= 1
+        if not self._counts[pool]:
+            del self._counts[pool]
+        if pool in self._backlog:  # Not at once: many attempts may be leaving.
+            self._loop.call_soon(self._admit, pool)
         self._link.is_needed = bool(self._by_number)
 
     # ------------------------------------------------------------ events
@@ -403,6 +491,8 @@ class RemoteAttempts:
         if remote is None:
             return
         is_current = event.version == remote.offer.version  # Else the broker will say it again.
+        if remote.wait is not None and event.kind != "idle":
+            _end_wait(remote)  # A step worker has come in time, even if this event is out of date.
         with self._reporter.stopping_on_error():
             if remote.offer.state in ("left", "closed"):
                 if is_current and event.kind == "idle":
@@ -516,6 +606,14 @@ class RemoteAttempts:
                 f" '{task.name}'; look for a crash, a lack of memory or a blocked process"
             )
             self._fail(remote, StepWorkerLost(text), is_final=False)
+        elif remote.is_overdue:
+            text = (
+                f"no step worker of pool '{task.pool}' has taken step '{task.name}' within"
+                f" {task.call.pool_timeout_s:g} s; the pool is busy, or nothing serves it"
+            )
+            self._fail(remote, PoolTimeout(text), is_final=True)
+        elif remote.is_unserved:
+            self._begin_wait(remote)
         elif remote.is_early and not remote.attempt.has_permits:
             self._offer_after_takeover(remote, remote.offer)
         elif task.call.limits and not remote.attempt.has_permits:
@@ -651,6 +749,12 @@ class RemoteAttempts:
         self._close(remote, token)
 
 
+def _end_wait(remote: _Remote) -> None:
+    if remote.wait is not None:
+        remote.wait.cancel()
+        remote.wait, remote.is_overdue = None, False
+
+
 def _take_details(attempt: Attempt, details: bytes) -> None:
     attempt.take_heartbeat(details if len(details) <= HEARTBEAT_DETAILS_BYTES_MAX else b"")
 
@@ -682,106 +786,3 @@ def _decoded(spec: StepSpec, payload: bytes) -> Any:
         # A misspelled field must not silently take its default.
         spec.result.decode_from(JsonSource.OPERATOR, payload)
     return spec.result.decode(payload)
-
-
-class _BrokerLink:
-    """A session with the broker: offers go there, and events come back, once and in order."""
-
-    def __init__(
-        self,
-        caller: Caller,
-        loop: asyncio.AbstractEventLoop,
-        entropy: Callable[[int], bytes],
-        on_event: Callable[[OfferEvent], None],
-        on_lost: Callable[[], None],
-    ) -> None:
-        self._caller = caller
-        self._loop = loop
-        self._entropy = entropy
-        self._on_event = on_event
-        self._on_lost = on_lost
-        self._unsent: deque[Offer] = deque()
-        self._tasks: list[asyncio.Task[None]] = []
-        self._has_unsent: asyncio.Future[None] | None = None
-        self._seen = 0
-        self.is_needed = False
-        """Whether the broker has any offer. If not, the session ends when it has been silent."""
-
-    def send(self, offer: Offer) -> None:
-        """Send an offer with the next batch. This begins a session if there is none."""
-        self.is_needed = True
-        self._unsent.append(offer)
-        if not self._tasks:
-            self._spawn(self._send_batches(self._entropy(16).hex()))
-        elif self._has_unsent is not None and not self._has_unsent.done():
-            self._has_unsent.set_result(None)
-
-    def reset(self) -> None:
-        """End the session, and drop what it has not sent."""
-        for task in self._tasks:
-            task.cancel()
-        self._tasks, self._seen = [], 0
-        self._unsent.clear()
-
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        self._tasks.append(self._loop.create_task(work, name="fusee-call", context=Context()))
-
-    async def _send_batches(self, session: str) -> None:
-        for batch in count(1):
-            if not self._unsent:
-                self._has_unsent = self._loop.create_future()
-                await self._has_unsent
-            request = OffersRequest(session, batch, self._next_batch(), self._seen)
-            if (events := await self._call(request)) is None:
-                break
-            self._deliver(events)
-            if batch == 1:
-                self._spawn(self._receive(session))
-        self._begin_again()
-
-    def _next_batch(self) -> list[Offer]:
-        offers = [self._unsent.popleft()]
-        size_bytes = len(offers[0].call)
-        while self._unsent and len(offers) < BATCH_MAX:
-            size_bytes += len(self._unsent[0].call) + len(self._unsent[0].step) + 200
-            if size_bytes > PAYLOAD_BYTES_MAX:
-                break
-            offers.append(self._unsent.popleft())
-        return offers
-
-    async def _receive(self, session: str) -> None:
-        while (events := await self._call(OfferEventsRequest(session, self._seen))) is not None:
-            if not (events or self.is_needed or self._unsent or self._is_sending):
-                break
-            self._deliver(events)
-        self._begin_again()
-
-    def _deliver(self, events: list[OfferEvent]) -> None:
-        for event in events:
-            if event.index == self._seen + 1:  # Both kinds of answer may have an event.
-                self._seen += 1
-                self._on_event(event)
-
-    @property
-    def _is_sending(self) -> bool:
-        return self._has_unsent is None or self._has_unsent.done()
-
-    def _begin_again(self) -> None:
-        self.reset()
-        self._on_lost()
-
-    async def _call(self, request: Request[T]) -> T:
-        """Repeat a request until it has an answer. The broker executes it only once."""
-        while True:
-            try:
-                return await self._caller.call(request)
-            except EngineStopped:
-                raise asyncio.CancelledError from None
-            except FuseeError as error:
-                LOGGER.diagnose(
-                    "broker-failed",
-                    "remote steps wait, because their broker has failed: %s",
-                    error,
-                    subject=str(error),
-                )
-                await asyncio.sleep(RETRY_S)

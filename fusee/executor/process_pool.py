@@ -17,7 +17,7 @@ import threading
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import TYPE_CHECKING, Any, BinaryIO, Generic, Protocol, TypeVar
 
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
 from fusee.executor import worker as step_worker
@@ -45,9 +45,10 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
-    from fusee.executor.attempt import Attempt
     from fusee.io.host.thread_pool import OnResult
+    from fusee.sdk.current import FullBuffer
     from fusee.sdk.interceptors import InterceptorChain
+    from fusee.sdk.step import StepSpec
 
 KILL_AFTER_S = 2.0
 """How long a function that timed out or was cancelled has to return before its worker is killed."""
@@ -57,6 +58,55 @@ _PROGRAM = (
     "import sys; fds = map(int, sys.argv[1:4]); sys.path[:] = sys.argv[4:];"
     " from fusee.executor.worker import serve; serve(*fds)"
 )
+
+
+class ProcessStep(Protocol):
+    """An attempt for a step process: one of the engine's own, or one of a pool that it serves."""
+
+    spec: StepSpec
+    is_stop_requested: bool
+    is_closing: bool
+    saw_stop: bool
+    deadline: float | None
+
+    @property
+    def key(self) -> str:
+        """See `StepContext.key`."""
+        ...
+
+    @property
+    def attempt(self) -> int:
+        """See `StepContext.attempt`."""
+        ...
+
+    @property
+    def name(self) -> str:
+        """See `StepContext.name`."""
+        ...
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the attempt has ended although its function runs, so that it takes no items."""
+        ...
+
+    def apply(self, function: Callable[..., Any]) -> Any:
+        """Call a function with the step's arguments."""
+        ...
+
+    def process_fields(self) -> tuple[bytes, float | None, str, bytes]:
+        """Return the details, the heartbeat timeout, the name and the headers of a `WorkerCall`."""
+        ...
+
+    def take_heartbeat(self, payload: bytes) -> None:
+        """Note a heartbeat with its encoded details."""
+        ...
+
+    def write_item(self, name: str, payload: bytes) -> FullBuffer | None:
+        """See `RunningStep.write_item`."""
+        ...
+
+
+S = TypeVar("S", bound=ProcessStep)
 
 
 class Worker:
@@ -74,7 +124,7 @@ class Worker:
         self.is_alive = True
         """False once the process was killed or found dead: it must not get another request."""
 
-    def request(self, message: Load | WorkerCall, attempt: Attempt) -> WorkerReply:
+    def request(self, message: Load | WorkerCall, attempt: ProcessStep) -> WorkerReply:
         """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
         try:
             step_worker.send(self._requests, message)
@@ -90,7 +140,7 @@ class Worker:
             raise ChildProcessError(f"the step process {self._how_it_ended()}") from None
         return reply
 
-    def _write(self, attempt: Attempt, item: WorkerItem) -> None:
+    def _write(self, attempt: ProcessStep, item: WorkerItem) -> None:
         try:
             if (full := attempt.write_item(item.stream, item.payload)) is not None:
                 full.wait_sync()
@@ -164,12 +214,10 @@ def _spawn() -> tuple[subprocess.Popen[bytes], int, int, int]:
     return process, requests_fd, replies_fd, stops_fd
 
 
-class _Job:
+class _Job(Generic[S]):
     """One attempt in the pool."""
 
-    def __init__(
-        self, attempt: Attempt, on_start: Callable[[], None] | None, on_done: OnResult
-    ) -> None:
+    def __init__(self, attempt: S, on_start: Callable[[], None] | None, on_done: OnResult) -> None:
         self.attempt = attempt
         self.on_start = on_start
         self.on_done = on_done
@@ -179,14 +227,14 @@ class _Job:
         self.was_killed = False
 
 
-class ProcessPool:
+class ProcessPool(Generic[S]):
     """Runs attempts in step processes. Use it on the application's loop."""
 
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
         workers_max: int | None,
-        may_call: Callable[[Attempt], bool],
+        may_call: Callable[[S], bool],
         interceptors: InterceptorChain | None = None,
     ) -> None:
         """`workers_max` of None is one worker for each CPU that this process may use.
@@ -200,7 +248,7 @@ class ProcessPool:
         self._may_call = may_call
         self._interceptors = interceptors
         self._threads = StepThreads(self._workers_max, wake_loop(loop))
-        self._jobs: dict[Attempt, _Job] = {}
+        self._jobs: dict[S, _Job[S]] = {}
         self._idle: list[Worker] = []
         self._generation = fork.generation
         self._is_closed = False
@@ -210,26 +258,24 @@ class ProcessPool:
         """Whether another attempt may be submitted."""
         return len(self._jobs) < self._workers_max
 
-    def submit(
-        self, attempt: Attempt, on_done: OnResult, on_start: Callable[[], None] | None
-    ) -> None:
+    def submit(self, attempt: S, on_done: OnResult, on_start: Callable[[], None] | None) -> None:
         """Run an attempt. `on_start` is called once a worker has loaded the function."""
         assert self.has_room, "the caller bounds it"
         job = self._jobs[attempt] = _Job(attempt, on_start, on_done)
         job.worker = self._idle.pop() if self._idle else None
         self._threads.submit(partial(self._load, job), Context(), partial(self._loaded, job))
 
-    def stop(self, attempt: Attempt, *, kills: bool) -> None:
+    def stop(self, attempt: S, *, kills: bool) -> None:
         """Pass a request to stop on to a worker. With `kills`, kill it if it does not comply."""
         job = self._jobs.get(attempt)
         if job is None:
             return
         if job.is_called and job.worker is not None:
-            job.worker.ask_to_stop(ENDED if attempt.is_lost or attempt.task.is_partial else 0)
+            job.worker.ask_to_stop(ENDED if attempt.is_over else 0)
         if kills and job.kill_timer is None:
             job.kill_timer = self._loop.call_later(KILL_AFTER_S, self._kill, job)
 
-    def announce_closing(self, attempt: Attempt) -> None:
+    def announce_closing(self, attempt: S) -> None:
         """Tell the worker of an attempt that the engine is closing, if the function is called."""
         job = self._jobs.get(attempt)
         if job is not None and job.is_called and job.worker is not None:
@@ -254,12 +300,12 @@ class ProcessPool:
         self._idle.clear()
         self._jobs.clear()
 
-    def _kill(self, job: _Job) -> None:
+    def _kill(self, job: _Job[S]) -> None:
         job.was_killed = True
         if job.worker is not None:
             job.worker.kill()
 
-    def _loaded(self, job: _Job, reply: WorkerReply | None, error: BaseException | None) -> None:
+    def _loaded(self, job: _Job[S], reply: WorkerReply | None, error: BaseException | None) -> None:
         if reply is None or reply.failure or job.attempt.is_stop_requested:
             self._ended(job, reply, error)
             return
@@ -272,7 +318,7 @@ class ProcessPool:
             job.on_start()
         self._threads.submit(partial(self._call, job), Context(), partial(self._ended, job))
 
-    def _ended(self, job: _Job, reply: WorkerReply | None, error: BaseException | None) -> None:
+    def _ended(self, job: _Job[S], reply: WorkerReply | None, error: BaseException | None) -> None:
         attempt, worker = job.attempt, job.worker
         del self._jobs[attempt]
         if job.kill_timer is not None:
@@ -285,22 +331,20 @@ class ProcessPool:
         # A worker that is gone cannot say what its function saw.
         was_refused, attempt.saw_stop = attempt.saw_stop, attempt.is_stop_requested
         if attempt.is_stop_requested and (not job.is_called or (job.was_killed and reply is None)):
-            error = StepCancelled(
-                f"step '{attempt.task.name}' was cancelled before it ran to its end"
-            )
+            error = StepCancelled(f"step '{attempt.name}' was cancelled before it ran to its end")
         elif reply is not None:
             attempt.saw_stop = reply.saw_stop
-            value, error = _read(reply, attempt.task.name)
+            value, error = _read(reply, attempt.name)
         attempt.saw_stop |= was_refused  # The function may not know that an item was dropped.
         job.on_done(value, error)
 
     # ------------------------------------------------------------ in the threads
 
-    def _load(self, job: _Job) -> WorkerReply:
+    def _load(self, job: _Job[S]) -> WorkerReply:
         function = job.attempt.spec.fn
         if self._interceptors is not None:
             function = self._interceptors.around_process_step(function)
-        load = job.attempt.call(partial(_load_request, function))
+        load = job.attempt.apply(partial(_load_request, function))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
                 return job.worker.request(load, job.attempt)
@@ -309,21 +353,13 @@ class ProcessPool:
             worker.close()
         return worker.request(load, job.attempt)
 
-    def _call(self, job: _Job) -> WorkerReply:
+    def _call(self, job: _Job[S]) -> WorkerReply:
         attempt, worker = job.attempt, job.worker
         assert worker is not None, "it has loaded the function"
         if not self._may_call(attempt):
             raise MayNotAct
-        task = attempt.task
         call = WorkerCall(
-            worker.calls,
-            attempt.key,
-            attempt.attempt,
-            attempt.deadline,
-            task.details,
-            task.call.heartbeat_s,
-            task.name,
-            task.started.headers,
+            worker.calls, attempt.key, attempt.attempt, attempt.deadline, *attempt.process_fields()
         )
         return worker.request(call, attempt)
 

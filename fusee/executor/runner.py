@@ -74,6 +74,11 @@ _STOP_STEPS = Pressure.STOP_STEPS
 class StepRunner:
     """Implements `engine.step_task.StepExecutor` on the application's event loop."""
 
+    _caller: Caller
+    """Takes requests to the primary or the server."""
+    measure_lag: MeasureLag | None = None
+    """In a group, it measures how late the node's thread is."""
+
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
@@ -109,11 +114,9 @@ class StepRunner:
         self._databases: dict[int, DatabaseSlots] = {}
         self._slots: dict[bool, Slots] = {}
         """By whether their steps are async. Made with the first database of each kind."""
-        self._caller: Caller
-        """Takes requests to the primary or the server."""
         self._in_threads: set[Attempt] = set()
         self._admission: LagAdmission | None = None
-        self._processes: ProcessPool | None = None
+        self._processes: ProcessPool[Attempt] | None = None
         """Made for the first step that needs it."""
         self._processes_max = process_steps
         self._remote: RemoteAttempts | None = None
@@ -186,6 +189,7 @@ class StepRunner:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""
         from fusee.executor.lag_admission import LagAdmission  # A late import (LI-1).
 
+        self.measure_lag = measure
         clock, cpu_ns = self._environment.clock, self._threads.cpu_ns
         self._admission = LagAdmission(measure, cpu_ns, self._loop, clock, self.start_waiting)
 
@@ -211,8 +215,8 @@ class StepRunner:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self)
         spec = attempt.spec
-        if spec.pool and self._environment.has_pools:
-            self._start_remote(attempt)
+        if task.call.pool and self._environment.has_pools:
+            self.open_pools().start(attempt)
         elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
         elif spec.is_transactional:
@@ -503,7 +507,8 @@ class StepRunner:
 
     # ------------------------------------------------------------ attempts of pools
 
-    def _start_remote(self, attempt: Attempt) -> None:
+    def open_pools(self) -> RemoteAttempts:
+        """Return the attempts that belong to pools."""
         if self._remote is None:
             from fusee.executor.pools import RemoteAttempts  # Most applications have no pools.
 
@@ -517,7 +522,7 @@ class StepRunner:
                 self._timeouts,
                 self._begin_span,
             )
-        self._remote.start(attempt)
+        return self._remote
 
     def _begin_span(self, attempt: Attempt) -> dict[str, str]:
         """Begin to observe an attempt of a pool, and return its trace context."""

@@ -12,7 +12,7 @@ import time
 from contextvars import ContextVar
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, Protocol
 
 from msgspec import UNSET, Raw, Struct
 
@@ -22,7 +22,7 @@ from fusee.base.diagnostics.entry import Finding
 from fusee.base.errors import FuseeError, PayloadError
 from fusee.base.names import check_name
 from fusee.engine.ops.step import is_lost
-from fusee.executor.attempt import MayNotAct
+from fusee.executor.attempt import Attempt, MayNotAct
 from fusee.executor.eager_task import CallbackTask
 from fusee.executor.unstorable import mark_unstorable, unstorable_text
 from fusee.host.diagnostics import report
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from fusee.engine.step_task import StepTask
-    from fusee.executor.attempt import Attempt
     from fusee.host.codecs import Codecs
     from fusee.host.look_ahead import Offer
     from fusee.host.messages.incoming import Finish, Heartbeat, Write
@@ -228,11 +227,11 @@ class Attempts:
     def diagnose(self, message: Diagnostic) -> None:
         """Take a diagnostic. If it concerns a running attempt, an error holds that one's run."""
         running = None if message.token is None else self._running.get(message.token)
-        if running is None:
-            report(message)
-        else:
+        if running is not None and isinstance(running.attempt, Attempt):
             finding = Finding(message.code, message.text, message.subject or message.text)
-            cast("Attempt", running.attempt).take_finding(finding)
+            running.attempt.take_finding(finding)
+        else:
+            report(message)
 
     def write(self, message: Write) -> None:
         """Take an item of a stream, and answer once its step may write more."""

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.children import Child
     from fusee.sdk.workflow import Workflow
 
-_NOT_GIVEN = (None,) * 6
+_NOT_GIVEN = (None,) * 7
 _step_name = lru_cache(maxsize=1024)(partial(check_name, what="step name"))
 
 
@@ -133,6 +133,7 @@ class Operations:
             step.on_cancel,
             step.heartbeat,
             step.limits,
+            step.pool_timeout,
         )
         if given != _NOT_GIVEN:
             limits = msgspec.convert(step.limits or [], list[terms.LimitFields])
@@ -142,6 +143,7 @@ class Operations:
                 *given[1:4],
                 heartbeat=step.heartbeat,
                 limit=[limit_of(one) for one in limits],
+                pool_timeout=step.pool_timeout,
             )
         value = sent = self.delivered if step.passes_result else step.input
         if self._rounds or not step.readable:

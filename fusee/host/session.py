@@ -330,6 +330,8 @@ class Session:
                 self._attempts.heartbeat(message)
             case incoming.Diagnostic():
                 self._attempts.diagnose(message)
+            case incoming.Serve():
+                self._serve_pools(message)
             case incoming.Abort():
                 self._calls.abort(message.id)
             case incoming.Stray():
@@ -349,6 +351,17 @@ class Session:
                 self._pipe.refuse(f"`{message.__struct_config__.tag}` outside a simulation")
             case _:
                 self._pipe.refuse("a second `open`")
+
+    def _serve_pools(self, message: incoming.Serve) -> None:
+        from fusee.host.pool_attempts import run_in_program, serving_of  # A late import (LI-1).
+
+        try:
+            serving = serving_of(message, partial(run_in_program, self._attempts))
+            self._engine._add_serving(serving)  # pyright: ignore[reportPrivateUsage]
+        except (FuseeError, ValueError) as error:
+            self._calls.refuse(message.id, 400, type(error).__name__, text_of(error))
+        else:
+            self._pipe.send(outgoing.Reply(message.id, 200, msgspec.Raw(b"null")))
 
     async def _skip(self, message: incoming.Skip) -> None:
         try:

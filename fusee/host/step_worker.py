@@ -7,21 +7,16 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from msgspec import Raw
-
-from fusee.api.step_documents import GIVEN_BACK
 from fusee.base.durations import seconds
-from fusee.base.errors import ConfigError, EngineStopped, FuseeError, PayloadError, StepCancelled
+from fusee.base.errors import ConfigError, EngineStopped
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import PROCESS
 from fusee.base.names import check_name
-from fusee.host.attempts import value_of
 from fusee.host.diagnostics import report
 from fusee.host.messages import incoming, outgoing
-from fusee.host.messages.terms import NO_VALUE
+from fusee.host.pool_attempts import run_in_program
 from fusee.io.encryption.keys import cipher_of, read_key_file
 from fusee.step_worker.connection import StepApi, tls_context
-from fusee.step_worker.job import outcome_of, raised, returned, unrecorded
 from fusee.step_worker.worker import DRAIN_S, ForeignStep, StepWorker
 
 if TYPE_CHECKING:
@@ -110,36 +105,5 @@ class HostedStepWorker:
         self._pipe.loop.call_soon_threadsafe(self._end, error)
 
     def _run(self, job: Job) -> bytes:
-        try:
-            running = self._attempts.run_remote(job, self._message_of(job))
-            finish = asyncio.run_coroutine_threadsafe(running, self._pipe.loop).result()
-        except FuseeError as error:  # Its input cannot be read, or a heartbeat was refused.
-            return outcome_of(job, error=error)
-        if finish is None or finish.expired:
-            return GIVEN_BACK
-        if finish.stopped:
-            job.saw_stop = job.is_stop_requested or job.is_closing
-            text = f"step '{job.name}' was cancelled while it ran"
-            return outcome_of(job, error=StepCancelled(text, not job.saw_stop))
-        # After the drain, the program cannot tell whether the stop has cut its function short.
-        job.saw_stop |= finish.partial or (job.is_closing and job.is_stop_requested)
-        job.is_undecodable = finish.undecodable
-        codecs = self._attempts.codecs
-        try:
-            return returned(job, codecs.value.encode(value_of(finish, codecs, job.name)))
-        except PayloadError as error:
-            return unrecorded(job, error)
-        except Exception as error:
-            return raised(job, error.with_traceback(None), is_final=finish.non_retryable)
-
-    def _message_of(self, job: Job) -> outgoing.Attempt:
-        call, codecs = job.call, self._attempts.codecs
-        return outgoing.Attempt(
-            *(0, 0, 0, call.step, call.key, call.attempt),
-            input=codecs.value.decode(bytes(call.arguments or call.input)),
-            details=Raw(codecs.report(bytes(call.details))) if call.details else NO_VALUE,
-            timeout=call.timeout,
-            headers=call.headers,
-            trace=call.trace,
-            pool=call.pool,
-        )
+        running = run_in_program(self._attempts, job)
+        return asyncio.run_coroutine_threadsafe(running, self._pipe.loop).result()

@@ -375,6 +375,11 @@ class EngineConfig(_Table):
         "The application's name. A server refuses workers and clients of another.",
         None,
     )
+    fleet: str | None = _setting(
+        types.FLEET,
+        "The fleet of this worker: the workers with which it shares its workflows.",
+        None,
+    )
     build: str | None = _setting(
         types.BUILD,
         "The name of the deployed code, such as a commit; by default a digest, if one is certain.",

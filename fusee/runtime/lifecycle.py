@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from fusee.api.requests import FOR_POOLS
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.errors import EngineStopped, NotPrimary
@@ -65,8 +66,10 @@ if TYPE_CHECKING:
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.engine_node import EngineNode
     from fusee.runtime.parts import CommandTarget
+    from fusee.runtime.served_pools import ServedPools
     from fusee.runtime.service import Service
     from fusee.runtime.store_sync.feeder import StoreFeeder
+    from fusee.step_worker.serving import Serving
 
 LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
@@ -95,6 +98,7 @@ class Runtime:
     backend: Backend
     controller: Controller
     _services: ServiceList
+    _parts: EngineParts
 
     def __init__(
         self,
@@ -107,7 +111,12 @@ class Runtime:
         command_target: Callable[[Runtime], CommandTarget],
         has_admin: bool,
         cipher: Cipher | None = None,
+        servings: Sequence[Serving] = (),
     ) -> None:
+        """`servings` may grow; call `serve_pools` then."""
+        self._servings = servings
+        self._pools: ServedPools | None = None
+        self._is_draining_pools = False
         self.cipher = cipher
         self.loop = loop
         self.wake_loop = wake_loop(loop)
@@ -171,7 +180,7 @@ class Runtime:
                 LOGGER.diagnose("recovery-report", "%s", report)
             await self.backend.check_deploy(self.deploy_check, self.deploy_files)
             self._forget_served()
-            parts = self._wire()
+            parts = self._parts = self._wire()
             release = self._finish
             self._services.start(has_admin=self._has_admin, has_metrics=self._wants_metrics)
             self.client = self._services.client
@@ -182,6 +191,19 @@ class Runtime:
             release()  # `__aexit__` does not run when `__aenter__` fails.
             raise
         self.was_opened = True
+        self.serve_pools()
+
+    def serve_pools(self) -> None:
+        """Begin to serve the pools that were added. This does nothing until the engine is open."""
+        if not (self._servings and self.was_opened) or self._closed or self.stopped is not None:
+            return
+        if self._pools is None:
+            from fusee.runtime.served_pools import ServedPools  # A late import (LI-1).
+
+            self._pools = ServedPools(
+                self._parts, self.backend, self.controller.router, self.cipher
+            )
+        self._pools.follow(self._servings)
 
     def _forget_served(self) -> None:
         """Code without a check notes nothing, so an earlier build must not seem to be the last."""
@@ -328,7 +350,9 @@ class Runtime:
         """Raise if the engine is closed or stopped, or is called from a fork or another loop."""
         if self.stopped is not None:
             raise EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", self.stopped)
-        if self._closed or not self.was_opened:
+        if not self.was_opened or (
+            self._closed and not (self._is_draining_pools and FOR_POOLS.get())
+        ):
             raise EngineStopped("the engine is closed")
         if fork.generation != self._generation and self.backend.directory is not None:
             self.backend.directory.check_owner()
@@ -387,6 +411,8 @@ class Runtime:
         self.core.gate.shut_permanently()
         self.core.drain()
         self.runner.stop()
+        if self._pools is not None:
+            self._pools.close()
         self.backend.distrust(cause)
         error = EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", cause)
         error.__cause__ = cause
@@ -441,16 +467,30 @@ class Runtime:
     async def _drain(self, drain_s: float) -> None:
         """Let running step functions finish, cut off the rest, and commit the results."""
         self.runner.announce_closing()
+        unwind_s = drain_s / 2
         try:
-            await self.controller.drain(drain_s)
+            if self._pools is None:
+                await self.controller.drain(drain_s)
+            else:
+                unwind_s = await self._drain_with(self._pools, drain_s)
         finally:
             log_cut_off(self.runner.running, "closing; it runs again after the next open")
             self.runner.stop()
-        await self.runner.idle(drain_s / 2)
+        await self.runner.idle(unwind_s)
         await self.controller.send_outcomes(max(FLUSH_S_MIN, drain_s / 2))
         for run in self.core.table.open_runs():
             record_inbox(self.core, run)
         await flush_rest(self.backend.node, self.local, drain_s / 2)
+
+    async def _drain_with(self, pools: ServedPools, drain_s: float) -> float:
+        """Drain local and served steps in one period (RP-15). Return the time left to unwind."""
+        until_s, self._is_draining_pools = self.loop.time() + 1.5 * drain_s, True
+        try:
+            await asyncio.gather(self.controller.drain(drain_s), pools.drain(drain_s))
+        finally:
+            self._is_draining_pools = False
+            pools.close()
+        return min(drain_s / 2, until_s - self.loop.time())
 
     def _finish(self) -> None:
         """Release everything without waiting, even if one of the releases raises."""
@@ -459,6 +499,8 @@ class Runtime:
             for service in self.services:
                 releases.callback(service.close)
             releases.callback(self._threads.close)
+            if self._pools is not None and self.is_ours():
+                releases.callback(self._pools.close)
             self.pump.close()
             self._slicer.close()
             self.ticks.close()

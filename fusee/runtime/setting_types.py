@@ -249,6 +249,7 @@ BUILD = SettingType(
     "text", {"type": "string"}, lambda value: _check_name('"1.4.2" or a commit', value)
 )
 APPLICATION = SettingType("text", {"type": "string"}, lambda value: _check_name('"shop"', value))
+FLEET = SettingType("text", {"type": "string"}, lambda value: _check_name('"mail"', value))
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
 STORE_URL = SettingType("URL or path", {"type": "string"}, _check_store_url, is_path=True)
 HTTP_URL = SettingType("URL", {"type": "string"}, _check_http_url)

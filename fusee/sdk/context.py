@@ -181,6 +181,8 @@ class Context:
         queue_timeout: Duration | None = None,
         debounce: Duration | None = None,
         debounce_max: Duration | None = None,
+        pool: str | None = None,
+        pool_timeout: Duration | None = None,
     ) -> Context:
         """Return a context whose steps and children use these options, which override `@step`.
 
@@ -207,12 +209,23 @@ class Context:
             debounce: Makes the start of a child a debounced one; see `Engine.options`. The handle
                 waits for the run that gets this input or a newer one, and does not own that run.
             debounce_max: The longest time for which further starts can put a debounced run off.
+            pool: The pool that runs its steps; see `Engine.serve`.
+            pool_timeout: How long an attempt may wait for a step worker of its pool. The step then
+                fails with `PoolTimeout`. The default is no limit.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
         """
         options = make_options(
-            name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit
+            name,
+            retry,
+            timeout,
+            read_only,
+            on_cancel,
+            heartbeat=heartbeat,
+            limit=limit,
+            pool=pool,
+            pool_timeout=pool_timeout,
         ).over(self._options)
         context = Context(self._activation, self.info, options)
         context._child_options = self._child_options.updated(
@@ -236,7 +249,7 @@ class Context:
         self.log.diagnose(
             "ignored-option",
             "%s= applies only to children, and has no effect on a step. Call the step in a child"
-            " workflow, limit it with limit=, or send it to step workers with @step(pool=...)",
+            " workflow, limit it with limit=, or send it to step workers with pool=",
             "queue" if run.queue else "debounce",
         )
 

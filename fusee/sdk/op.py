@@ -244,7 +244,7 @@ class Op(OperationFuture[T]):
         count = history.reviews.get(codec, 0)
         if count >= REVIEWS_MAX and self.owner.run_state.skips_inputs:
             return False, value
-        is_own = isinstance(self, StepOp) and self.kind is STEP and not self.spec.pool
+        is_own = isinstance(self, StepOp) and self.kind is STEP and not self.pool
         reviewed = codec.review(value, arrival.payload, is_own=is_own)
         history.reviews[codec] = count + 1 if reviewed is value else 0
         return False, reviewed
@@ -303,6 +303,7 @@ class StepOp(Op[T]):
         "kwargs",
         "limits",
         "on_cancel",
+        "pool",
         "retry",
         "spec",
         "timeout_s",
@@ -317,6 +318,8 @@ class StepOp(Op[T]):
     """See `StepCall.may_have_committed`."""
     has_hung = False
     """See `StepCall.has_hung`."""
+    pool_timeout_s: float | None = None
+    """See `StepCall.pool_timeout_s`."""
     finish: Callable[..., None] | None = None
     """See `StepCall.finish`."""
 
@@ -345,6 +348,7 @@ class StepOp(Op[T]):
         self.timeout_s: float | None = spec.timeout_s
         self.heartbeat_s: float | None = spec.heartbeat_s
         self.limits = spec.limits
+        self.pool = spec.pool
         self.read_only = spec.read_only
         self.on_cancel: OnCancel = spec.on_cancel
         self.due_us = 0
@@ -358,6 +362,10 @@ class StepOp(Op[T]):
         self.heartbeat_s = options.heartbeat_s or self.heartbeat_s
         if options.limits is not None:
             self.limits = options.limits
+        if options.pool is not None:
+            self.pool = options.pool
+        if options.pool_timeout_s is not None:
+            self.pool_timeout_s = options.pool_timeout_s
 
     def take_recorded(self, recorded: bytes | None, given: bytes) -> None:
         """Use the recorded arguments, so that one idempotency key always has one input (ST-2).

@@ -11,13 +11,14 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from types import FunctionType, MethodType, ModuleType
+from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any, Generic, TypeGuard, TypeVar, cast, get_args, overload
 
 import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.errors import NonRetryable
+from fusee.base.logging import logger
 from fusee.base.names import check_name
 from fusee.engine.permits import LimitUse
 from fusee.engine.step_task import OnCancel
@@ -37,6 +38,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 Input = TypeVar("Input")
 Result = TypeVar("Result")
 
+LOGGER = logger("fusee")
 _DECLARATION = "__fusee_step__"
 _BOUND_SIGNATURE = "__fusee_bound_signature__"
 _PLACEHOLDER: object = getattr(functools, "Placeholder", object())  # From Python 3.14 on.
@@ -57,6 +59,8 @@ class StepOptions(msgspec.Struct, frozen=True):
     on_cancel: OnCancel | None = None
     heartbeat_s: float | None = None
     limits: tuple[LimitUse, ...] | None = None
+    pool: str | None = None
+    pool_timeout_s: float | None = None
 
     def over(self, below: StepOptions) -> StepOptions:
         """Return these options, with the unset ones taken from `below`."""
@@ -68,6 +72,8 @@ class StepOptions(msgspec.Struct, frozen=True):
             self.on_cancel or below.on_cancel,
             self.heartbeat_s or below.heartbeat_s,
             below.limits if self.limits is None else self.limits,
+            self.pool or below.pool,
+            self.pool_timeout_s or below.pool_timeout_s,
         )
 
 
@@ -81,7 +87,6 @@ class _Declaration(msgspec.Struct, frozen=True):
     in_process: bool = False
     is_legacy: bool = True
     """False if it stands above `@staticmethod` or `@classmethod`; see `_legacy_options`."""
-    pool: str = ""
 
 
 def make_options(
@@ -93,6 +98,8 @@ def make_options(
     *,
     heartbeat: Duration | None = None,
     limit: LimitOption | None = None,
+    pool: str | None = None,
+    pool_timeout: Duration | None = None,
 ) -> StepOptions:
     """Validate the options that a user has given, and convert durations to seconds."""
     if name is not None:
@@ -104,7 +111,14 @@ def make_options(
     if on_cancel is not None and on_cancel not in get_args(OnCancel):
         raise ValueError(f"on_cancel={on_cancel!r}: one of 'wait', 'try', 'abandon'")
     limits = None if limit is None else uses_of(limit)
-    return StepOptions(name, retry, timeout_s, read_only, on_cancel, heartbeat_s, limits)
+    if pool is not None:
+        check_name(pool, what="pool name")
+    pool_timeout_s = (
+        None if pool_timeout is None else positive_seconds("pool_timeout", pool_timeout)
+    )
+    return StepOptions(
+        name, retry, timeout_s, read_only, on_cancel, heartbeat_s, limits, pool, pool_timeout_s
+    )
 
 
 def positive_seconds(option: str, duration: Duration | None) -> float | None:
@@ -165,8 +179,8 @@ def step(
         heartbeat: The longest time for which an attempt may go without calling
             `current_step().heartbeat()`. It then fails with `HeartbeatTimeout`.
         limit: A `Limit` or `RateLimit`, or a list of them. Each attempt waits for their permits.
-        pool: The name of a pool. A step worker of that pool (`fusee work`) then calls the function,
-            and the engine does not.
+        pool: The name of a pool. A process that serves that pool then calls the function; see
+            `Engine.serve` and `fusee work`.
 
     Returns:
         The function itself. For a callable that cannot hold attributes, such as a bound method or a
@@ -182,12 +196,8 @@ def step(
             f"process={process!r}: give True or False; Engine.open(step_processes=) sets how many"
         )
     options = make_options(
-        name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit
+        name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit, pool=pool
     )
-    if pool is not None:
-        check_name(pool, what="pool name")
-        if process:
-            raise TypeError("a step of a pool takes no process=True; run more `fusee work` instead")
 
     def decorate(target: F) -> F:
         # Attribute access returns the function inside these two, so it must carry the options.
@@ -198,8 +208,9 @@ def step(
         if process:
             _check_importable(function)
         if pool:
-            _check_sendable(function)
-        declaration = _Declaration(options, process, not is_descriptor, pool or "")
+            _check_declared_pool(function)
+        declaration = _Declaration(options, process, not is_descriptor)
+        _warn_if_declared(function, declaration)
         try:
             setattr(function, _DECLARATION, declaration)
         except (AttributeError, TypeError, ValueError):  # ValueError: a frozen pydantic model
@@ -243,10 +254,12 @@ class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step
         limit: LimitOption | None = None,
     ) -> None:
         check_name(name, what="step name")
-        options = make_options(
-            name, retry, timeout, None, on_cancel, heartbeat=heartbeat, limit=limit
+        check_name(pool, what="pool name")
+        declaration = _Declaration(
+            make_options(
+                name, retry, timeout, None, on_cancel, heartbeat=heartbeat, limit=limit, pool=pool
+            )
         )
-        declaration = _Declaration(options, pool=check_name(pool, what="pool name"))
         # The simulator tells steps apart by their modules and names.
         vars(self).update({_DECLARATION: declaration, "__qualname__": name, "__module__": pool})
 
@@ -271,18 +284,67 @@ class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step
         return StepSpec(self)
 
 
-def _check_sendable(fn: Callable[..., Any]) -> None:
-    """Raise `TypeError` unless a function's name and its arguments say everything about a call."""
-    layers = layers_of(fn)
-    if isinstance(fn, remote_step):
+def _warn_if_declared(function: Callable[..., Any], declaration: _Declaration) -> None:
+    """Warn if a declaration replaces a different one, which other code may still rely on."""
+    earlier = _own_attributes(function).get(_DECLARATION)
+    if not isinstance(earlier, _Declaration):
         return
-    if _is_plain_object(fn) or any(
-        isinstance(one, (functools.partial, MethodType)) for one in layers
-    ):
-        raise TypeError(
-            f"a step worker cannot call {name_of(fn)}, because it would not get what a partial, a"
-            " method or an object holds; use a plain function, and pass everything as arguments"
+    if (earlier.options, earlier.in_process) == (declaration.options, declaration.in_process):
+        return
+    # `functools.wraps` copies a declaration to the wrapper. The original stays as it is.
+    if not any(_declaration_of(inner) is earlier for inner in layers_of(function)[1:]):
+        LOGGER.diagnose(
+            "step-declared-twice",
+            "fusee.step has declared %s before, with other options. The new options replace those"
+            " for every call of that function. To use both, declare it once, and call it as in"
+            " ctx.options(pool=..., retry=...).step(...)",
+            name_of(function),
+            subject=(getattr(function, "__module__", ""), name_of(function)),
         )
+
+
+def _holds_object(fn: Callable[..., Any]) -> bool:
+    """Return whether a callable is a method or an object of the application, or wraps a method."""
+    is_object = _is_plain_object(fn) and not isinstance(fn, remote_step)
+    return is_object or any(isinstance(one, MethodType) for one in layers_of(fn))
+
+
+def _check_declared_pool(fn: Callable[..., Any]) -> None:
+    """Raise `TypeError` unless `@step(pool=...)` stands on a function, perhaps one in a class."""
+    if _holds_object(fn):
+        raise TypeError(
+            f"@step(pool=...) needs a plain function, and {name_of(fn)} belongs to an object; put"
+            " the decorator on the method in its class, or call it with ctx.options(pool=...)"
+        )
+    _check_no_partial(fn)
+
+
+def _check_no_partial(fn: Callable[..., Any]) -> None:
+    if any(isinstance(one, functools.partial) for one in layers_of(fn)):
+        raise TypeError(
+            f"a step worker cannot call {name_of(fn)}, because it would not get what a partial"
+            " holds; use a plain function or a method, and pass everything as arguments"
+        )
+
+
+def check_remote(spec: StepSpec) -> None:
+    """Raise `TypeError` if no step worker could run a step."""
+    if spec.is_transactional:
+        raise TypeError(f"the transactional step {spec.name} cannot run in a pool")
+    _check_no_partial(spec.fn)
+    if spec.name.endswith("<lambda>"):
+        raise TypeError("a step worker finds a step by its name, so write the lambda with `def`")
+
+
+def needs_serving(spec: StepSpec) -> bool:
+    """Return whether a step holds state that a step worker would not get with its name (RP-14).
+
+    A closure counts only if it has no pool of its own, because `fusee work` has always taken those.
+    """
+    if isinstance(spec.fn, BuiltinFunctionType):
+        return not isinstance(spec.fn.__self__, ModuleType | None)
+    is_closure = bool(getattr(layers_of(spec.fn)[-1], "__closure__", None))
+    return _holds_object(spec.fn) or (is_closure and not spec.pool)
 
 
 def _check_importable(fn: Callable[..., Any]) -> None:
@@ -354,9 +416,9 @@ class StepSpec:
         """Whether the function runs in a step process."""
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
-        self.pool = declared.pool
+        self.pool = declared.options.pool or ""
         if self.pool:
-            _check_sendable(fn)
+            _check_no_partial(fn)
             if self.is_transactional:
                 raise TypeError(f"the transactional step {own_name} cannot run in a pool")
         self.name = options.name or own_name
@@ -397,10 +459,14 @@ def limits_among(values: Iterable[Any]) -> Iterator[LimitUse]:
 
 
 def pool_steps_in(module: ModuleType) -> Iterator[StepSpec]:
-    """Yield the globals of a module that are functions with `@step(pool=...)`."""
-    for value in list(vars(module).values()):
+    """Yield the functions and static methods among a module's globals that have a pool."""
+    values = list(vars(module).values())
+    for kind in [one for one in values if issubclass(type(one), type)]:
+        members: list[Any] = list(vars(cast("object", kind)).values())
+        values += [one.__func__ for one in members if class_of(one) is staticmethod]
+    for value in values:
         is_function = type(value) is FunctionType or "__wrapped__" in _own_attributes(value)
-        if is_function and _resolve_declaration(value).pool:
+        if is_function and _resolve_declaration(value).options.pool:
             yield spec_of(value)
 
 
@@ -415,14 +481,13 @@ def _own_attributes(value: object) -> dict[str, Any]:
 
 def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:
     """Return the outermost declaration. That of a partial adds to the one of its function."""
-    options, in_process, pool = NO_OPTIONS, False, ""
+    options, in_process = NO_OPTIONS, False
     for layer in layers_of(fn):
         if (declared := _declaration_of(layer)) is not None:
             options, in_process = options.over(declared.options), in_process or declared.in_process
-            pool = pool or declared.pool
             if not isinstance(layer, functools.partial):
                 break
-    return _Declaration(options, in_process, pool=pool)
+    return _Declaration(options, in_process)
 
 
 def _legacy_options(fn: Callable[..., Any]) -> StepOptions:

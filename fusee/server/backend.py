@@ -71,6 +71,7 @@ class ServerBackend:
         self.yield_gil = inner.yield_gil
         self.measure = inner.measure
         self.is_disk_hung = inner.is_disk_hung
+        self.is_drained = inner.is_drained
         self.status = inner.status
         self.distrust = inner.distrust
         self.release = inner.release

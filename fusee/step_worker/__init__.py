@@ -1,1 +1,1 @@
-"""The step worker of `fusee work`, which runs remote steps through the HTTP API."""
+"""Step workers: `fusee work`, which polls the HTTP API, and the pools that an engine serves."""

@@ -127,13 +127,14 @@ class HungFunctions:
         is_worth_it = now_s < self._pause_until_s or 2 * len(self.jobs) >= self._slots
         self.is_pausing = bool(self.jobs) and is_worth_it
         for job, consequence in news.items():
-            _report(job, now_s - self._stops[job].asked_s, consequence)
+            report_running(job, now_s - self._stops[job].asked_s, consequence)
 
     def _pause(self, now_s: float, pause_s: float) -> None:
         self._pause_s, self._pause_until_s, self._outlasting = pause_s, now_s + pause_s, None
 
 
-def _report(job: Watched, waited_s: float, consequence: str) -> None:
+def report_running(job: Watched, waited_s: float, consequence: str) -> None:
+    """Log a function that goes on after it was asked to stop, with the line that it executes."""
     site = application_site(_stack_of(job.runs_in))
     text = "step '%s' (%s) still runs%s, %.0f s after it was asked to stop; %s"
     LOGGER.diagnose(

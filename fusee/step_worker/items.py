@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
@@ -14,7 +15,10 @@ from fusee.base.limits import WEB_NESTING_MAX
 from fusee.executor.item_buffer import ItemBuffer
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    import asyncio
+    from collections.abc import Awaitable, Callable, Coroutine
+
+    from fusee.io.host.wakeup import Wake
 
 NESTING_MAX = WEB_NESTING_MAX - 3
 """A value lies three levels deep in the body of a write."""
@@ -39,15 +43,13 @@ def _is_deeper(value: object, levels: int) -> bool:
     )
 
 
-class ItemSender:
-    """The items of one call. Its first item starts a thread, which calls `send` with each write.
+class Items(ABC):
+    """The items of one call. A subclass sends them.
 
-    `send` returns whether the write is recorded, and raises `EncodeError` if its body is refused.
     `on_details` gets the details of a heartbeat once the items before them are recorded (SW-8).
     """
 
-    def __init__(self, send: Callable[[bytes], bool], on_details: Callable[[bytes], None]) -> None:
-        self._send = send
+    def __init__(self, on_details: Callable[[bytes], None]) -> None:
         self._on_details = on_details
         self._added = 0
         self._held: list[tuple[int, bytes]] = []
@@ -55,8 +57,7 @@ class ItemSender:
 
         With only the newest, a function that stays ahead of the log would never report progress.
         """
-        self._changed = threading.Condition()
-        self._thread: threading.Thread | None = None
+        self._lock = threading.RLock()
         self.buffer = ItemBuffer(self._on_first)
         self.written = 0
         """How many items are recorded."""
@@ -66,15 +67,19 @@ class ItemSender:
         self.error: EncodeError | None = None
         """Why some items could not be sent. It fails the step."""
 
+    @abstractmethod
+    def _on_first(self) -> object:
+        """Begin to send, because the buffer has got an item. Called in the writer's thread."""
+
     def add(self, name: str, payload: bytes) -> bool:
         """Add an item. Return False, and add nothing, if the buffer is closed."""
-        with self._changed:
+        with self._lock:
             self._added += 1  # A refused item counts too, so that no details pass it.
             return self.buffer.add(name, payload)
 
     def add_details(self, details: bytes) -> None:
         """Pass details to `on_details` when all items so far are recorded. This never waits."""
-        with self._changed:
+        with self._lock:
             self._held[1:] = [(self._added, details)]
             self._release_details()
 
@@ -83,6 +88,34 @@ class ItemSender:
         if ready:
             del self._held[: len(ready)]
             self._on_details(ready[-1])
+
+    def _write_of(self, batch: list[tuple[str, bytes]]) -> bytes:
+        items = [StepItem(name, Raw(payload or b"null")) for name, payload in batch]
+        return msgspec.json.encode(StepWrite(self.written, items))
+
+    def _note_sent(self, count: int, size_bytes: int) -> bool:
+        """Take the end of a write, and return whether further ones may follow."""
+        if self.is_refused or self.error is not None:
+            self.buffer.discard()
+            return False
+        with self._lock:
+            self.written += count
+            self._release_details()
+        self.buffer.release(size_bytes)
+        return True
+
+
+class ItemSender(Items):
+    """Its first item starts a thread, which calls `send` with each write.
+
+    `send` returns whether the write is recorded, and raises `EncodeError` if its body is refused.
+    """
+
+    def __init__(self, send: Callable[[bytes], bool], on_details: Callable[[bytes], None]) -> None:
+        super().__init__(on_details)
+        self._send = send
+        self._changed = threading.Condition(self._lock)
+        self._thread: threading.Thread | None = None
 
     def close(self) -> bool:
         """Refuse further items, wait until all are decided, and return whether there were any."""
@@ -108,17 +141,51 @@ class ItemSender:
             batch, size_bytes = buffer.take()
             if not batch:
                 return
-            items = [StepItem(name, Raw(payload or b"null")) for name, payload in batch]
             try:
-                self.is_refused = not self._send(
-                    msgspec.json.encode(StepWrite(self.written, items))
-                )
+                self.is_refused = not self._send(self._write_of(batch))
             except EncodeError as error:
                 self.error = error
-            if self.is_refused or self.error is not None:
-                buffer.discard()
+            if not self._note_sent(len(batch), size_bytes):
                 return
-            with self._changed:
-                self.written += len(batch)
-                self._release_details()
-            buffer.release(size_bytes)
+
+
+class TaskItemSender(Items):
+    """Awaits `send` with each write, in a task that `spawn` starts on the loop of `wake`."""
+
+    def __init__(
+        self,
+        send: Callable[[bytes], Awaitable[bool]],
+        on_details: Callable[[bytes], None],
+        spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]],
+        wake: Wake,
+    ) -> None:
+        super().__init__(on_details)
+        self._send = send
+        self._spawn = spawn
+        self._wake = wake
+        self._task: asyncio.Task[None] | None = None
+
+    async def close(self) -> bool:
+        """Refuse further items, wait until all are decided, and return whether there were any."""
+        self.buffer.close()
+        self._start()
+        if self._task is None:
+            return False
+        await self._task
+        return True
+
+    def _on_first(self) -> None:
+        self._wake(self._start)
+
+    def _start(self) -> None:
+        if self.buffer.size_bytes and not self.is_refused and (not self._task or self._task.done()):
+            self._task = self._spawn(self._run())
+
+    async def _run(self) -> None:
+        while True:
+            batch, size_bytes = self.buffer.take()
+            if not batch:
+                return
+            self.is_refused = not await self._send(self._write_of(batch))
+            if not self._note_sent(len(batch), size_bytes):
+                return

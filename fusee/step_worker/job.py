@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import inspect
 import time
+from functools import partial
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 
 import msgspec
 from msgspec import Raw
@@ -17,27 +18,36 @@ from fusee.api.step_documents import (
     StepCall,
     StepFailure,
     StepResult,
+    decrypted,
+    encrypted,
+    is_encrypted,
 )
 from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.executor.attempt import ObservedStep, may_be_incidental, refused_write
+from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.executor.unstorable import mark_unstorable
 from fusee.record.codec.payload import too_large
+from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.brief import describe_failure
 from fusee.record.failure.encode import encode_failure
 from fusee.sdk.current import decode_details, encode_details
-from fusee.step_worker.items import ItemSender, check_nesting
+from fusee.step_worker.items import check_nesting
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
     from fusee.api.step_documents import Kind
     from fusee.executor.item_buffer import ItemBuffer
+    from fusee.record.encryption.cipher import Cipher
+    from fusee.step_worker.items import Items
 
     _Encrypt = Callable[[Kind, str, bytes], bytes]
 
 ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
 """The base64 of a larger result does not fit into a request."""
+BEAT_INTERVAL_S_MAX = 1.0
+_read_call = msgspec.json.Decoder(StepCall).decode
 _read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 
 
@@ -48,6 +58,8 @@ class Job(ObservedStep):
     """The step worker's setting `record_errors_on_close`."""
     is_undecodable = False
     """Whether the function was not called, because its input cannot be decoded."""
+    uses_http = True
+    """Whether its documents must fit into the requests of the HTTP API."""
 
     def __init__(
         self, token: str, call: StepCall, encrypt: _Encrypt | None, on_beat: Callable[[], None]
@@ -67,9 +79,25 @@ class Job(ObservedStep):
         """Cancels the task of an async function, from any thread."""
         self.runs_in: int | Awaitable[Any] | None = None
         """The ID of the thread that has called the function, or what that call has returned."""
-        self.items: ItemSender
+        self.items: Items
         """Set before the function is called."""
         self._on_beat = on_beat
+
+    @classmethod
+    def of(
+        cls, token: str, document: bytes, cipher: Cipher | None, on_beat: Callable[[], None]
+    ) -> Self:
+        """Return the attempt of a call, which may be encrypted. Raises `KeyMissing`."""
+        if not is_encrypted(document):
+            return cls(token, _read_call(document), None, on_beat)
+        call = _read_call(decrypted(cipher, "call", token, document))
+        # During a rotation, the run's owner may not have this step worker's first key.
+        return cls(token, call, partial(encrypted, cipher, key_id=key_id_of(document)), on_beat)
+
+    @property
+    def beat_interval_s(self) -> float:
+        """The pause after a heartbeat, before the next one is sent."""
+        return min((self.call.heartbeat or float("inf")) / CHECKS_PER_TIMEOUT, BEAT_INTERVAL_S_MAX)
 
     @property
     def key(self) -> str:
@@ -118,7 +146,7 @@ class Job(ObservedStep):
 
     def write_item(self, name: str, payload: bytes) -> ItemBuffer | None:
         """See `RunningStep.write_item`."""
-        if self.encrypt is None:
+        if self.encrypt is None and self.uses_http:
             check_nesting(name, payload)
         buffer = self.items.buffer
         if not self.items.add(name, payload):
@@ -164,17 +192,15 @@ def raised(job: Job, error: BaseException, *, is_final: bool = False) -> bytes:
 
 def returned(job: Job, payload: bytes) -> bytes:
     """Return the outcome of a function that has returned. Raises `PayloadTooLarge`."""
-    if job.encrypt and len(payload) > ENCRYPTED_RESULT_BYTES_MAX:
+    if job.encrypt and job.uses_http and len(payload) > ENCRYPTED_RESULT_BYTES_MAX:
         where = f"the encrypted result of step '{job.name}'"
         raise too_large(len(payload), ENCRYPTED_RESULT_BYTES_MAX, where)
     return outcome_of(job, payload)
 
 
 def with_items(job: Job, outcome: bytes) -> bytes:
-    """Wait until the items of a function that has ended are decided, and complete its outcome."""
+    """Complete the outcome of a function that has written items, once those are decided."""
     items = job.items
-    if not items.close():
-        return outcome
     if items.error is not None:
         job.saw_stop = False
         outcome = outcome_of(job, error=items.error)

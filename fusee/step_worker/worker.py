@@ -14,7 +14,6 @@ Async functions share one event loop, in a further thread. docs/step-protocol.md
 from __future__ import annotations
 
 import asyncio
-import inspect
 import os
 import socket
 import threading
@@ -25,33 +24,21 @@ from functools import partial
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-import msgspec
-
-from fusee.api.plain_values import read_or_untag
-from fusee.api.step_documents import (
-    GIVEN_BACK,
-    StepCall,
-    decrypted,
-    encrypted,
-)
+from fusee.api.step_documents import GIVEN_BACK, StepCall
 from fusee.base.errors import (
     ConfigError,
     EncodeError,
     FuseeError,
     KeyMissing,
-    PayloadError,
     StepCancelled,
 )
 from fusee.base.logging import logger
-from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.loop.value_diagnostics import install_value_diagnostics
-from fusee.record.codec.js_tags import for_python
-from fusee.record.encryption.cipher import key_id_of
-from fusee.sdk.current import CURRENT
+from fusee.step_worker.calling import await_function, call_function, enter, outcome_with
 from fusee.step_worker.connection import PAUSE_S_MIN, Connection
 from fusee.step_worker.hung import HungFunctions
 from fusee.step_worker.items import ItemSender
-from fusee.step_worker.job import Job, outcome_of, raised, returned, unrecorded, with_items
+from fusee.step_worker.job import Job, outcome_of, unrecorded, with_items
 from fusee.step_worker.shared_loop import SharedLoop
 from fusee.telemetry import has_provider
 
@@ -65,12 +52,10 @@ if TYPE_CHECKING:
     from fusee.step_worker.hung import Watched
 
 LOGGER = logger("fusee.work")
-BEAT_INTERVAL_S_MAX = 1.0
 DECLINED_S = 10.0
 DRAIN_S = 10.0
 UNWIND_S = 1.0
 """How long a closing step worker waits for functions that it has cut off, and then for the API."""
-_read_call = msgspec.json.Decoder(StepCall).decode
 
 
 class ForeignStep(NamedTuple):
@@ -271,9 +256,8 @@ class StepWorker:
             self._has_beats.clear()
             for job in list(self._jobs.values()):
                 if job.has_beaten and time.monotonic() >= job.beat_at_s:
-                    interval_s = (job.call.heartbeat or float("inf")) / CHECKS_PER_TIMEOUT
                     job.has_beaten = False
-                    job.beat_at_s = time.monotonic() + min(interval_s, BEAT_INTERVAL_S_MAX)
+                    job.beat_at_s = time.monotonic() + job.beat_interval_s
                     body = {"worker": self._name, **job.field("details", job.sent_details)}
                     try:
                         self._take(connection.post("heartbeat", body))
@@ -309,8 +293,11 @@ class StepWorker:
         while (job := self._queue.get()) is not None:
             while job is not None:
                 job.records_errors_on_close = self._records_errors_on_close
-                job.items = ItemSender(partial(self._write, connection, job), job.send_details)
-                outcome = with_items(job, Context().run(self._run, job))
+                items = ItemSender(partial(self._write, connection, job), job.send_details)
+                job.items = items
+                outcome = Context().run(self._run, job)
+                if items.close():
+                    outcome = with_items(job, outcome)
                 job = self._finish(connection, job, outcome)
             with self._lock:
                 self._free += 1
@@ -346,17 +333,12 @@ class StepWorker:
 
     def _job_of(self, given: GivenAttempt) -> Job:
         token, on_beat = given.token, self._has_beats.set
-        if not given.encrypted:
-            return Job(token, _read_call(given.call), None, on_beat)
         try:
-            document = decrypted(self._cipher, "call", token, given.encrypted)
+            return Job.of(token, given.encrypted or bytes(given.call), self._cipher, on_beat)
         except KeyMissing as error:  # Give it back: a lapsed lease would count against the step.
             self._is_closing = True
             self._on_failure(error)
             return Job(token, StepCall("", "", token, 0), None, on_beat)
-        # During a rotation, the run's owner may not have this step worker's first key.
-        encrypt = partial(encrypted, self._cipher, key_id=key_id_of(given.encrypted))
-        return Job(token, _read_call(document), encrypt, on_beat)
 
     # ------------------------------------------------------------ one attempt
 
@@ -369,37 +351,15 @@ class StepWorker:
             return self._decline(call)
         if isinstance(spec, ForeignStep):
             return spec.run(job)
-        CURRENT.set(job)
-        if self._is_traced and call.trace:
-            from opentelemetry import context, propagate
-
-            context.attach(propagate.extract(call.trace))
+        enter(job, is_traced=self._is_traced)
+        begun = call_function(job, spec, self._interceptors)
+        if isinstance(begun, bytes):
+            return begun
         try:
-            arguments = _arguments_of(spec, call)
-            spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
-            read = partial(spec.signature.decode_step_call, layout={}, is_input=True)
-            args, kwargs = read_or_untag(read, arguments)
-        except BaseException as refusal:
-            job.is_undecodable = True
-            return raised(job, refusal)
-        try:
-            function = spec.fn
-            if self._interceptors is not None:
-                function = self._interceptors.around_step(function, is_async=spec.is_async)
-            job.runs_in = threading.get_ident()
-            value = function(*args, **kwargs)
-            if inspect.isawaitable(value):
-                job.runs_in = value
-                ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
-                value, error = ending.result()
-                if error is not None:
-                    return raised(job, error)
-        except BaseException as error:
-            return raised(job, error)
-        try:
-            return returned(job, spec.result.encode(value))
-        except PayloadError as error:
-            return unrecorded(job, error)
+            ended = asyncio.run_coroutine_threadsafe(self._await(job, begun), self._loop).result()
+        except BaseException as error:  # The loop has been closed.
+            ended = None, error
+        return outcome_with(job, spec, *ended)
 
     def _decline(self, call: StepCall) -> bytes:
         """Give back a step that is in another pool here. A poll lists pools and names apart."""
@@ -419,23 +379,8 @@ class StepWorker:
         return wants
 
     async def _await(self, job: Job, awaitable: Awaitable[Any]) -> tuple[Any, BaseException | None]:
-        task = asyncio.current_task()
-        assert task is not None
-
-        def cancel() -> None:
-            job.saw_stop |= task.cancel()
-
-        with self._lock:
-            job.interrupt = partial(self._loop.call_soon_threadsafe, cancel)
-            if job.is_stop_requested:
-                cancel()
         try:
-            return await awaitable, None
-        except asyncio.CancelledError:
-            how = "was cancelled while it ran" if job.saw_stop else "raised CancelledError itself"
-            return None, StepCancelled(f"step '{job.call.step}' {how}", not job.saw_stop)
-        except BaseException as error:
-            return None, error
+            return await await_function(job, awaitable)
         finally:
             for call in self._shared.abandon_threads(job) if job.is_stop_requested else ():
                 self._expect_end(call, is_refused=True)
@@ -472,13 +417,3 @@ class StepWorker:
         with self._lock:
             del self._jobs[job.token]
         return following[0] if following else None
-
-
-def _arguments_of(spec: StepSpec, call: StepCall) -> bytes:
-    """Return a call's arguments by name. The input of a `remote_step` is the first argument."""
-    if call.arguments:
-        arguments = bytes(call.arguments)
-    else:
-        first = next(iter(inspect.signature(spec.fn).parameters), None)
-        arguments = msgspec.json.encode({first: call.input} if first else {})
-    return for_python(arguments) if call.hosted else arguments

@@ -35,11 +35,12 @@ from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
 from fusee.sdk.workflow import Workflow
+from fusee.step_worker.serving import Serving, check_serving, steps_by_name
 from fusee.testing.blocking_calls import SimBridge
 from fusee.testing.cold_process import ColdRegistry, as_current_class
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Iterable
 
     from fusee.embed.engine import Engine
     from fusee.record.kinds import Closed
@@ -90,6 +91,16 @@ class SimEngine(EngineCalls):
     def sync(self) -> SyncEngine:
         """The same calls in blocking form, for synchronous steps and views."""
         return SyncEngine(cast("Any", self), cast("Any", SimBridge(self._world)))
+
+    def serve(
+        self,
+        *pools: str,
+        steps: Iterable[Callable[..., Any]],
+        slots: int = 1,
+        own_loop: bool = False,
+    ) -> None:
+        """Check the arguments of `Engine.serve`. The simulator runs all steps of pools itself."""
+        check_serving(Serving(pools, steps_by_name(steps), slots, own_loop), ())
 
     async def _start(
         self,

@@ -175,6 +175,8 @@ class StepPoll(CallStruct, frozen=True):
     report: StepReport | None = None
     is_closing: bool = False
     """The step worker wants its waiting polls to be answered now."""
+    is_unchecked: bool = False
+    """Its process has not passed its deploy check (RP-20). Older releases skip this field."""
 
 
 class StepPollReply(CallStruct, frozen=True):

@@ -211,6 +211,10 @@ class WorkerBackend:
         """Return False: the server has the disk."""
         return False
 
+    def is_drained(self) -> bool:
+        """Return False: only a replica can be drained."""
+        return False
+
     def status(self) -> None:
         """Return None: a worker is no replica."""
 

@@ -120,6 +120,7 @@ _OPTION_DOCS = {
     "pause_on_failure": "Pauses the schedule when a run fails or times out.",
     "paused": "Lets a new schedule begin paused.",
     "per": "Sets the period of a rate.",
+    "pool_timeout": "Limits how long an attempt may wait for a step worker of its pool.",
     "priority": "Sets the priority in the queue, from -1000 to 1000. Higher ones go first.",
     "queue": "Names the queue. The default is the queue of the workflow.",
     "WorkflowOptions.queue": "Sets the queue of the runs whose start names none.",

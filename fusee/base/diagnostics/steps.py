@@ -129,6 +129,30 @@ ENTRIES = (
         per="step",
     ),
     Diagnostic(
+        "step-not-served",
+        "A workflow has sent a method or a closure to a pool, and its engine has not been given"
+        " that very object. The step waits, because a step worker would use another object.",
+        "Pass it to `engine.serve` in every process that runs the workflow. Use `slots=0` where the"
+        " process should not run the step.",
+        per="step",
+        languages=PYTHON,
+    ),
+    Diagnostic(
+        "step-declared-twice",
+        "`fusee.step` was applied twice to one function, with different options. It returns the"
+        " function itself, so the second options apply to every call.",
+        "Declare the function once, and give the other options with `ctx.options`.",
+        per="function",
+        languages=PYTHON,
+    ),
+    Diagnostic(
+        "poll-failed",
+        "An engine that serves a pool cannot get or read its steps, and keeps trying.",
+        "Follow the message. An engine needs the encryption key to run encrypted steps.",
+        per="error",
+        again_s=600,
+    ),
+    Diagnostic(
         "step-workers-lost",
         "Several step workers were lost while they ran one step.",
         "Look for a crash, a lack of memory or a blocked process.",

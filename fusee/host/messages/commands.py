@@ -51,6 +51,8 @@ class Step(Operation, tag="step"):
     """With the feature `kept_values`, in an early turn: the input is the value of that turn."""
     unchecked: bool = False
     """The step's own schema refuses the input."""
+    pool_timeout: Duration | None = None
+    """With the feature `serve`: how long an attempt may wait for a step worker of `pool`."""
 
 
 class Sleep(Operation, tag="sleep"):

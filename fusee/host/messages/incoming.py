@@ -174,6 +174,15 @@ class Read(Message, tag="read"):
     all_restarts: bool = False
 
 
+class Serve(Message, tag="serve"):
+    """With the feature `serve`: from now on, the program runs these steps for these pools."""
+
+    id: int
+    pools: list[str]
+    steps: list[str]
+    slots: int = 1
+
+
 class Abort(Message, tag="abort"):
     """Ends a call."""
 
@@ -215,5 +224,5 @@ class Reseed(Message, tag="reseed"):
 
 
 AnyMessage = (Open | Close | Commands | Stray | Diagnostic | Heartbeat | Write | Finish) | (
-    Call | Start | AwaitResult | Read | Abort | Skip | Waiting | Crash | Report | Reseed
+    Call | Start | AwaitResult | Read | Serve | Abort | Skip | Waiting | Crash | Report | Reseed
 )

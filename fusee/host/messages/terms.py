@@ -23,6 +23,7 @@ FEATURES = (
     "plain_values",
     "read",
     "run_calls",
+    "serve",
     "simulation",
     "work",
 )

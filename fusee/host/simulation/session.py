@@ -200,6 +200,8 @@ class _Session:
                 machine.abort(message.id)
             case incoming.Stray():
                 machine.hold_stray(message)
+            case incoming.Serve():
+                machine.reply(message.id, None)  # The program gets all attempts of pools anyway.
             case incoming.Crash():
                 machine.world.crash()
                 machine.reply(message.id, None)

@@ -114,6 +114,10 @@ class Backend(Protocol):
         """Return whether a write to the log has not returned for seconds. Thread-safe."""
         ...
 
+    def is_drained(self) -> bool:
+        """Return whether this is a replica that an operator has drained. Thread-safe."""
+        ...
+
     def status(self) -> NodeStatus | None:
         """Return the replica's status in its group, or None if standalone. Thread-safe."""
         ...

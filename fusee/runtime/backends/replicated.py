@@ -349,6 +349,10 @@ class ReplicatedBackend:
         """See `Backend.is_disk_hung`."""
         return self.thread.node.replica.state.is_disk_hung
 
+    def is_drained(self) -> bool:
+        """See `Backend.is_drained`."""
+        return self.thread.node.replica.state.is_drained
+
     def status(self) -> NodeStatus:
         """See `Backend.status`."""
         return self.thread.status()

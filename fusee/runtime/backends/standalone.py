@@ -209,6 +209,10 @@ class StandaloneBackend(msgspec.Struct):
         """See `Backend.is_disk_hung`."""
         return self.submitter is not None and self.submitter.is_hung()
 
+    def is_drained(self) -> bool:
+        """Return False: only a replica can be drained."""
+        return False
+
     def status(self) -> None:
         """Return None: a standalone engine belongs to no group."""
 

@@ -290,6 +290,25 @@ func (m *ReadMessage) SetID(value int) {
 	m.ID = value
 }
 
+// With the feature Serve: from now on, the program runs these steps for these pools.
+type ServeMessage struct {
+	Type  tagOfServeMessage `json:"type"`
+	ID    int               `json:"id"`
+	Pools []string          `json:"pools"`
+	Steps []string          `json:"steps"`
+	Slots any               `json:"slots,omitzero"`
+}
+
+type tagOfServeMessage struct{}
+
+func (tagOfServeMessage) MarshalText() ([]byte, error) {
+	return []byte("serve"), nil
+}
+
+func (m *ServeMessage) SetID(value int) {
+	m.ID = value
+}
+
 // Ends a call.
 type AbortMessage struct {
 	Type tagOfAbortMessage `json:"type"`
@@ -544,6 +563,7 @@ type StepCommand struct {
 	Readable     bool             `json:"readable,omitzero"`
 	PassesResult bool             `json:"passes_result,omitzero"`
 	Unchecked    bool             `json:"unchecked,omitzero"`
+	PoolTimeout  string           `json:"pool_timeout,omitzero"`
 	Site         string           `json:"site,omitzero"`
 	ID           int              `json:"id"`
 }

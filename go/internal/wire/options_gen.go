@@ -9,13 +9,14 @@ import (
 
 // Calls a step.
 type StepOptions struct {
-	Retry     *Retry  `json:"retry,omitzero"`
-	Timeout   string  `json:"timeout,omitzero"`
-	Heartbeat string  `json:"heartbeat,omitzero"`
-	Limits    []Limit `json:"limits,omitzero"`
-	ReadOnly  bool    `json:"read_only,omitzero"`
-	OnCancel  string  `json:"on_cancel,omitzero"`
-	Pool      string  `json:"pool,omitzero"`
+	Retry       *Retry  `json:"retry,omitzero"`
+	Timeout     string  `json:"timeout,omitzero"`
+	Heartbeat   string  `json:"heartbeat,omitzero"`
+	Limits      []Limit `json:"limits,omitzero"`
+	ReadOnly    bool    `json:"read_only,omitzero"`
+	OnCancel    string  `json:"on_cancel,omitzero"`
+	Pool        string  `json:"pool,omitzero"`
+	PoolTimeout string  `json:"pool_timeout,omitzero"`
 }
 
 // Hands out a token, and waits for its value.

@@ -122,6 +122,9 @@ pub const HEARTBEAT_TIMEOUT: &str = "HeartbeatTimeout";
 /// Several step workers in a row died or were cut off while they ran one attempt of a step.
 pub const STEP_WORKER_LOST: &str = "StepWorkerLost";
 
+/// No step worker took an attempt within `pool_timeout`. No retry policy repeats the step.
+pub const POOL_TIMEOUT: &str = "PoolTimeout";
+
 /// A step's items would pass a bound of its run's streams. No retry policy repeats the step.
 pub const STREAM_LIMIT_EXCEEDED: &str = "StreamLimitExceeded";
 
@@ -242,6 +245,7 @@ pub(crate) fn base_of(kind: &str) -> Option<&str> {
         "StepTimeout" => Some("StepError"),
         "HeartbeatTimeout" => Some("StepError"),
         "StepWorkerLost" => Some("StepError"),
+        "PoolTimeout" => Some("StepError"),
         "StreamLimitExceeded" => Some("StepError"),
         "CompletionFailed" => Some("StepError"),
         "StepCancelled" => Some("StepError"),

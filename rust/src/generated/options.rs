@@ -35,6 +35,11 @@ impl<T> crate::operation::StepCall<T> {
     pub fn on_cancel(self, value: OnCancel) -> Self {
         self.option("on_cancel", value)
     }
+
+    /// Limits how long an attempt may wait for a step worker of its pool.
+    pub fn pool_timeout(self, value: Duration) -> Self {
+        self.option("pool_timeout", value)
+    }
 }
 
 impl<T> crate::operation::Completion<T> {

@@ -64,6 +64,11 @@ pub fn read_message(workflow_id: impl Into<Field>, stream: impl Into<Field>) -> 
     Fields::tagged("read").with("workflow_id", workflow_id).with("stream", stream)
 }
 
+/// With the feature `serve`: from now on, the program runs these steps for these pools.
+pub fn serve_message(pools: impl Into<Field>, steps: impl Into<Field>) -> Fields {
+    Fields::tagged("serve").with("pools", pools).with("steps", steps)
+}
+
 /// Ends a call.
 pub fn abort_message() -> Fields {
     Fields::tagged("abort")
@@ -290,6 +295,7 @@ impl Fields {
     pub fn partial(self, value: impl Into<Field>) -> Self { self.with("partial", value) }
     pub fn passes_result(self, value: impl Into<Field>) -> Self { self.with("passes_result", value) }
     pub fn pool(self, value: impl Into<Field>) -> Self { self.with("pool", value) }
+    pub fn pool_timeout(self, value: impl Into<Field>) -> Self { self.with("pool_timeout", value) }
     pub fn program(self, value: impl Into<Field>) -> Self { self.with("program", value) }
     pub fn queues(self, value: impl Into<Field>) -> Self { self.with("queues", value) }
     pub fn read_only(self, value: impl Into<Field>) -> Self { self.with("read_only", value) }
@@ -307,6 +313,7 @@ impl Fields {
     pub fn simulation(self, value: impl Into<Field>) -> Self { self.with("simulation", value) }
     pub fn site(self, value: impl Into<Field>) -> Self { self.with("site", value) }
     pub fn skip_time(self, value: impl Into<Field>) -> Self { self.with("skip_time", value) }
+    pub fn slots(self, value: impl Into<Field>) -> Self { self.with("slots", value) }
     pub fn slow(self, value: impl Into<Field>) -> Self { self.with("slow", value) }
     pub fn step_threads(self, value: impl Into<Field>) -> Self { self.with("step_threads", value) }
     pub fn stopped(self, value: impl Into<Field>) -> Self { self.with("stopped", value) }

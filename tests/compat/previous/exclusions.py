@@ -64,6 +64,12 @@ EXCLUSIONS = {
             Reason.PINNED,
             "the markup of a table's cell, which has gained a label for narrow screens",
         ),
+        Exclusion(
+            "tests/embed/steps/test_pools.py",
+            "test_what_a_step_worker_could_not_call_is_refused_where_it_is_defined",
+            Reason.LIFTED_REFUSAL,
+            "`@step` with both `pool` and `process=True`, which an engine can serve",
+        ),
         Exclusion("go/session_test.go", None, Reason.PRIVATE_NAME, "the type `session`"),
         Exclusion("typescript/test/attempt.test.ts", None, Reason.PRIVATE_NAME, "`Attempt`"),
         Exclusion("typescript/test/cpus.test.ts", None, Reason.PRIVATE_NAME, "`usableCpus`"),

@@ -595,7 +595,5 @@ def test_what_a_step_worker_could_not_call_is_refused_where_it_is_defined():
         fusee.step(pool="gpu")(Model().predict)
     with pytest.raises(TypeError, match="plain function"):
         fusee.sdk.step.spec_of(functools.partial(embed, size=3))
-    with pytest.raises(TypeError, match="process=True"):
-        fusee.step(pool="gpu", process=True)
     with pytest.raises(ValueError, match="pool name"):
         fusee.remote_step("render", pool="")

@@ -46,6 +46,7 @@ export const ERROR_BASES = {
   StepTimeout: "StepError",
   HeartbeatTimeout: "StepError",
   StepWorkerLost: "StepError",
+  PoolTimeout: "StepError",
   StreamLimitExceeded: "StepError",
   CompletionFailed: "StepError",
   StepCancelled: "StepError",

@@ -38,6 +38,7 @@ export type ProgramMessage =
   | StartMessage
   | ResultMessage
   | ReadMessage
+  | ServeMessage
   | AbortMessage
   | SkipMessage
   | WaitingMessage
@@ -350,6 +351,15 @@ export interface ReadMessage {
   ordinal?: number;
   after?: number;
   all_restarts?: boolean;
+}
+
+/** With the feature `serve`: from now on, the program runs these steps for these pools. */
+export interface ServeMessage {
+  type: "serve";
+  id: number;
+  pools: string[];
+  steps: string[];
+  slots?: number;
 }
 
 /** Ends a call. */
@@ -673,6 +683,8 @@ export interface StepCommand {
   passes_result?: boolean;
   /** The step's own schema refuses the input. */
   unchecked?: boolean;
+  /** With the feature `serve`: how long an attempt may wait for a step worker of `pool`. */
+  pool_timeout?: string | number;
   site?: string;
   id: number;
 }

@@ -10,6 +10,8 @@ export interface StepOptions {
   readOnly?: boolean;
   onCancel?: "abandon" | "try" | "wait";
   pool?: string;
+  /** With the feature `serve`: how long an attempt may wait for a step worker of `pool`. */
+  poolTimeout?: string;
 }
 
 /** Hands out a token, and waits for its value. */
@@ -206,7 +208,7 @@ export interface TimeValue {
 
 /** The fields of each interface in this file. */
 export const OPTION_NAMES = {
-  StepOptions: ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool"],
+  StepOptions: ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool", "poolTimeout"],
   CompletionOptions: ["timeout", "heartbeat", "retry"],
   ChildOptions: ["version", "closePolicy", "onCancel", "onConflict", "reuse", "timeout", "delay", "memo", "search", "queue", "queueKey", "priority", "queueTimeout", "debounce", "debounceMax"],
   WorkflowOptions: ["version", "retention", "queue"],
@@ -237,6 +239,7 @@ export const DURATION_OPTIONS = [
   "max",
   "offset",
   "per",
+  "poolTimeout",
   "queueTimeout",
   "retention",
   "timeout",

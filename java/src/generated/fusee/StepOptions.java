@@ -49,4 +49,9 @@ public final class StepOptions extends Options implements StepOption {
     public StepOptions withOnCancel(OnCancel value) {
         return new StepOptions(with("on_cancel", value));
     }
+
+    /** How long an attempt may wait for a step worker of its pool. */
+    public StepOptions withPoolTimeout(Duration value) {
+        return new StepOptions(with("pool_timeout", value));
+    }
 }

@@ -255,6 +255,14 @@ final class Wire {
         ReadMessage allRestarts(boolean value) { put("all_restarts", value); return this; }
     }
 
+    static final class ServeMessage extends Message {
+        ServeMessage() { put("type", "serve"); }
+        ServeMessage id(long value) { put("id", value); return this; }
+        ServeMessage pools(List<String> value) { put("pools", value); return this; }
+        ServeMessage steps(List<String> value) { put("steps", value); return this; }
+        ServeMessage slots(long value) { put("slots", value); return this; }
+    }
+
     static final class AbortMessage extends Message {
         AbortMessage() { put("type", "abort"); }
         AbortMessage id(long value) { put("id", value); return this; }
@@ -371,6 +379,7 @@ final class Wire {
         StepCommand readable(boolean value) { put("readable", value); return this; }
         StepCommand passesResult(boolean value) { put("passes_result", value); return this; }
         StepCommand unchecked(boolean value) { put("unchecked", value); return this; }
+        StepCommand poolTimeout(Duration value) { put("pool_timeout", value); return this; }
         StepCommand site(String value) { put("site", value); return this; }
         StepCommand id(long value) { put("id", value); return this; }
     }
@@ -663,6 +672,7 @@ final class Wire {
             case "StepTimeout" -> new fusee.errors.StepTimeoutException(message, cause);
             case "HeartbeatTimeout" -> new fusee.errors.HeartbeatTimeoutException(message, cause);
             case "StepWorkerLost" -> new fusee.errors.StepWorkerLostException(message, cause);
+            case "PoolTimeout" -> new fusee.errors.PoolTimeoutException(message, cause);
             case "StreamLimitExceeded" -> new fusee.errors.StreamLimitExceededException(message, cause);
             case "CompletionFailed" -> new fusee.errors.CompletionFailedException(message, cause);
             case "StepCancelled" -> new fusee.errors.StepCancelledException(message, cause);

@@ -1,0 +1,62 @@
+"""The pools that an open engine serves (`Engine.serve`)."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from fusee.base.deploy_verdict import rank_of
+from fusee.step_worker.served import ServedWorker, ServingEngine
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.api.requests import Caller
+    from fusee.record.encryption.cipher import Cipher
+    from fusee.runtime.backends.interface import Backend
+    from fusee.runtime.parts import EngineParts
+    from fusee.step_worker.serving import Serving
+
+
+class ServedPools:
+    """One step worker for each call of `Engine.serve`. Use it on the application's loop."""
+
+    def __init__(
+        self, parts: EngineParts, backend: Backend, caller: Caller, cipher: Cipher | None
+    ) -> None:
+        chain, check = parts.registry.interceptors, parts.deploy_check
+        self._runner = parts.runner
+        self._has_pools = parts.environment.has_pools
+        self._engine = ServingEngine(
+            parts.loop,
+            parts.environment,
+            caller,
+            cipher,
+            chain if chain is not None and chain.of_steps else None,
+            parts.runner.measure_lag,
+            has_processes=parts.config.step_processes != 0,
+            records_errors_on_close=parts.config.record_errors_on_close,
+            uses_server=backend.kind.uses_server,
+            is_drained=None if backend.status() is None else backend.is_drained,
+            is_unchecked=lambda: check is not None and bool(rank_of(check.verdict)),
+            on_bug=backend.node.stop,
+        )
+        self._workers: list[ServedWorker] = []
+        self._count = 0
+
+    def follow(self, servings: Sequence[Serving]) -> None:
+        """Begin to serve those that have been appended since the last call."""
+        while self._count < len(servings):
+            serving, self._count = servings[self._count], self._count + 1
+            self._runner.open_pools().note_served(serving.pools, serving.specs)
+            if serving.slots and self._has_pools:
+                self._workers.append(ServedWorker(serving, self._engine))
+
+    async def drain(self, drain_s: float) -> None:
+        """Take no more attempts, and wait until the running ones have ended and are recorded."""
+        await asyncio.gather(*(worker.drain(drain_s) for worker in self._workers))
+
+    def close(self) -> None:
+        """Stop serving. Idempotent."""
+        for worker in self._workers:
+            worker.close()

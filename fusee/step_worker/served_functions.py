@@ -1,0 +1,204 @@
+"""Run the functions of served steps: in tasks, in threads, in step processes or in a program."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections import deque
+from contextvars import Context
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee.api.run_options import encode_headers
+from fusee.api.step_documents import GIVEN_BACK, payload_in
+from fusee.executor.lag_admission import LagAdmission
+from fusee.executor.process_pool import ProcessPool
+from fusee.io.host.wakeup import wake_loop
+from fusee.sdk.step import StepSpec
+from fusee.step_worker.calling import (
+    await_function,
+    call_function,
+    decode_arguments,
+    enter,
+    outcome_with,
+)
+from fusee.step_worker.job import Job, raised
+from fusee.step_worker.shared_loop import SharedLoop
+from fusee.telemetry import has_provider
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.executor.lag_admission import MeasureLag
+    from fusee.io.host.environment import Environment
+    from fusee.sdk.interceptors import InterceptorChain
+    from fusee.step_worker.serving import Serving
+
+
+class ServedJob(Job):
+    """An attempt of a pool that an engine serves. It is also a `ProcessStep`."""
+
+    uses_http = False
+    spec: StepSpec
+    """Set before a step process gets it."""
+    is_over = False
+    """Whether the broker has said that no run wants its outcome."""
+
+    def apply(self, function: Callable[..., Any]) -> Any:
+        """See `ProcessStep.apply`."""
+        args, kwargs = decode_arguments(self, self.spec)
+        return function(*args, **kwargs)
+
+    def process_fields(self) -> tuple[bytes, float | None, str, bytes]:
+        """See `ProcessStep.process_fields`."""
+        call = self.call
+        return payload_in(call.details), call.heartbeat, call.step, encode_headers(call.headers)
+
+
+class Interrupted(Exception):
+    """A function has ended with the application: by Ctrl-C or `sys.exit` on its loop."""
+
+
+class ServedFunctions:
+    """The functions of one `Serving`. Use it on the application's loop."""
+
+    def __init__(
+        self,
+        serving: Serving,
+        loop: asyncio.AbstractEventLoop,
+        environment: Environment,
+        *,
+        interceptors: InterceptorChain | None,
+        measure_lag: MeasureLag | None,
+        has_processes: bool,
+        on_room: Callable[[], None],
+    ) -> None:
+        """`on_room` is called when `is_delaying` has ended."""
+        self._steps = serving.steps
+        self._slots = serving.slots
+        self._loop = loop
+        self._interceptors = interceptors
+        self._has_processes = has_processes
+        self._on_room = on_room
+        self._is_traced = has_provider()
+        self._threads = environment.make_threads(serving.slots, wake_loop(loop))
+        self._processes: ProcessPool[ServedJob] | None = None
+        self._in_threads: set[ServedJob] = set()
+        self._delayed: deque[tuple[ServedJob, asyncio.Future[None]]] = deque()
+        """The sync steps that wait until the node's thread is on time (ST-10)."""
+        self._admission: LagAdmission | None = None
+        if measure_lag is not None:
+            cpu_ns, clock = self._threads.cpu_ns, environment.clock
+            self._admission = LagAdmission(measure_lag, cpu_ns, loop, clock, self._admit_delayed)
+        self._shared: SharedLoop | None = None
+        if serving.own_loop:
+            self._shared = SharedLoop(serving.slots)
+            threading.Thread(target=self._shared.run, name="fusee-serve-loop", daemon=True).start()
+
+    @property
+    def is_delaying(self) -> bool:
+        """Whether attempts wait here, so that further ones should go to other step workers."""
+        return bool(self._delayed)
+
+    def run(self, job: ServedJob) -> Awaitable[bytes]:
+        """Call the function of an attempt, and return its outcome. Raises `Interrupted`."""
+        step = self._steps[job.name]
+        if not isinstance(step, StepSpec):
+            return step(job)
+        if step.is_async:
+            return self._run_async(job, step, None)
+        if step.in_process and self._has_processes:
+            return self._run_in_process(job, step)
+        return self._run_in_thread(job, step)
+
+    def close(self) -> None:
+        """End the idle threads and the step processes. A function in a thread goes on."""
+        self._threads.close()
+        if self._processes is not None:
+            self._processes.close()
+        if self._shared is not None:
+            self._shared.stop()
+
+    # ------------------------------------------------------------ tasks
+
+    async def _run_async(
+        self, job: ServedJob, spec: StepSpec, begun: Awaitable[Any] | None
+    ) -> bytes:
+        running = self._await(job, spec, begun)
+        if self._shared is not None:
+            submitted = Context().run(asyncio.run_coroutine_threadsafe, running, self._shared.loop)
+            return await asyncio.wrap_future(submitted)
+        try:
+            return await self._loop.create_task(running, name="fusee-step", context=Context())
+        except (KeyboardInterrupt, SystemExit):  # The loop has already raised it.
+            raise Interrupted from None
+
+    async def _await(self, job: ServedJob, spec: StepSpec, begun: Awaitable[Any] | None) -> bytes:
+        enter(job, is_traced=self._is_traced)
+        called = call_function(job, spec, self._interceptors) if begun is None else begun
+        if isinstance(called, bytes):
+            return called
+        value, error = await await_function(job, called)
+        if self._shared is None and isinstance(error, KeyboardInterrupt | SystemExit):
+            raise error  # It ends the application, as it would in a local step.
+        return outcome_with(job, spec, value, error)
+
+    # ------------------------------------------------------------ threads
+
+    async def _run_in_thread(self, job: ServedJob, spec: StepSpec) -> bytes:
+        if self._delayed or not self._admit(job):
+            self._delayed.append((job, admitted := self._loop.create_future()))
+            await admitted
+        ended: asyncio.Future[bytes | Awaitable[Any]] = self._loop.create_future()
+
+        def on_done(called: bytes | Awaitable[Any], error: BaseException | None) -> None:
+            self._in_threads.discard(job)
+            if self._admission is not None:
+                self._admission.ended(job.name, others_wait=bool(self._delayed))
+                self._admit_delayed()
+            if not ended.done():
+                ended.set_result(called if error is None else raised(job, error))
+
+        self._threads.submit(partial(self._call, job, spec), Context(), on_done)
+        called = await ended
+        return called if isinstance(called, bytes) else await self._run_async(job, spec, called)
+
+    def _call(self, job: ServedJob, spec: StepSpec) -> bytes | Awaitable[Any]:
+        if job.is_stop_requested or job.is_closing:
+            return GIVEN_BACK
+        enter(job, is_traced=self._is_traced)
+        return call_function(job, spec, self._interceptors)
+
+    def _admit(self, job: ServedJob) -> bool:
+        if self._admission is not None:
+            # A thread that was asked to stop may hang for ever; it must not hold up all others.
+            is_alone = all(other.is_stop_requested for other in self._in_threads)
+            if not self._admission.admit(job.name, is_alone=is_alone):
+                return False
+            self._in_threads.add(job)
+        return True
+
+    def _admit_delayed(self) -> None:
+        delayed = self._delayed
+        while delayed and (delayed[0][1].done() or self._admit(delayed[0][0])):
+            if not (admitted := delayed.popleft()[1]).done():
+                admitted.set_result(None)
+            if not delayed:
+                self._on_room()
+
+    # ------------------------------------------------------------ step processes
+
+    async def _run_in_process(self, job: ServedJob, spec: StepSpec) -> bytes:
+        if self._processes is None:
+            self._processes = ProcessPool(self._loop, self._slots, bool, self._interceptors)
+        processes, job.spec = self._processes, spec
+        job.interrupt = partial(processes.stop, job, kills=True)
+        job.on_closing = partial(processes.announce_closing, job)
+        ended: asyncio.Future[tuple[Any, BaseException | None]] = self._loop.create_future()
+
+        def on_done(value: Any, error: BaseException | None) -> None:
+            if not ended.done():
+                ended.set_result((value, error))
+
+        processes.submit(job, on_done, None)
+        return outcome_with(job, spec, *await ended)
