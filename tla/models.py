@@ -176,6 +176,36 @@ SHARD_LEASE = Model(
     ),
 )
 
+FLEETS = Model(
+    "Fleets",
+    ("OneOwner", "OneOrdinal", "NoRefusal"),
+    ({"OrdinalMax": 2, "CallsMax": 1, "PendingMax": 2},),
+    {
+        "homes_forgotten": Bug("OneOwner"),
+        "fleet_leases_forgotten": Bug("OneOwner"),
+        "homes_after_leases": Bug("OneOwner"),
+        "first_home_not_recorded": Bug("OneOwner"),
+        "routed_by_workflow": Bug("OneOwner"),
+        "ordinal_reused": Bug("OneOrdinal"),
+        "foreign_start": Bug("NoRefusal"),
+        "call_does_not_pin": Bug("OneOrdinal", {"CallsMax": 2}),
+        "append_does_not_pin": Bug("OneOrdinal"),
+        "call_bypasses_server": Bug("OneOrdinal"),
+        "memory_trusted": Bug("OneOrdinal"),
+        "lists_not_filtered": Bug("OneOwner"),
+        "append_not_checked": Bug("OneOrdinal"),
+        "moved_while_held": Bug("OneOwner"),
+        "moved_while_reserved": Bug("OneOwner"),
+        "new_home_not_paused": Bug("OneOrdinal"),
+        "kept_run_ignored": Bug("OneOwner"),
+        "new_run_ignored": Bug("OneOwner"),
+        "sent_start_ignored": Bug("NoRefusal"),
+        "first_fleet_not_paused": Bug("NoRefusal"),
+        "first_home_not_told": Bug("NoRefusal"),
+    },
+    nightly=({"OrdinalMax": 3, "CallsMax": 2, "PendingMax": 3},),
+)
+
 MODELS = (
     OUTPUT_RULE,
     READ_LEASE,
@@ -184,4 +214,5 @@ MODELS = (
     MEMBERSHIP,
     CHECKPOINT_INSTALLATION,
     SHARD_LEASE,
+    FLEETS,
 )
