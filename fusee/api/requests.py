@@ -37,6 +37,7 @@ from fusee.api.clock_report import ClockReport
 from fusee.api.code_types import CodeTypes
 from fusee.api.run_options import RunOptions
 from fusee.base.errors import EngineError, RunNotFound, UpgradeRequired
+from fusee.base.fleets import FleetInfo
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import (
     COUNTED_RUNS,
@@ -260,6 +261,11 @@ class Request(CallStruct, Generic[R], frozen=True):
     @property
     def needed_code(self) -> tuple[str, str] | None:
         """The workflow and the version that the executing worker must have (SV-8)."""
+        return None
+
+    @property
+    def copied_id(self) -> str | None:
+        """The ID of the run from which the request starts a copy. Its fleet executes it (FL-2)."""
         return None
 
     # ------------------------------------------------------------ results
@@ -1132,6 +1138,10 @@ class ForkRequest(Request[ResetResult], frozen=True, tag="fork"):
     traits = replace(ResetRequest.traits, level=FormatLevel.FORKS, feature="a reset to a new ID")
 
     @property
+    def copied_id(self) -> str:
+        return self.source_id
+
+    @property
     def changes(self) -> bool:
         return not self.is_dry_run
 
@@ -1343,6 +1353,39 @@ class ChangeStoredCallRequest(Request[bool], frozen=True, tag="change-stored-cal
     @property
     def identity(self) -> str:
         return str(self.number)  # Numbers are never reused.
+
+
+class ListFleetsRequest(Request[list[FleetInfo]], frozen=True, tag="fleets"):
+    """List the fleets of a server."""
+
+    traits = Traits(
+        changes=False,
+        level=FormatLevel.FLEETS,
+        user_data="none",
+        executor="server",
+        feature="listing fleets",
+    )
+
+
+class ChangeFleetRequest(Request[bool], frozen=True, tag="change-fleet"):
+    """Move a workflow to a fleet, or without `workflow` retire the fleet (FL-8).
+
+    The result says whether this attempt has changed anything.
+    """
+
+    fleet: Name
+    workflow: Name | None = None
+    is_retry: bool = False
+    by: By = ""
+    reason: Reason = ""
+
+    traits = replace(
+        ListFleetsRequest.traits, changes=True, retry="flagged", feature="changing a fleet"
+    )
+
+    @property
+    def identity(self) -> str:
+        return self.fleet  # It only sets a state.
 
 
 _AUDIT_TRAITS = Traits(

@@ -205,6 +205,8 @@ class FormatLevel(IntEnum):
     """A run marks an input that it passes to code which has not accepted that input."""
     STORE_COMPACTION = 8
     """A process that reads this level can compact its run store, at any level of its group."""
+    FLEETS = 8
+    """A server records its fleets, and leases each shard once for each of them."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -272,6 +272,10 @@ LEASE_S_MIN = 0.2
 SESSIONS_MAX = 4_000
 """The most workers and clients that a server admits."""
 WORKER_HELLO_BYTES_MAX = 256 * KIB
+FLEETS_MAX = 32
+"""How many fleets a server may have, besides the default one."""
+FLEET_WORKFLOWS_MAX = 8_000
+"""How many workflow versions they may have together. One record holds all their names."""
 WORKER_WORKFLOWS_MAX = 4_000
 """The most workflow versions that one worker may declare."""
 PACKET_MESSAGES_MAX = 1_024

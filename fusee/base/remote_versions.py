@@ -9,6 +9,8 @@ from fusee.base.version_order import follows, in_order
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from fusee.base.fleets import FleetView
+
 
 class RemoteVersions:
     """What the server has last announced. It is empty in an engine that is no worker.
@@ -18,6 +20,12 @@ class RemoteVersions:
 
     def __init__(self) -> None:
         self._retentions_s: dict[str, dict[str, int]] = {}
+        self.fleets: FleetView | None = None
+        """Set while the server has fleets."""
+
+    def is_foreign(self, name: str) -> bool:
+        """Return whether another fleet runs a workflow. This engine's own versions do not count."""
+        return self.fleets is not None and bool(self.fleets.other_fleet_of(name))
 
     def replace(self, versions: Iterable[tuple[str, str, int]]) -> None:
         """Take the name, the version and the retention of each."""
@@ -47,6 +55,8 @@ class RemoteVersions:
         known = self._retentions_s.get(name)
         if not known:
             return None
+        if self.is_foreign(name):
+            own = None
         if version is not None:
             return version if version in known else None
         if passed is not None and passed in known:

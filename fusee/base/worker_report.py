@@ -7,6 +7,7 @@ import msgspec
 
 from fusee.base.certificate_expiry import CertificateExpiry
 from fusee.base.deploy_verdict import DeployVerdict
+from fusee.base.fleets import FleetInfo
 
 
 class WorkerInfo(msgspec.Struct, frozen=True):
@@ -28,6 +29,8 @@ class WorkerInfo(msgspec.Struct, frozen=True):
     """The build of its application, or None if that is unknown."""
     application: str = ""
     """The name of its application, if it has one."""
+    fleet: str = ""
+    """Its fleet, or "" if the server has no fleets."""
 
 
 class OlderSession(msgspec.Struct, frozen=True):
@@ -119,6 +122,8 @@ class WorkerReport(msgspec.Struct, frozen=True):
     """The address of a caller that was refused for the dates of its certificate a moment ago."""
     stuck_calls: StuckCalls | None = None
     stranded: list[StrandedSession] = []
+    fleets: list[FleetInfo] = []
+    """Empty unless a worker has named a fleet. `shards` then counts those with workers."""
 
     @property
     def shards_text(self) -> str:

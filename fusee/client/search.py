@@ -117,6 +117,12 @@ class SearchService:
         """Return each combination of shard, workflow and version among the open runs."""
         return await self._answer(lambda executor, held, now_us: executor.open_code())
 
+    async def workloads(self) -> tuple[list[tuple[str, int, int]], list[tuple[str, str, int]]]:
+        """Return `SearchExecutor.workloads` and `SearchExecutor.queue_slots`."""
+        return await self._answer(
+            lambda executor, held, now_us: (executor.workloads(now_us), executor.queue_slots())
+        )
+
     async def last_expiry_us(self, closed_until_us: int) -> int:
         """Return the last expiry of the runs that had closed by a group time, or 0."""
         return await self._answer(

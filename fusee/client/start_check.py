@@ -80,9 +80,18 @@ async def check_start(
         request = replace(
             request, version=checked.version, input=checked.input, retention_s=retention_s
         )
+    elif code.others is not None and executor is not None:
+        bound = bind_foreign(code.registry, request.workflow, request.version, request.input)
+        request = request if bound is request.input else replace(request, input=bound)
     if executor is not None:
         retention_s = await code.with_runs(partial(_check_on_executor, code, request, executor))
     return replace(request, retention_s=retention_s, is_acknowledged=True)
+
+
+def bind_foreign(registry: Registry, name: str, version: str, data: bytes) -> bytes:
+    """Return the arguments of a start from another language under this code's names (FL-11)."""
+    workflow = registry.find(name, version)
+    return data if workflow is None else workflow.signature.bind_foreign(data)
 
 
 async def check_arguments(code: KnownCode, request: CheckStartRequest) -> CheckedStart:
@@ -92,7 +101,10 @@ async def check_arguments(code: KnownCode, request: CheckStartRequest) -> Checke
         if request.version:
             is_remote = request.version in remote
         else:
-            is_remote = bool(remote) and not code.registry.versions(request.workflow)
+            is_foreign = code.others.code.is_foreign(request.workflow)
+            is_remote = bool(remote) and (
+                is_foreign or not code.registry.versions(request.workflow)
+            )
         if is_remote:
             return await code.others.caller.call(request)
     return check_own_arguments(code.core, code.registry, request)
@@ -110,6 +122,8 @@ def check_own_arguments(core: Core, registry: Registry, request: CheckStartReque
         )
     if request.takes_bare_argument:
         data = name_bare_argument(workflow, data)
+    if data.lstrip(b"{ \t\r\n").startswith(b'"input"'):  # An SDK names no parameter (FL-11).
+        data = workflow.signature.bind_foreign(data)
     payload = call_at_level(core.log.format_level, workflow.signature.check_json, data)
     if request.is_external and NAN_TEXT in data:
         from fusee.client import nan_check  # A late import (LI-1).

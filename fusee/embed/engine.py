@@ -724,6 +724,8 @@ class Engine(OpenableEngine):
         name, version = workflow.name, self._options.version or workflow.version
         if not is_server_url(self.config) or self._registry.find(name, version) is not None:
             return False
+        if self.runtime.remote_versions.retention_s(name, version) is not None:
+            return True
         try:
             await self._client().call(CheckStartRequest(name, version, None))
         except UnknownWorkflow:

@@ -36,6 +36,7 @@ from fusee.record.kinds import BuildChanged
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
+    from fusee.base.fleets import FleetView
     from fusee.base.ids import ShardId, Ticket
     from fusee.base.measurements import QueueUsage
     from fusee.engine.commit_log import CommitLog
@@ -229,6 +230,7 @@ class Core:
         "diagnostics",
         "draining",
         "encryption",
+        "fleets",
         "gate",
         "has_left_calls",
         "hidden",
@@ -326,6 +328,8 @@ class Core:
         """Steps that start after the current turns: they are read-only or already committed."""
         self.draining = False
         """No turn runs and no step starts, because the engine is closing or is not the primary."""
+        self.fleets: FleetView | None = None
+        """Set on a worker while its server has fleets."""
         self.closing = False
         """The engine is closing. No change of role ends `draining` any more."""
         self.is_paused = False

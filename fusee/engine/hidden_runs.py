@@ -28,6 +28,7 @@ if TYPE_CHECKING:
         BuildsServed,
         CallStored,
         ClockCorrected,
+        FleetsChanged,
         LeasesChanged,
         LimitsChanged,
         NamespaceChosen,
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
         | BuildsServed
         | CallStored
         | ClockCorrected
+        | FleetsChanged
         | LeasesChanged
         | LimitsChanged
         | NamespaceChosen

@@ -53,7 +53,10 @@ CLOCK_ID = " " * 20
 """The ID of the run that stores the corrections of group time."""
 SERVED_ID = " " * 21
 """The ID of the run that stores which builds have served last."""
+FLEETS_ID = " " * 22
+"""The ID of the run that stores a server's fleets."""
 HIDDEN_IDS = (
+    FLEETS_ID,
     SERVED_ID,
     *AUDIT_IDS,
     CLOCK_ID,
@@ -201,6 +204,13 @@ class RunTable:
         """Return the ordinal of the newest run that an ID ever had, deleted ones included; or 0."""
         latest = self.latest(workflow_id)
         return self._absent[1] if latest is None else latest.ordinal
+
+    def forget_ended(self, workflow_id: str, last_ordinal: int) -> None:
+        """Drop what a worker knows of an ID without an open run. Another fleet may have used it."""
+        self._absent = "", 0
+        run = self._latest.get(workflow_id)
+        if type(run) is FinishedRun and run.ordinal < last_ordinal:
+            self._drop(run)
 
     def note_unused(self, workflow_id: str) -> None:
         """Spare the next `add` its look-up, because the caller knows that the ID was never used."""

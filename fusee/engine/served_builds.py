@@ -43,12 +43,18 @@ def record_served(core: Core, builds: Mapping[str, Sequence[int] | None]) -> Non
     if core.log.format_level < FormatLevel.SERVED_BUILDS:
         return
     last = core.hidden.latest(SERVED_ID, BuildsServed) or BuildsServed(0, ())
-    known = dict.fromkeys(last.builds, last.unreadable)
-    each = [set(known.get(name, ()) if own is None else own) for name, own in builds.items()]
-    names = tuple(sorted(builds))
-    unreadable = tuple(sorted(each[0].intersection(*each))) if each else ()
+    names, unreadable = merge_served(last.builds, last.unreadable, builds)
     if (names, unreadable) != (last.builds, last.unreadable):
         core.hidden.replace(SERVED_ID, BuildsServed(core.log.now_us(), names, unreadable))
+
+
+def merge_served(
+    names: Sequence[str], unreadable: Sequence[int], builds: Mapping[str, Sequence[int] | None]
+) -> tuple[tuple[str, ...], tuple[int, ...]]:
+    """Return what replaces the recorded builds and inputs; see `record_served`."""
+    known = dict.fromkeys(names, unreadable)
+    each = [set(known.get(name, ()) if own is None else own) for name, own in builds.items()]
+    return tuple(sorted(builds)), tuple(sorted(each[0].intersection(*each))) if each else ()
 
 
 def forget_unless_served(core: Core, build: str | None) -> None:

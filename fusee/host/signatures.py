@@ -86,6 +86,18 @@ class WorkflowSignature(_RawSignature):
         """See `CallSignature.check`."""
         return super().check(args, kwargs) if args or kwargs else b""
 
+    def bind_foreign(self, data: bytes) -> bytes:
+        """Return a call from Python with its one argument as `input`, or else with all of them."""
+        if not data or data.startswith(b'{"input":'):
+            return data
+        try:
+            members = read_members(data)
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+            return data  # Decoding it says what is wrong.
+        if not members or "input" in members:
+            return data
+        return b'{"input":%b}' % (bytes(*members.values()) if len(members) == 1 else data)
+
     def check_json(self, data: bytes) -> bytes:
         """See `CallSignature.check_json`. Each start from outside a workflow comes through here."""
         workflow, arguments, fits = OWN_START.get()

@@ -45,6 +45,7 @@ from fusee.record.kinds import (
     Delivered,
     ErrorSeen,
     Finishing,
+    FleetsChanged,
     Heartbeat,
     Hung,
     Immediate,
@@ -370,6 +371,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
         case (
             CallStored()
             | BuildsServed()
+            | FleetsChanged()
             | ClockCorrected()
             | LimitsChanged()
             | LeasesChanged()

@@ -1076,7 +1076,10 @@ class TurnWritten(Record, frozen=True, tag=71):
 
 
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
+    """The lease of one shard. `worker` is its holder's ID in hexadecimal.
+
+    From format level 8 on, `shard` is 64 times the number of the lease's fleet, plus the shard.
+    """
 
     shard: int
     number: int
@@ -1095,6 +1098,30 @@ class LeasesChanged(Record, frozen=True, tag=44):
     leases: tuple[LeaseRow, ...]
     application: str = ""
     """The name of the server's application (SV-24). It needs no level: older releases skip it."""
+
+
+class FleetRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One fleet of a server. The default fleet has the number 0."""
+
+    number: int
+    name: str
+    workflows: tuple[str, ...]
+    """The workflows whose runs belong to it. The default fleet has all that no row names."""
+    code: tuple[tuple[str, str, int], ...]
+    """The name, the version and the retention of each workflow that its workers had last."""
+    builds: tuple[str, ...] = ()
+    unreadable: tuple[int, ...] = ()
+    """These two are as in `BuildsServed`, which holds those of the default fleet."""
+
+
+class FleetsChanged(Record, frozen=True, tag=99):
+    """All fleets of a server. From format level 8 on (K-4).
+
+    It belongs to no user's run; see `server.fleets`.
+    """
+
+    at_us: int
+    fleets: tuple[FleetRow, ...]
 
 
 Immediate = Drawn | Described
@@ -1130,6 +1157,7 @@ AnyRecord = (
     | ClockCorrected
     | BuildsServed
     | LeasesChanged
+    | FleetsChanged
     | CallStored
     | AuditPage
     | ItemsWritten

@@ -25,7 +25,7 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.replay.sample import Sample
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Container, Hashable, Sequence
+    from collections.abc import Callable, Collection, Container, Hashable, Sequence
 
     from fusee.base.run_survey import RunKey
     from fusee.engine.run_table import RunTable
@@ -51,10 +51,17 @@ def stored_run(table: RunTable, key: RunKey) -> StoredRun | None:
 
 
 async def survey_of(
-    table: RunTable, slices: Slices, held: Container[RunKey], only: Collection[RunKey] = ()
+    table: RunTable,
+    slices: Slices,
+    held: Container[RunKey],
+    only: Collection[RunKey] = (),
+    is_own: Callable[[str], bool] = bool,
 ) -> Survey:
-    """Survey the open runs that are not `held`, or `only` some. Raises `RunStoreDamaged`."""
-    surveyor = _Surveyor(table, slices, held)
+    """Survey the open runs that are not `held`, or `only` some. Raises `RunStoreDamaged`.
+
+    `is_own` says whether a workflow concerns the build. A schedule does if its workflow does.
+    """
+    surveyor = _Surveyor(table, slices, held, is_own)
     if only:
         await surveyor.add_runs([table.peek(*key) for key in only])
     else:
@@ -72,7 +79,14 @@ async def survey_of(
 
 
 class _Surveyor:
-    def __init__(self, table: RunTable, slices: Slices, held: Container[RunKey]) -> None:
+    def __init__(
+        self,
+        table: RunTable,
+        slices: Slices,
+        held: Container[RunKey],
+        is_own: Callable[[str], bool],
+    ) -> None:
+        self._is_own = is_own
         self.sample = Sample()
         self.schedules: list[ScheduledCode] = []
         self.inputs: dict[tuple[str, str], list[RunKey]] = {}
@@ -87,8 +101,9 @@ class _Surveyor:
     def _store(self) -> Reader:
         return cast("Reader", self._table.index)  # A replica may replace it between two slices.
 
-    def _is_wanted(self, key: RunKey) -> bool:
-        return key not in self._seen and key not in self._held
+    def _is_wanted(self, key: RunKey, workflow: str) -> bool:
+        is_own = self._is_own(workflow) or workflow == SCHEDULE_WORKFLOW
+        return is_own and key not in self._seen and key not in self._held
 
     async def add_runs(self, runs: Sequence[object]) -> None:
         for run in runs:
@@ -98,7 +113,8 @@ class _Surveyor:
 
     def _add_run(self, run: RunState) -> None:
         key = run.workflow_id, run.ordinal
-        if not self._is_wanted(key) or not run.groups:  # A deposed primary has undone its start.
+        # A run has no groups if a deposed primary has undone its start.
+        if not (run.groups and self._is_wanted(key, run.facts().workflow)):
             return
         self._seen.add(key)
         started = run.facts()
@@ -112,6 +128,8 @@ class _Surveyor:
                 return  # Every build holds a run with a damaged journal.
             place, has_input = _place_of(turns)
             if is_schedule and (needed := _scheduled_code(turns)) is not None:
+                if not self._is_own(needed.workflow):
+                    return
                 self.schedules.append(needed)
                 place = needed.workflow, needed.version  # That code must read its input.
         self.sample.add(key, started.workflow, started.version, place)
@@ -146,7 +164,7 @@ class _Surveyor:
                 key, after = (workflow_id, ordinal), max(after, number)
                 if workflow == SCHEDULE_WORKFLOW:
                     await self.add_runs([self._table.peek(*key)])
-                elif self._is_wanted(key):
+                elif self._is_wanted(key, workflow):
                     found.setdefault((workflow, version, turns), (number, key))
                     if is_long:  # Only its replay can tell whether it has an input.
                         self._add_input(key, workflow, version)
@@ -154,7 +172,7 @@ class _Surveyor:
 
     def _add_stored(self, stored: StoredRun) -> None:
         key = stored.workflow_id, stored.ordinal
-        if self._is_wanted(key):
+        if self._is_wanted(key, stored.workflow):
             try:
                 turns = decode_journal(stored.journal)
             except msgspec.MsgspecError:

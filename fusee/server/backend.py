@@ -139,22 +139,15 @@ class ServerBackend:
         if coordinator.reign is None:
             return None
         leases = coordinator.reign.leases
-        shards: dict[str, int] = dict.fromkeys(("held", "moving", "reserved", "free"), 0)
-        for shard, lease in enumerate(leases.shards):
-            if leases.owner_of(shard) is not None:
-                shards["held"] += 1
-            elif lease.session is not None:
-                shards["moving"] += 1
-            else:
-                shards["reserved" if lease.holder else "free"] += 1
+        fleets = coordinator.reign.backlog.report()
         now_ns = self._clock.monotonic_ns()
         workers = sorted(
             leases.workers.values(), key=lambda session: (len(session.name), session.name)
         )
         return WorkerReport(
-            [_info_of(session, now_ns) for session in workers],
+            [_info_of(session, now_ns, has_fleets=bool(fleets)) for session in workers],
             sum(not session.takes_shards for session in coordinator.sessions.values()),
-            shards,
+            leases.count_states(leases.in_use()),
             coordinator.timing.lease_ns // 1_000_000,
             dict(coordinator.refused),
             coordinator.older_sessions(),
@@ -168,6 +161,7 @@ class ServerBackend:
             expired_caller=coordinator.reign.outages.expired_caller(),
             stuck_calls=coordinator.reign.stored.stuck(),
             stranded=coordinator.reign.checks.stranded(),
+            fleets=fleets,
         )
 
     def own_certificate(self) -> CertificateExpiry | None:
@@ -181,7 +175,7 @@ class ServerBackend:
         self.coordinator.raise_level()
 
 
-def _info_of(session: Session, now_ns: int) -> WorkerInfo:
+def _info_of(session: Session, now_ns: int, *, has_fleets: bool) -> WorkerInfo:
     return WorkerInfo(
         session.name,
         session.peer.address,
@@ -193,4 +187,5 @@ def _info_of(session: Session, now_ns: int) -> WorkerInfo:
         deploy_check=session.deploy_check,
         build=session.build,
         application=session.application,
+        fleet=session.fleet.name if has_fleets else "",
     )

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
-from fusee.base.checksum import shard_of
 from fusee.base.errors import Overloaded
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.command_types import ControlResult
@@ -83,9 +82,7 @@ class ControlRecorder:
         changed: set[str] = set()
         for _ in range(min(len(self.policies), POLICIES_PER_COMMIT_MAX)):
             child_id, policy = self.policies.popleft()
-            if child_id in changed or not self._leases.is_vacant(
-                shard_of(child_id, table.shard_count)
-            ):
+            if child_id in changed or not self._leases.is_vacant(self._leases.index_of(child_id)):
                 continue
             child = table.latest_open(child_id)
             if child is None or not is_parent(policy.sender, child):

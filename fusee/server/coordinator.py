@@ -25,7 +25,7 @@ from fusee.base.version import __version__
 from fusee.base.worker_report import OlderSession, session_obstacles
 from fusee.engine.encryption import HOST_HAS_NO_KEY, NO_KEY
 from fusee.io.net.refusal_counter import RefusalCounter
-from fusee.server.handshake import check_application, check_level
+from fusee.server.handshake import check_application, check_fleet, check_level
 from fusee.server.hangs import blockage_text
 from fusee.server.reign import Reign
 from fusee.server.session import Session, SessionError, printable
@@ -325,6 +325,7 @@ class Coordinator:
         session.is_host, session.build = hello.is_host, hello.build
         session.readable_level, session.key_ids = hello.readable_level, hello.key_ids
         session.application = hello.application
+        self.reign.on_admitted(session, hello.fleet)
         if hello.takes_shards and hello.application:
             self.reign.leases.name_application(hello.application)
         has_key = hello.takes_shards and hello.has_key
@@ -348,6 +349,7 @@ class Coordinator:
             self._publish_state(self.reign, session),
             knows_hosts=True,
             knows_deploy_checks=True,
+            knows_fleets=True,
         )
         session.transport.write(encode_hello(welcome))
         return True
@@ -384,7 +386,8 @@ class Coordinator:
             if (refusal := self.reign.key.check(hello.key_ids, self.sessions.values())) is not None:
                 return refusal
         self._adopt_level(hello)
-        return check_level(hello, self._core.log.format_level)
+        level = self._core.log.format_level
+        return check_level(hello, level) or check_fleet(hello, level, self.reign.fleets)
 
     # ------------------------------------------------------------ writing
 

@@ -16,8 +16,7 @@ from msgspec.structs import replace
 from fusee.api import requests
 from fusee.api.code_types import CodeTypes
 from fusee.api.encryption import KEY_NEEDED, without_key
-from fusee.base.checksum import shard_of
-from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
+from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded, UnknownWorkflow
 from fusee.client.actor import log_action
 from fusee.client.forwarding import value_of
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
@@ -26,6 +25,7 @@ from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.server.control import ControlRecorder
+from fusee.server.fleet_changes import FleetChange
 from fusee.server.reign import can_read
 from fusee.server.routing import no_worker_has, reply_of
 from fusee.server.session import PendingCall
@@ -34,6 +34,7 @@ from fusee.wire.worker_messages import NO_WORKER, Answer, Retry
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
+    from fusee.base.fleets import FleetInfo
     from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.command_types import ControlResult
     from fusee.engine.stored_calls import StoredCallInfo
@@ -65,6 +66,7 @@ class ServerHandlers:
         self._core = local.core
         self._coordinator = coordinator
         self._control_lock = asyncio.Lock()
+        self._fleet_lock = asyncio.Lock()
 
     def register(self) -> None:
         """Have the dispatcher use these handlers."""
@@ -82,6 +84,8 @@ class ServerHandlers:
         local.register(requests.StoreCallRequest, self._store_call)
         local.register(requests.ListStoredCallsRequest, self._list_stored_calls)
         local.register(requests.ChangeStoredCallRequest, self._change_stored_call)
+        local.register(requests.ListFleetsRequest, self._list_fleets)
+        local.register(requests.ChangeFleetRequest, self._change_fleet)
 
     def _route(self, handler: Handler, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         workflow_id = request.routing_id
@@ -100,53 +104,56 @@ class ServerHandlers:
         """Send a request to the owner of its ID. `read` answers it from the server's own table."""
         if has_marker(self._core) and not self._is_end_without_data(request):
             request = without_key(request)  # The server must not see user data (EN-6).
-        shard, tries = shard_of(workflow_id, self._core.table.shard_count), 0
+        tries = 0
         control = cast("object", request)  # Narrowing `request` itself would lose its result type.
         while True:
             reign = self._reign()
+            shard = _lease_for(reign, workflow_id)
             is_unowned = reign.leases.owner_of(shard) is None
             is_readable = is_unowned and can_read(self._core.table, request)
             if is_readable or self._is_page_of_ended_run(request):
                 return cast("T", await read(request))
             if isinstance(control, requests.ControlRequest) and reign.leases.is_vacant(shard):
-                if (result := await self._record_control(reign, shard, control)) is not None:
+                if (result := await self._record_control(reign, control)) is not None:
                     return cast("T", result)
                 continue
             sent = _with_version(reign, request)
             encoded = _encode(sent)
-            end = await self._ask(reign, workflow_id, encoded, sent.needed_code)
+            end = await self._ask(reign, workflow_id, encoded, sent.needed_code, sent.copied_id)
             if isinstance(end, Answer):
                 return request.result_of(value_of(reply_of(end.reply)))
             if end.may_have_begun:
                 raise NotPrimary(end.text)
-            tries = tries + 1 if end.text == NO_WORKER else 0
+            if end.is_unknown:
+                raise UnknownWorkflow(end.text)
+            tries = tries + 1 if end.text == NO_WORKER or end.fleet else 0
             if isinstance(control, requests.ControlRequest):
                 if tries >= LAPSE_TRIES:
                     raise Overloaded(_NOT_LAPSED)
             elif tries >= NO_WORKER_TRIES and not request.is_unlimited:
-                raise Overloaded(NO_WORKER)
+                raise Overloaded(end.text)
 
     async def _record_control(
-        self, reign: Reign, shard: int, request: requests.ControlRequest
+        self, reign: Reign, request: requests.ControlRequest
     ) -> ControlResult | None:
         """Record a request and its close policies. Return None if a worker has come first."""
         recorder = ControlRecorder(self._core, reign.log, reign.leases)
         async with self._control_lock:
-            if not await self._stays_vacant(reign, shard):
+            if not await self._stays_vacant(reign, request.workflow_id):
                 return None
             request_id = request.id_or_new(self._local.entropy)
             result = await self._local.call_or_refuse(recorder.record, request, request_id)
-            while recorder.policies and await self._stays_vacant(reign, shard):
+            while recorder.policies and await self._stays_vacant(reign, request.workflow_id):
                 self._local.guarded(recorder.apply_policies)
             await self._local.committed(self._core.log.appended)
         await self._local.confirmed()
         return result
 
-    async def _stays_vacant(self, reign: Reign, shard: int) -> bool:
-        """Wait until the table has every append, and return whether the shard is vacant then."""
+    async def _stays_vacant(self, reign: Reign, workflow_id: str) -> bool:
+        """Wait until the table has every append, and return whether an ID's shard is vacant."""
         core = self._core
         while self._reign() is reign:
-            if not reign.leases.is_vacant(shard):
+            if not reign.leases.is_vacant(_lease_for(reign, workflow_id)):
                 return False
             if core.gate.committed >= core.log.appended:
                 return True
@@ -173,7 +180,7 @@ class ServerHandlers:
         """Say whether a worker has a workflow, or have that worker check a start (SV-18)."""
         reign = self._reign()
         code = request.workflow, request.version or reign.preferred_version(request.workflow)
-        if not any(code in worker.code for worker in reign.leases.eligible()):
+        if not reign.has_code(code):
             raise no_worker_has(code)
         if request.input is None:
             return requests.CheckedStart(code[1])
@@ -181,7 +188,7 @@ class ServerHandlers:
             raise KeyMissing(KEY_NEEDED)
         end = await self._ask(reign, None, _encode(request), code)
         if isinstance(end, Retry):
-            raise NotPrimary(end.text)
+            raise Overloaded(end.text) if end.fleet else NotPrimary(end.text)
         return request.result_of(value_of(reply_of(end.reply)))
 
     async def _code_types(self, request: requests.CodeTypesRequest) -> CodeTypes:
@@ -189,7 +196,8 @@ class ServerHandlers:
         from fusee.client.code_types import merged  # A late import (LI-1).
 
         reign, found = self._reign(), CodeTypes()
-        names = {name for worker in reign.leases.eligible() for name, _ in worker.code}
+        home_of, workers = reign.fleets.home_of, reign.leases.eligible()
+        names = {name for one in workers for name, _ in one.code if home_of(name) is one.fleet}
         for name in sorted(names - {SCHEDULE_WORKFLOW}):
             code, known = (name, reign.preferred_version(name)), found.workflows.get(name)
             if known is None or known.version != code[1]:
@@ -214,11 +222,22 @@ class ServerHandlers:
         raise OutcomeUnknown(text, request.identity)
 
     async def _ask(
-        self, reign: Reign, workflow_id: str | None, request: bytes, code: tuple[str, str] | None
+        self,
+        reign: Reign,
+        workflow_id: str | None,
+        request: bytes,
+        code: tuple[str, str] | None,
+        source_id: str | None = None,
     ) -> Answer | Retry:
         future: asyncio.Future[Answer | Retry] = asyncio.get_running_loop().create_future()
         call = PendingCall(
-            lambda end: self._local.answer(future, end), 0, workflow_id, request, code, len(request)
+            lambda end: self._local.answer(future, end),
+            0,
+            workflow_id,
+            request,
+            code,
+            len(request),
+            source_id,
         )
         if workflow_id is not None:
             reign.router.route(call)
@@ -272,6 +291,33 @@ class ServerHandlers:
             log_action(f"{done} {kind} call {request.number}", request.by, request.reason)
         return exists
 
+    async def _list_fleets(self, request: requests.ListFleetsRequest) -> list[FleetInfo]:
+        reign = self._reign()
+        if reign.fleets.is_divided:
+            await reign.backlog.count()
+        found = reign.backlog.report()
+        await self._local.committed(self._core.log.appended)
+        await self._local.confirmed()
+        return found
+
+    async def _change_fleet(self, request: requests.ChangeFleetRequest) -> bool:
+        request.check_level(self._local.format_level)
+        async with self._fleet_lock:
+            await self._local.admit()
+            change, name = FleetChange(self._reign), request.fleet
+            if request.workflow is not None:
+                has_changed = await change.move(request.workflow, change.fleet_named(name))
+                done = f"moved the workflow {request.workflow!r} to fleet {name!r}"
+            else:
+                is_gone = request.is_retry and self._reign().fleets.named(name) is None
+                has_changed = not is_gone and await change.retire(change.fleet_named(name))
+                done = f"retired fleet {name!r}"
+            await self._local.committed(self._core.log.appended)
+        await self._local.confirmed()
+        if has_changed:
+            log_action(done, request.by, request.reason)
+        return has_changed
+
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
         await self._local.admit()
         log, core = self._reign().log, self._core
@@ -284,6 +330,11 @@ class ServerHandlers:
         await self._local.committed(core.log.appended)
         await self._local.confirmed()
         return means_paused(last_ordinal)
+
+
+def _lease_for(reign: Reign, workflow_id: str) -> int:
+    """Return the lease of an ID. If it has no run, that is one of any fleet with workers."""
+    return reign.router.lease_for(PendingCall(lambda end: None, 0, workflow_id, b""))
 
 
 def _with_version(reign: Reign, request: requests.Request[Any]) -> requests.Request[Any]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import SHARD_COUNT
 from fusee.wire.worker_messages import Hangs
 
 if TYPE_CHECKING:
@@ -29,9 +30,9 @@ class RecentHangs:
     def __init__(self, core: Core) -> None:
         self._core = core
         self._hangs: deque[tuple[int, Hang]] = deque(maxlen=HANGS_KEPT_MAX)
-        """Each with the shard of its run, oldest first."""
+        """Each with the index of its run's lease, oldest first."""
         self._explained: set[int] = set()
-        """The shards whose last owner has hung."""
+        """The leases whose last owner has hung."""
 
     def on_ended(self, session: Session) -> None:
         """Note the end of a session that still has its leases."""
@@ -40,18 +41,18 @@ class RecentHangs:
             return
         shard = shard_of(blocked.workflow_id, self._core.table.shard_count)
         hang = blocked.workflow_id, blocked.ordinal, log.now_us(), blocked.text
-        self._hangs.append((shard, hang))
-        self._explained.update(session.leases)
+        self._hangs.append((session.fleet.leases[shard], hang))
+        self._explained.update(session.fleet.leases[one] for one in session.leases)
 
     def tell(self, owner: Session, shard: int) -> None:
-        """Send the hangs of a shard to the worker that has just been granted it."""
+        """Send the hangs of a lease to the worker that has just been granted it."""
         while self._hangs and self._hangs[0][1][2] + HANG_KEPT_US < self._core.log.recent_us:
             self._hangs.popleft()
         hangs = [hang for its_shard, hang in self._hangs if its_shard == shard]
         is_explained = shard in self._explained
         self._explained.discard(shard)
         if hangs or is_explained:
-            owner.send(Hangs(shard, is_explained, hangs))
+            owner.send(Hangs(shard % SHARD_COUNT, is_explained, hangs))
 
 
 def blockage_text(blocked: Blocked) -> str:

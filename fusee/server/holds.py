@@ -12,6 +12,7 @@ from fusee.engine.run_state import Hold, RunState
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
+    from fusee.server.fleets import Fleet
     from fusee.server.session import Session
     from fusee.wire.worker_messages import Code, Holds
 
@@ -46,15 +47,19 @@ class HeldRuns:
             if reason:
                 text = f"worker {session.name} holds this run"
                 self._core.table.hold(run, Hold(DetailedReason(reason), text))
-                self._by_shard[run.shard].add(run)
+                self._by_shard[session.fleet.leases[run.shard]].add(run)
             else:
                 self._core.table.end_hold(run)
-                self._by_shard[run.shard].discard(run)
+                self._by_shard[session.fleet.leases[run.shard]].discard(run)
         self._count_change()
 
     def missing_code(self) -> Counter[Code]:
         """Return how many runs wait for each version that their owner lacks."""
         return Counter(self._missing.values())
+
+    def count_in(self, fleet: Fleet) -> int:
+        """Return how many runs the workers of a fleet hold."""
+        return sum(len(self._by_shard.get(shard, ())) for shard in fleet.leases)
 
     def wanted_code(self) -> set[tuple[int, Code]]:
         """Return the versions as which runs wait to continue, each with the run's shard."""
@@ -68,7 +73,7 @@ class HeldRuns:
             runs.difference_update([run for run in runs if not run.is_open])
 
     def clear(self, shard: int) -> None:
-        """End the holds of a shard, because its next owner replays the runs."""
+        """End the holds of a lease, because its next owner replays the runs."""
         for run in self._by_shard.pop(shard, ()):
             self._missing.pop(run, None)
             self._core.table.end_hold(run)

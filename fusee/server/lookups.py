@@ -16,6 +16,7 @@ from fusee.base.limits import KIB
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
 from fusee.record.group import encode_journal
+from fusee.store.reader import ALL_WORKFLOWS
 from fusee.wire.worker_messages import IdState, RunData
 
 if TYPE_CHECKING:
@@ -23,7 +24,8 @@ if TYPE_CHECKING:
 
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
-    from fusee.store.reader import Reader
+    from fusee.server.fleets import Fleet, FleetTable
+    from fusee.store.reader import Reader, WorkflowSet
     from fusee.wire.worker_messages import DueRun, ListDue, LookUp
 
 ATTACHED_BYTES_MAX = 64 * KIB
@@ -93,44 +95,51 @@ def _is_sending(table: RunTable, workflow_id: str, ordinal: int) -> bool:
     return row is not None and bool(row.status and row.awake)
 
 
-def active_runs(table: RunTable, shards: Sequence[int]) -> list[tuple[str, int]]:
-    """Return the runs of some shards that are open and not parked, or closed and sending."""
-    wanted = set(shards)
+def active_runs(
+    table: RunTable, shards: Sequence[int], fleets: FleetTable, fleet: Fleet
+) -> list[tuple[str, int]]:
+    """Return the runs of some leases that are open and not parked, or closed and sending (FL-4)."""
+    wanted, workflows = set(shards), fleets.workflows_of(fleet)
     found: dict[tuple[str, int], None] = {}
-    for workflow_id, ordinal, status in _reader(table).awake_in(shards):
+    for workflow_id, ordinal, status in _reader(table).awake_in(shards, workflows):
         if status:
-            is_active = not table.is_gone(workflow_id, ordinal)
+            is_kept = not table.is_gone(workflow_id, ordinal)
+            is_active = is_kept and fleets.fleet_of(workflow_id) is fleet
         else:
             is_active = _is_only_stored(table, workflow_id, ordinal)
         if is_active:
             found[workflow_id, ordinal] = None
     for run in table.open_runs():
-        if run.shard in wanted and not run.is_parked:
+        if run.shard in wanted and not run.is_parked and _is_of(run, workflows):
             found[run.workflow_id, run.ordinal] = None
     for key in table.sending:
-        if shard_of(key[0], table.shard_count) in wanted:
+        if shard_of(key[0], table.shard_count) in wanted and fleets.fleet_of(key[0]) is fleet:
             found[key] = None
     return list(found)
 
 
-def due_runs(table: RunTable, asked: ListDue) -> list[DueRun]:
-    """Return the first parked runs of some shards that are due in a range, earliest first."""
+def due_runs(table: RunTable, asked: ListDue, workflows: WorkflowSet) -> list[DueRun]:
+    """Return the first parked runs of some leases that are due in a range, earliest first."""
     first = None if asked.after is None else Due(*asked.after)
     found: list[Due] = []
     after = first
     while len(found) < asked.runs_max:
-        page = _reader(table).due_in(asked.shards, after, asked.until_us, asked.runs_max)
+        page = _reader(table).due_in(asked.shards, after, asked.until_us, asked.runs_max, workflows)
         found += (due for due in page if _is_only_stored(table, due.workflow_id, due.ordinal))
         if len(page) < asked.runs_max:
             break
         after = page[-1]
     wanted = set(asked.shards)
     for run in table.open_runs():
-        if run.shard in wanted and run.is_parked:
+        if run.shard in wanted and run.is_parked and _is_of(run, workflows):
             due = Due(run.parked().due_us, run.shard, run.workflow_id, run.ordinal)
             if 0 < due.due_us <= asked.until_us and (first is None or due > first):
                 found.append(due)
     return list(nsmallest(asked.runs_max, found))
+
+
+def _is_of(run: RunState, workflows: WorkflowSet) -> bool:
+    return workflows is ALL_WORKFLOWS or run.facts().workflow in workflows
 
 
 def _is_only_stored(table: RunTable, workflow_id: str, ordinal: int) -> bool:

@@ -33,8 +33,9 @@ class _Loss(NamedTuple):
     address: str
     end: SessionEnd
     at_ns: int
+    fleet: str
     worker_count: int
-    """How many workers the server had while it still had this one."""
+    """How many workers its fleet had while it still had this one."""
 
 
 class Outages:
@@ -53,9 +54,11 @@ class Outages:
     def on_ended(self, session: Session, end: SessionEnd) -> None:
         """Note why a session ends, while the lease table still has its worker."""
         if session.has_joined and end.reason in _TIMEOUTS:
-            now_ns, count = self._clock.monotonic_ns(), len(self._leases.workers)
+            now_ns, count = self._clock.monotonic_ns(), len(session.fleet.workers)
             address = session.peer.address
-            loss = _Loss(session.worker_id, session.name, address, end, now_ns, count)
+            loss = _Loss(
+                session.worker_id, session.name, address, end, now_ns, session.fleet.name, count
+            )
             self._losses = [*self._losses, loss][-LOST_WORKERS_MAX:]
 
     def on_refused(self, session: Session, end: SessionEnd) -> None:
@@ -75,11 +78,15 @@ class Outages:
     def on_joined(self, session: Session) -> None:
         """Forget the lost worker that a worker is, has the name of, or makes up for."""
         self.key_refusal, self._expired_caller = "", ("", 0)
-        losses, count = self._losses, len(self._leases.workers)
+        losses, count = self._losses, len(session.fleet.workers)
         replaced = (
             [one for one in losses if one.worker_id == session.worker_id]
             or [one for one in losses if one.name == session.name]
-            or [one for one in losses if one.worker_count <= count]
+            or [
+                one
+                for one in losses
+                if one.fleet == session.fleet.name and one.worker_count <= count
+            ]
         )
         if replaced:
             losses.remove(replaced[0])
@@ -115,6 +122,8 @@ class Outages:
         leases = self._leases
         return [
             shard
-            for shard, lease in enumerate(leases.shards)
-            if leases.owner_of(shard) is None and (lease.session is not None or not lease.holder)
+            for fleet in leases.in_use()
+            for shard in fleet.leases
+            if leases.owner_of(shard) is None
+            if (lease := leases.shards[shard]).session is not None or not lease.holder
         ]

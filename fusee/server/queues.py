@@ -105,7 +105,10 @@ class QueueService:
     def admit(self, waiter: Waiter) -> None:
         """See `AdmissionHost.admit`. A shard without an owner gets the request at its grant."""
         table, workflow_id = self._core.table, waiter.run[0]
-        owner = self._leases.owner_of(shard_of(workflow_id, table.shard_count))
+        try:
+            owner = self._leases.owner_of(self._leases.index_of(workflow_id))
+        except RunStoreDamaged:
+            owner = None  # Its fleet is unknown until the store is repaired.
         if owner is not None:
             try:
                 state = state_for_call(table, workflow_id)

@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.api import requests
-from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, EngineStopped, NotPrimary, Overloaded, RunStoreDamaged
+from fusee.base.fleets import DEFAULT_FLEET
+from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.base.version_order import newest_versions, unordered_text
@@ -30,6 +31,8 @@ from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.connection_checks import ConnectionChecks
 from fusee.server.deploy_checks import DeployChecks
+from fusee.server.fleet_backlog import FleetBacklog
+from fusee.server.fleets import FleetTable
 from fusee.server.hangs import RecentHangs
 from fusee.server.hidden_runs import ServerHiddenRuns
 from fusee.server.holds import HeldRuns
@@ -64,6 +67,7 @@ if TYPE_CHECKING:
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_table import RunTable
     from fusee.runtime.parts import EngineParts
+    from fusee.server.fleets import Fleet
     from fusee.server.leases import LeaseTiming
     from fusee.server.session import PendingCall, Session
     from fusee.wire.calls import CallReply
@@ -113,9 +117,11 @@ class Reign:
         load_corrections(core)
         load_pause(core)
         self._census = CodeCensus(parts.loop, self._query_open_code, self._request_plan)
-        self.log = SharedLog(core, fold, self._census.note_start, parts.node.stop)
+        self.fleets = FleetTable(core)
+        self._fleets_started = 0
+        self.log = SharedLog(core, self.fleets, fold, self._note_start, parts.node.stop)
         core.replace_hidden(ServerHiddenRuns(core, self.log))
-        self.leases = LeaseTable(core, self._census, clock, timing, self)
+        self.leases = LeaseTable(core, self.fleets, self._census, clock, timing, self)
         if parts.config.application and self.leases.application:
             self.leases.name_application(parts.config.application)
         # An empty log stays empty until a worker comes, which may need an older level (SV-16).
@@ -124,6 +130,7 @@ class Reign:
         self._slow_workers = SlowWorkers(self.leases, timing.lease_ns)
         self.checks = ConnectionChecks(clock, count_servers)
         self.router = CallRouter(core.table, self.log, self.leases, clock)
+        self.router.answer_without_worker = self._answer_without_worker
         self.permits = PermitService(
             core, self.leases, timing, loop=parts.loop, clock=clock, guarded=parts.pump.guarded
         )
@@ -135,14 +142,23 @@ class Reign:
         self.stored = StoredCalls(parts, self.log, self.leases, self.router, self.key)
         self._hangs = RecentHangs(core)
         self._holds = HeldRuns(core)
+        self.backlog = FleetBacklog(
+            parts, local, self.leases, self.router, self.stored, self._holds, self.queues
+        )
         self._deploys = DeployChecks(
-            parts, self.leases, self._on_eligible_changed, is_in_group=confirm is not None
+            parts,
+            self.leases,
+            self._on_eligible_changed,
+            self.backlog.open_runs_of,
+            is_in_group=confirm is not None,
         )
         self._heartbeats: dict[Session, int] = {}
         """The newest heartbeat of each session that waits for the next confirmation."""
         self._is_confirming = False
         self.worker_code: list[messages.Code] = []
         """The workflow versions that the workers have, sorted."""
+        self._versions: dict[str, list[str]] = {}
+        """The same by workflow, in the order of `code_of`."""
         self._client_handlers: Handlers = {
             messages.Heartbeat: self._on_heartbeat,
             messages.Call: self._on_call,
@@ -187,6 +203,7 @@ class Reign:
             self.is_encrypted,
             self.key.key_id,
             core.corrections,
+            self._fleets_started,
         )
 
     def begin_encryption(self) -> None:
@@ -206,8 +223,15 @@ class Reign:
 
     # ------------------------------------------------------------ events
 
+    def on_admitted(self, session: Session, fleet: str) -> None:
+        """Give a session the fleet that its hello names."""
+        session.fleet = self.fleets.add(fleet if fleet and session.takes_shards else DEFAULT_FLEET)
+        session.fleet.session_count += session.takes_shards
+        self.leases.make_room(session.fleet)
+
     def on_ended(self, session: Session, *, has_stopped: bool) -> None:
         """Remove a session. `has_stopped` says that its worker certainly starts no more steps."""
+        session.fleet.session_count -= session.takes_shards
         self._heartbeats.pop(session, None)
         self.router.on_ended(session)
         self.permits.on_ended(session)
@@ -218,9 +242,11 @@ class Reign:
             self.key.on_ended(session, has_stopped=has_stopped)
             self.leases.drop(session, has_stopped=has_stopped)
             self._publish_code()
+            if self.fleets.is_divided and not session.fleet.workers:
+                self.stored.place_again(session.fleet)
 
     def _on_leave(self, session: Session, message: messages.Leave) -> None:
-        self._deploys.note_served()
+        self._deploys.note_served(session.fleet)
         self.leases.leave(session)
         self._publish_code()
 
@@ -234,13 +260,31 @@ class Reign:
             self._hangs.tell(owner, shard)
             self._deploys.on_granted(owner)
         self.stored.send_all()
-        self.queues.ask_again(shard)
+        self.queues.ask_again(shard % SHARD_COUNT)
         self.router.send_queued(shard)
 
     def on_released(self, session: Session, shard: int) -> None:
         """See `LeaseListener.on_released`."""
         self.router.on_released(session, shard)
         self._holds.clear(shard)
+
+    def on_homes_changed(self) -> None:
+        """See `LeaseListener.on_homes_changed`."""
+        self._publish_code()
+        self._fleets_started += 1
+        self.stored.place_again()
+
+    def retire(self, fleet: Fleet) -> None:
+        """Forget a fleet that has no workflow, worker or lease."""
+        self.router.check_queues(is_final=True)  # Some may wait under its leases.
+        self.fleets.remove(fleet)
+        self.fleets.record()
+        self._deploys.forget(fleet)
+        self.on_homes_changed()
+
+    def _note_start(self, shard: int, code: messages.Code) -> None:
+        self._census.note_start(shard, code)
+        self.leases.moves.note_start(code[0])
 
     def after_iteration(self) -> None:
         """Do the work that all messages of one iteration share."""
@@ -265,11 +309,13 @@ class Reign:
         self.checks.tick()
         self._deploys.tick()
         self.stored.tick()
+        self.backlog.tick()
 
     def close(self) -> None:
         """End the reign, after all of its sessions. The recorded leases stay as they are (SV-7)."""
         self._census.set_active(False)
         self._deploys.close()
+        self.backlog.close()
         self.permits.close()
         self.queues.close()
         self.stored.close()
@@ -284,7 +330,7 @@ class Reign:
 
     def preferred_version(self, workflow: str) -> str:
         """Return the version that the newest worker with a workflow prefers; empty without one."""
-        for worker in reversed(self.leases.eligible()):
+        for worker in reversed(self.fleets.home_of(workflow).eligible()):
             versions = [version for name, version in worker.workflows if name == workflow]
             if versions:
                 if len(versions) > 1 and len(newest := newest_versions(versions)) > 1:
@@ -295,23 +341,29 @@ class Reign:
                         subject=workflow,
                     )
                 return versions[-1]
-        return ""
+        return self._versions.get(workflow, [""])[-1]  # Its fleet has no workers, or it moves.
+
+    def has_code(self, code: messages.Code) -> bool:
+        """Return whether a worker has a version, or a fleet without workers has had it."""
+        return code[1] in self._versions.get(code[0], ())
 
     def missing_code(self) -> list[MissingCode]:
         """Return the workflow versions for which held runs wait."""
-        workers = [one for one in self.leases.eligible() if not one.is_leaving]
+        home_of = self.fleets.home_of
         return [
-            MissingCode(*code, count, any(code in worker.code for worker in workers))
+            MissingCode(*code, count, any(code in one.code for one in home_of(code[0]).staff()))
             for code, count in sorted(self._holds.missing_code().items())
         ]
 
     def _publish_code(self) -> None:
         """Let lists show a run as held if no worker has its code, unless there is no worker."""
-        workers, search = self.leases.eligible(), self._local.search
-        code = self.worker_code = sorted({one for w in workers for one in w.code})
-        announce_code(workers)
+        served, search = self.fleets.served_code(), self._local.search
+        self.worker_code, self._versions = sorted(served), {}
+        for name, version in served:
+            self._versions.setdefault(name, []).append(version)
+        announce_code(self.fleets, served)
         if search is not None:
-            search.code = code if workers else None
+            search.code = self.worker_code if self.leases.workers else None
 
     # ------------------------------------------------------------ heartbeats
 
@@ -330,7 +382,11 @@ class Reign:
             LOGGER.info("worker %s of release %s has joined", session.name, session.version)
             self._slow_workers.on_joined(session)
             self.queues.on_joined(session)
+            if self.fleets.is_divided and not session.fleet.is_staffed:
+                self._fleets_started += 1
             self.leases.join(session)
+            if self.fleets.is_divided and len(self.leases.workers) == 1:
+                self.stored.place_again(self.fleets.default)
             self.outages.on_joined(session)
             self._publish_code()
         self._heartbeats[session] = heartbeat.number
@@ -372,10 +428,10 @@ class Reign:
                 self.log.note_state(asked.workflow_id, state)
                 session.send(messages.Found(number, state), lookups.size_of(state))
             elif isinstance(asked, messages.ListActive):
-                active = lookups.active_runs(table, asked.shards)
+                active = lookups.active_runs(table, asked.shards, self.fleets, session.fleet)
                 session.send(messages.ActiveRuns(number, active), _LISTED_RUN_BYTES * len(active))
             else:
-                due = lookups.due_runs(table, asked)
+                due = lookups.due_runs(table, asked, self.fleets.workflows_of(session.fleet))
                 session.send(messages.DueRuns(number, due), _LISTED_RUN_BYTES * len(due))
         except RunStoreDamaged as error:
             session.send(LookUpFailed(number, str(error)))
@@ -387,20 +443,23 @@ class Reign:
         if call.code is not None and not call.code[1]:
             # The owner chooses the version, but the shard may first have to move to it (SV-8).
             call.code = call.code[0], self.preferred_version(call.code[0])
-        request, table = None, self._core.table
         if call.workflow_id is not None:
-            is_vacant = self.leases.is_vacant(shard_of(call.workflow_id, table.shard_count))
-            if is_vacant and not self.router.waits_for_stored(call):
-                request = request_without_worker(table, call.request)
-            if request is None:
-                self.router.route(call)
-                return
+            self.router.route(call)
         elif call.code is not None:
             self.router.send_to_code(call)
-            return
+        else:
+            self._begin_call(call, call.request)
 
+    def _answer_without_worker(self, call: PendingCall) -> bool:
+        """Begin to execute a session's call for a vacant shard, if the server can (SV-17)."""
+        request = request_without_worker(self._core.table, call.request)
+        if request is not None:
+            self._begin_call(call, request)
+        return request is not None
+
+    def _begin_call(self, call: PendingCall, request: bytes | requests.Request[Any]) -> None:
         async def execute() -> None:
-            end = await execute_call(partial(self._execute, call), request or call.request)
+            end = await execute_call(partial(self._execute, call), request)
             if call.cancel is not None:
                 self.router.finish(call, end)
 

@@ -2,6 +2,7 @@
 
 The server does not read these calls, and never repeats one. If a call ends without an answer, its
 origin gets `Retry`, because only the origin knows how to make the second attempt take effect once.
+With fleets, `IdPins` chooses among the owners of a shard.
 """
 
 from __future__ import annotations
@@ -9,10 +10,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.api.envelopes import Unread
 from fusee.base.checksum import shard_of
 from fusee.base.errors import FuseeError, Overloaded, RunStoreDamaged, UnknownWorkflow
+from fusee.base.fleets import no_worker_in
 from fusee.base.limits import (
     KIB,
     QUEUED_CALL_BYTES_MAX,
@@ -23,6 +26,7 @@ from fusee.base.limits import (
 )
 from fusee.record.failure.encode import encode_failure
 from fusee.server.lookups import size_of, state_for_call
+from fusee.server.pins import IdPins
 from fusee.server.session import PendingCall, SessionError
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import CallReply, ErrorReply
@@ -42,6 +46,7 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.run_table import RunTable
+    from fusee.server.fleets import Fleet
     from fusee.server.leases import LeaseTable
     from fusee.server.session import Session
     from fusee.server.shared_log import SharedLog
@@ -49,6 +54,8 @@ if TYPE_CHECKING:
 
 QUEUED_NS_MAX = 2_000_000_000
 """A call waits this long for an owner. Then its origin decides whether to go on waiting."""
+ABANDONED_NS_MAX = 30_000_000_000
+"""How long a start pins its ID after its origin has given it up. Its owner has read it by then."""
 SMALL_ANSWER_BYTES = 1 * KIB
 """A larger answer is not queued for a congested origin, which asks again instead (SV-12)."""
 _NO_OWNER = "the shard of this ID has no owner that takes calls; see `fusee cluster status`"
@@ -81,11 +88,19 @@ class CallRouter:
         self._leases = leases
         self._clock = clock
         self._queues: dict[int, dict[PendingCall, None]] = {}
-        """By shard, the calls that wait for an owner, oldest first."""
+        """By lease, the calls that wait for an owner, oldest first."""
+        self._fleets = leases.fleets
+        self._pins = IdPins(log, leases)
+        self._abandoned: dict[PendingCall, int] = {}
+        """The starts that pin their IDs although nobody waits for them, each with its end."""
+        self.on_waiting: Callable[[Fleet, str], None] = lambda fleet, subject: None
+        """Called when a call for an ID or a workflow finds its fleet without a worker."""
         self._queued_count = self._queued_bytes = 0
         self._last_number = 0
         self.waits_for_stored: Callable[[PendingCall], bool] = lambda call: False
         """Returns whether a call must wait for the stored calls of its ID (SQ-4)."""
+        self.answer_without_worker: Callable[[PendingCall], bool] = lambda call: False
+        """Gets a session's call for a vacant shard, and returns whether it takes it (SV-17)."""
 
     # ------------------------------------------------------------ origins
 
@@ -98,7 +113,13 @@ class CallRouter:
             raise SessionError(EndReason.FLOODING, text)
         request = message.request
         call = PendingCall(
-            session, message.number, message.workflow_id, request, message.code, len(request)
+            session,
+            message.number,
+            message.workflow_id,
+            request,
+            message.code,
+            len(request),
+            message.source_id,
         )
         session.calls[call.number] = call
         session.call_bytes += call.size_bytes
@@ -107,14 +128,23 @@ class CallRouter:
             return None
         return call
 
+    def lease_for(self, call: PendingCall) -> int:
+        """Return the index of the lease to which a call would go. Raises `RunStoreDamaged`."""
+        assert call.workflow_id is not None
+        if self._fleets.is_divided:
+            return self._pins.place(call)[0]
+        return shard_of(call.workflow_id, self._table.shard_count)
+
     def route(self, call: PendingCall) -> None:
         """Send a call to the owner of its ID, or queue it until there is one."""
         assert call.workflow_id is not None
         call.shard = shard_of(call.workflow_id, self._table.shard_count)
-        if self._try_send(call):
+        if self._try_send(call) or self._answer_if_vacant(call):
             return
-        is_full = self._queued_bytes + call.size_bytes > QUEUED_CALL_BYTES_MAX
-        if is_full or self._queued_count >= QUEUED_CALLS_MAX:
+        # A fleet without workers must leave room for the calls of the others.
+        share = 2 if self._fleets.is_divided and not self._is_staffed(call) else 1
+        is_full = share * self._queued_bytes + call.size_bytes > QUEUED_CALL_BYTES_MAX
+        if is_full or share * self._queued_count >= QUEUED_CALLS_MAX:
             self._refuse(call, "too many calls wait for a worker")
             return
         call.queued_ns = self._clock.monotonic_ns()
@@ -130,8 +160,13 @@ class CallRouter:
     def send_to_code(self, call: PendingCall) -> None:
         """Send a call without an ID to a worker that has its code (SV-18)."""
         assert call.code is not None
-        workers = self._leases.eligible()
-        able = [one for one in workers if call.code in one.retentions_s]
+        home = self._fleets.home_of(call.code[0])
+        able = [one for one in home.eligible() if call.code in one.retentions_s]
+        able = able or [one for one in self._leases.eligible() if call.code in one.retentions_s]
+        if not able and self._fleets.is_divided and call.code in home.known_code():
+            self.on_waiting(home, call.code[0])
+            self.finish(call, Retry(1, False, no_worker_in(home.name), fleet=home.name))
+            return
         if not able:
             self._fail(call, no_worker_has(call.code, "that can check the arguments for others "))
             return
@@ -144,6 +179,12 @@ class CallRouter:
 
     def forget(self, call: PendingCall) -> None:
         """Drop a call whose origin no longer waits. This has no effect on one that has ended."""
+        if call.is_pinning and (call.code or call.source_id) and call not in self._abandoned:
+            # Its start may be on its way to the log, so the ID stays pinned (FL-3).
+            self._leave_origin(call)
+            call.origin = lambda end: None
+            self._abandoned[call] = self._clock.monotonic_ns() + ABANDONED_NS_MAX
+            return
         if call.owner is not None:
             call.owner.send(Forget(call.owner_number))
         if call.cancel is not None:
@@ -157,7 +198,7 @@ class CallRouter:
         if callable(origin):
             origin(end)
         elif isinstance(end, Retry):
-            origin.send(Retry(call.number, end.may_have_begun, end.text, end.is_vacant))
+            origin.send(replace(end, number=call.number))
         elif origin.is_congested and len(end.reply) > SMALL_ANSWER_BYTES:
             origin.send(Retry(call.number, True, "this connection reads its answers too slowly"))
         else:
@@ -186,25 +227,83 @@ class CallRouter:
 
     def send_queued(self, shard: int) -> None:
         """Send those of a shard's queued calls that its owner can take now."""
-        if self._leases.owner_of(shard) is not None:
+        if self._fleets.is_divided or self._leases.owner_of(shard) is not None:
             for call in list(self._queues.get(shard, ())):
                 self._try_send(call)
 
     def check_queues(self, *, is_final: bool = False) -> None:
         """Send what can be sent, and give back the calls that have waited too long, or all."""
         oldest_ns = self._clock.monotonic_ns() - QUEUED_NS_MAX
+        abandoned = self._abandoned
+        while abandoned and next(iter(abandoned.values())) <= oldest_ns + QUEUED_NS_MAX:
+            self.forget(next(iter(abandoned)))
         text = _NO_OWNER if self._leases.workers else NO_WORKER
         for shard in list(self._queues):
             self.send_queued(shard)
             for call in list(self._queues.get(shard, ())):
                 if call.queued_ns > oldest_ns and not is_final:
                     break
+                if self._fleets.is_divided and not self._is_staffed(call):
+                    self.finish(call, self._retry_of_fleet(call))
+                    continue
                 why = _BEHIND_STORED if self._leases.workers and call.after_stored else text
                 self.finish(call, Retry(1, False, why, self._leases.is_vacant(shard)))
+
+    def queued_in(self, fleet: Fleet) -> int:
+        """Return how many calls wait here for an owner in a fleet."""
+        return sum(len(calls) for shard, calls in self._queues.items() if shard in fleet.leases)
+
+    # ------------------------------------------------------------ fleets
+
+    def _is_staffed(self, call: PendingCall) -> bool:
+        return self._leases.fleet_at(call.shard).is_staffed
+
+    def _place(self, call: PendingCall) -> bool:
+        """Choose the lease of a call, and return whether it may go there now."""
+        shard, may_go = self._pins.place(call)
+        if shard != call.shard and call in (queue := self._queues.get(call.shard, {})):
+            self._queues.setdefault(shard, {})[call] = queue.pop(call)
+            if not queue:
+                del self._queues[call.shard]
+        call.shard = shard
+        return may_go
+
+    def _must_return(self, call: PendingCall) -> bool:
+        """Return whether a call would wait for its fleet, and use up its origin's room (FL-7)."""
+        if callable(call.origin):
+            return False
+        owner = self._leases.owner_of(call.shard)
+        return not self._is_staffed(call) if owner is None else self._leases.is_silent(owner)
+
+    def _retry_of_fleet(self, call: PendingCall) -> Retry:
+        fleet, is_vacant = self._leases.fleet_at(call.shard), self._leases.is_vacant(call.shard)
+        if is_vacant and call.code is not None and self._is_unknown(call.code[0], fleet):
+            text = f"no fleet has the workflow {call.code[0][:200]!r}; start a worker that has it"
+            return Retry(1, False, text, is_vacant, fleet.name, is_unknown=True)
+        self.on_waiting(fleet, call.workflow_id or "")
+        return Retry(1, False, no_worker_in(fleet.name), is_vacant, fleet.name)
+
+    def _is_unknown(self, workflow: str, fleet: Fleet) -> bool:
+        """Return whether the default fleet gets a start only because no fleet has its workflow."""
+        if fleet is not self._fleets.default or not self._leases.workers:
+            return False
+        return all(name != workflow for one in self._fleets for name, _ in one.known_code())
 
     # ------------------------------------------------------------ one call
 
     def _try_send(self, call: PendingCall) -> bool:
+        """Send a call, or end it. Return False if it must wait."""
+        if self._fleets.is_divided:
+            try:
+                if not self._place(call):
+                    return False
+            except RunStoreDamaged as error:
+                self._fail(call, error)
+                return True
+            if self._must_return(call):
+                if not self._answer_if_vacant(call):
+                    self.finish(call, self._retry_of_fleet(call))
+                return True
         owner, code = self._leases.owner_of(call.shard), call.code
         lacks_code = code is not None and (owner is None or code not in owner.code)
         if code is not None and lacks_code and self._leases.moves_for(call.shard, code):
@@ -224,7 +323,16 @@ class CallRouter:
         routed = RoutedCall(number, call.workflow_id, call.request, state, is_from_operator)
         owner.send(routed, call.size_bytes + size_of(state))
         call.request = b""
+        if self._fleets.is_divided:
+            self._pins.add(call, owner.fleet)
         return True
+
+    def _answer_if_vacant(self, call: PendingCall) -> bool:
+        is_vacant = not callable(call.origin) and self._leases.is_vacant(call.shard)
+        if is_vacant and not self.waits_for_stored(call) and self.answer_without_worker(call):
+            self._dequeue(call)
+            return True
+        return False
 
     def _assign(self, call: PendingCall, owner: Session) -> int:
         self._last_number += 1
@@ -238,11 +346,17 @@ class CallRouter:
     def _fail(self, call: PendingCall, error: FuseeError) -> None:
         self.finish(call, Answer(1, _encode(ErrorReply(encode_failure(error)))))
 
-    def _remove(self, call: PendingCall) -> None:
+    def _leave_origin(self, call: PendingCall) -> None:
         origin = call.origin
         if not callable(origin) and origin.calls.get(call.number) is call:
             del origin.calls[call.number]
             origin.call_bytes -= call.size_bytes
+
+    def _remove(self, call: PendingCall) -> None:
+        self._leave_origin(call)
+        if call.is_pinning:
+            self._pins.remove(call)
+            self._abandoned.pop(call, None)
         if call.owner is not None:
             del call.owner.routed[call.owner_number]
         call.owner = call.cancel = None

@@ -14,6 +14,7 @@ from fusee.wire.packets import encode_packets, server_decoder
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.server.fleets import Fleet
     from fusee.wire.worker_messages import (
         Answer,
         Blocked,
@@ -85,7 +86,12 @@ class PendingCall:
     request: bytes
     code: Code | None = None
     size_bytes: int = 0
+    source_id: str | None = None
+    """See `Call.source_id`."""
     shard: int = 0
+    """The index of its lease in `LeaseTable.shards`, or -1 if it needs none."""
+    is_pinning: bool = False
+    """Whether it keeps its ID in the fleet of its owner (FL-3)."""
     queued_ns: int = 0
     owner: Session | None = None
     owner_number: int = 0
@@ -97,6 +103,11 @@ class PendingCall:
 
 class Session:
     """One connection. The fields from `worker_id` on are set when its hello is accepted."""
+
+    fleet: Fleet
+    """That of a client is the default one."""
+    homes: dict[str, str] | None = None
+    """What it was last told about the fleets."""
 
     def __init__(
         self, transport: Transport, peer: Peer, now_ns: int, on_output: Callable[[Session], None]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from itertools import groupby
 from operator import itemgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 import msgspec
 
@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from fusee.engine.projection.recovery import Recovery
     from fusee.record.group import Group
     from fusee.record.kinds import StoredRecord
+    from fusee.server.fleets import Fleet, FleetTable
     from fusee.server.session import Session
     from fusee.wire.worker_messages import Append, Code, IdState
 
@@ -76,6 +77,7 @@ class SharedLog:
     def __init__(
         self,
         core: Core,
+        fleets: FleetTable,
         fold: Recovery,
         on_start: Callable[[int, Code], None],
         on_failure: Callable[[BaseException], None],
@@ -86,12 +88,15 @@ class SharedLog:
         """
         self._on_failure = on_failure
         self._core = core
+        self._fleets = fleets
         self._fold = fold
         self._on_start = on_start
         self.on_folded: Callable[[list[Group]], None] = lambda groups: None
         """Called with committed groups, once the table has them and their worker is told."""
         self._heads: dict[str, Head] = {}
         """The IDs with an uncommitted start or end."""
+        self.changing_fleets: dict[str, Fleet] = {}
+        """With fleets: for those IDs, the fleet that has appended it."""
         self._unused: set[str] = set()
         """IDs that a look-up has found unused, and that have had no group since."""
 
@@ -108,6 +113,9 @@ class SharedLog:
         try:
             _check_tickets(session.appended, message)
             decoded, changed = self._check(groups, is_own=False)
+            if self._fleets.is_divided:
+                self._check_fleet(session.fleet, decoded)
+                self.changing_fleets.update(dict.fromkeys(changed, session.fleet))
         except BadGroup as error:
             raise SessionError(EndReason.BAD_APPEND, str(error)) from None
         except RunStoreDamaged as error:
@@ -167,6 +175,8 @@ class SharedLog:
         for workflow_id, head in changed.items():
             if heads[workflow_id] is head:
                 del heads[workflow_id]
+                if self.changing_fleets:
+                    self.changing_fleets.pop(workflow_id, None)
         if session is not None:
             session.send(Committed(ticket, op))
         try:
@@ -220,6 +230,22 @@ class SharedLog:
                 if isinstance(first := next(iter(records), None), Started) and after[2]:
                     self._on_start(shard, (first.workflow, first.version))
         return decoded, changed
+
+    def _check_fleet(self, fleet: Fleet, groups: list[Group]) -> None:
+        """Refuse checked groups that start or continue a run of another fleet (FL-4)."""
+        home_of, remembered = self._fleets.home_of, self._core.table.remembered
+        for group in groups:
+            home, run = (
+                self.changing_fleets.get(group.workflow_id, fleet),
+                remembered(group.workflow_id),
+            )
+            if home is fleet and group.marks & STARTS:
+                home = home_of(cast("Started", decode_records(group.records)[0]).workflow)
+            elif home is fleet and type(run) is RunState and run.ordinal == group.ordinal:
+                home = home_of(run.facts().workflow)
+            if home is not fleet:
+                run_key = f"{group.workflow_id[:100]}/{group.ordinal}"
+                raise BadGroup(f"run {run_key} belongs to fleet {home.name!r}, not {fleet.name!r}")
 
     def _committed_head(self, workflow_id: str) -> Head:
         table = self._core.table

@@ -61,8 +61,8 @@ class SlowWorkers:
                 leases.rest(session, now_ns + REST_LEASES * self._lease_ns)
 
     def _can_be_spared(self, session: Session) -> bool:
-        """Return whether at least half of the workers are prompt, and have this one's code."""
-        workers = [one for one in self._leases.eligible() if not one.is_leaving]
+        """Return whether at least half of its fleet's workers are prompt, and have its code."""
+        workers = session.fleet.staff()
         prompt = (one for one in workers if not (one in self._late or one in self._leases.resting))
         able_count = sum(one.code >= session.code for one in prompt)
         return session in workers and 2 * able_count >= len(workers)

@@ -4,7 +4,7 @@
                              ^──── no answer, or a temporary error ──┴──refused──> kept
 
 A start in a queue also waits for the earlier starts of its lane. Memory has only the number, the
-size and the lane of each waiting call. The log has the rest (SQ-1 to SQ-8).
+size, the workflow and the lane of each waiting call. The log has the rest (SQ-1 to SQ-8).
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from heapq import heappop, heappush
 from itertools import islice, takewhile
+from sys import intern
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest, StoreCallRequest
     from fusee.base.ids import Ticket
     from fusee.runtime.parts import EngineParts
+    from fusee.server.fleets import Fleet
     from fusee.server.keys import KeyInUse
     from fusee.server.leases import LeaseTable
     from fusee.server.routing import CallRouter
@@ -57,9 +59,11 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee.server")
 WAITING_MAX, WAITING_BYTES_MAX = 100_000, 1024 * MIB
+UNSTAFFED_SHARE = 0.9
+"""Calls for fleets without workers may fill only this much, so that the other fleets go on."""
 REFUSED_MAX, REFUSED_RETENTION_S = 100_000, 30 * 86_400
 SENT_MAX, SENT_BYTES_MAX = 32, MIB
-"""How many calls of one shard are with its owner. One call may exceed the size."""
+"""How many calls of one lease are with its owner. One call may exceed the size."""
 LOADED_MAX = 500
 """How many calls a new primary reads in one iteration of its loop."""
 PAUSE_NS_MIN, PAUSE_NS_MAX = 1_000_000_000, 60_000_000_000
@@ -69,12 +73,18 @@ _LEVEL = FormatLevel.STORED_CALLS
 _encode = msgspec.msgpack.Encoder().encode
 
 
+_Call = tuple[int, int, str]
+"""The number and the size of a call, and the workflow that it starts, or ""."""
+
+
 @dataclass(slots=True)
 class _Line:
     """The waiting calls of one workflow ID."""
 
-    calls: deque[tuple[int, int]] = field(default_factory=deque[tuple[int, int]])
-    """The number and the size of each, oldest first."""
+    calls: deque[_Call] = field(default_factory=deque[_Call])
+    """Oldest first."""
+    shard: int = 0
+    """The index of the lease in whose window the first is sent."""
     may_have_begun: bool = False
     """Whether a worker may have executed the first."""
     is_sent: bool = False
@@ -109,7 +119,7 @@ class StoredCalls:
         """By ID, what a reader of a stream waits for: the end of the first call."""
         self._lanes = StoredLanes()
         self._ready: dict[int, dict[str, None]] = {}
-        """By shard, the IDs whose first call can be sent."""
+        """By lease, the IDs whose first call can be sent."""
         self._paused: list[tuple[int, str]] = []
         """A heap of the IDs that wait after a temporary error, each with the end of its pause."""
         self._failing_since_ns: dict[str, int] = {}
@@ -138,7 +148,7 @@ class StoredCalls:
         found = list(islice(self._unread, LOADED_MAX))
         for number, call in found:
             line = self._lines.setdefault(call.workflow_id, _Line(may_have_begun=True))
-            line.calls.appendleft((number, len(call.call)))
+            line.calls.appendleft(_entry_of(number, call))
             self._lanes.add(call.lane, number, call.workflow_id, is_oldest=True)
             self._count(1, len(call.call))
         if len(found) == LOADED_MAX:
@@ -156,7 +166,11 @@ class StoredCalls:
         # A repeated start may be stored already, and a refusal would say that it is not.
         if self._core.storage_full and request.version is not None and not request.is_retry:
             raise storage_full_error()
-        if self.count >= WAITING_MAX or self._size_bytes + len(request.call) > WAITING_BYTES_MAX:
+        fullness = max(
+            (self.count + 1) / WAITING_MAX,
+            (self._size_bytes + len(request.call)) / WAITING_BYTES_MAX,
+        )
+        if fullness > 1 or (fullness > UNSTAFFED_SHARE and self._lacks_workers(request)):
             raise Overloaded(
                 f"{self.count:,} stored calls with {self._size_bytes:,} bytes wait for a worker,"
                 " and the server keeps no more; nothing was done. See `fusee calls list`"
@@ -171,6 +185,12 @@ class StoredCalls:
         if in_use and in_use not in request.key_ids:
             text = f"the workers encrypt with key {in_use}, which this client lacks"
             raise KeyMissing(f"{text}; give it their key file", in_use)
+
+    def _lacks_workers(self, request: StoreCallRequest) -> bool:
+        leases, workflow = self._leases, "" if request.version is None else request.name
+        if not leases.fleets.is_divided:
+            return False
+        return not leases.fleet_at(self._lease_for(request.workflow_id, workflow)).is_staffed
 
     def store(self, request: StoreCallRequest) -> Ticket:
         """Append a client's call."""
@@ -204,7 +224,7 @@ class StoredCalls:
 
     def _on_discarded(self, discarded: tuple[CallStored, int]) -> None:
         call, number = discarded
-        workflow_id, entry = call.workflow_id, (number, len(call.call))
+        workflow_id, entry = call.workflow_id, _entry_of(number, call)
         line = self._lines.get(workflow_id)
         if line is None or entry not in line.calls:
             return
@@ -213,7 +233,7 @@ class StoredCalls:
             self._count(-1, -len(call.call))
             self._leave_lane(number)
         elif not line.is_sent:
-            self._ready.get(self._shard_of(workflow_id), {}).pop(workflow_id, None)
+            self._ready.get(line.shard, {}).pop(workflow_id, None)
             self._paused = sorted(one for one in self._paused if one[1] != workflow_id)
             self._on_ended(workflow_id)
 
@@ -252,16 +272,16 @@ class StoredCalls:
         (group,) = hidden_groups(WAITING_CALLS_ID, last, [call], [], _LEVEL)
         ticket = self._log.append_own_groups([(WAITING_CALLS_ID, group), *others])
         self._count(1, len(call.call))
-        stored = call.workflow_id, last + 1, len(call.call), call.lane
+        stored = call.workflow_id, _entry_of(last + 1, call), call.lane
         self._core.gate.when(ticket, self._on_stored, stored)
         return ticket
 
-    def _on_stored(self, stored: tuple[str, int, int, int]) -> None:
-        workflow_id, number, size_bytes, lane = stored
+    def _on_stored(self, stored: tuple[str, _Call, int]) -> None:
+        workflow_id, entry, lane = stored
         line = self._lines.setdefault(workflow_id, _Line())
-        line.calls.append((number, size_bytes))
+        line.calls.append(entry)
         if holds_lane(line.error):
-            self._lanes.add(lane, number, workflow_id)
+            self._lanes.add(lane, entry[0], workflow_id)
         if len(line.calls) == 1:
             self._offer(workflow_id)
 
@@ -301,23 +321,50 @@ class StoredCalls:
             self._without_workers_ns = self._clock.monotonic_ns()
         until_ns = until_ns or self._clock.monotonic_ns()
         while self._paused and self._paused[0][0] <= until_ns:
-            workflow_id = heappop(self._paused)[1]
-            self._ready.setdefault(self._shard_of(workflow_id), {})[workflow_id] = None
+            self._add_ready(heappop(self._paused)[1])
         for shard in list(self._ready):
             self._send_ready(shard)
 
-    def _shard_of(self, workflow_id: str) -> int:
-        return shard_of(workflow_id, self._core.table.shard_count)
+    def place_again(self, fleet: Fleet | None = None) -> None:
+        """Choose the leases of the ready calls again, or only of the signals that wait in a fleet.
+
+        A signal for an ID without a run may go to any fleet, and that may have lost its workers.
+        """
+        for shard in [one for one in self._ready if fleet is None or one in fleet.leases]:
+            for workflow_id in list(self._ready[shard]):
+                if fleet is None or not self._lines[workflow_id].calls[0][2]:
+                    del self._ready[shard][workflow_id]
+                    self._add_ready(workflow_id)
+
+    def count_by_fleet(self) -> Counter[str]:
+        """Return how many IDs have a call that waits for a worker of each fleet."""
+        counts: Counter[str] = Counter()
+        for shard, ready in self._ready.items():
+            if ready:
+                counts[self._leases.fleet_at(shard).name] += len(ready)
+        return counts
+
+    def _lease_for(self, workflow_id: str, workflow: str) -> int:
+        code = (workflow, "") if workflow else None
+        try:
+            return self._router.lease_for(PendingCall(lambda end: None, 0, workflow_id, b"", code))
+        except RunStoreDamaged:  # Sending the call reports it.
+            return shard_of(workflow_id, self._core.table.shard_count)
+
+    def _add_ready(self, workflow_id: str) -> None:
+        line = self._lines[workflow_id]
+        line.shard = self._lease_for(workflow_id, line.calls[0][2])
+        self._ready.setdefault(line.shard, {})[workflow_id] = None
 
     def _offer(self, workflow_id: str) -> None:
         self._make_ready(workflow_id)
-        self._send_ready(self._shard_of(workflow_id))
+        self._send_ready(self._lines[workflow_id].shard)
 
     def _make_ready(self, workflow_id: str) -> None:
         line = self._lines[workflow_id]
         line.is_behind_lane = self._lanes.must_wait(line.calls[0][0])
         if not line.is_behind_lane:
-            self._ready.setdefault(self._shard_of(workflow_id), {})[workflow_id] = None
+            self._add_ready(workflow_id)
 
     def _leave_lane(self, number: int, *, may_send: bool = True) -> None:
         """Let the next start of a call's lane go ahead, now or at the next tick (SQ-7)."""
@@ -325,13 +372,13 @@ class StoredCalls:
         if following is not None and self._lines[following].is_behind_lane:
             self._make_ready(following)
             if may_send:
-                self._send_ready(self._shard_of(following))
+                self._send_ready(self._lines[following].shard)
 
     def _send_ready(self, shard: int) -> None:
         has_owner = self._leases.owner_of(shard) is not None
-        for workflow_id in list(islice(self._ready.get(shard, ()), SENT_MAX)):
+        for workflow_id in list(islice(self._ready.get(shard, ()), SENT_MAX if has_owner else 0)):
             is_full = self._sent[shard] >= SENT_MAX or self._sent_bytes[shard] >= SENT_BYTES_MAX
-            if self._is_closed or is_full or not has_owner:
+            if self._is_closed or is_full:
                 return
             del self._ready[shard][workflow_id]
             try:
@@ -343,7 +390,7 @@ class StoredCalls:
 
     def _send(self, workflow_id: str, shard: int) -> None:
         line = self._lines[workflow_id]
-        number, size_bytes = line.calls[0]
+        number, size_bytes, _ = line.calls[0]
         call = find_call(self._core.table, number, is_refused=False)
         if call is None:  # An operator has discarded it while it was sent.
             line.is_sent = True
@@ -394,7 +441,7 @@ class StoredCalls:
         if isinstance(end, Retry):
             line = self._lines[call.workflow_id]
             line.may_have_begun, line.is_sent = line.may_have_begun or end.may_have_begun, False
-            self._ready.setdefault(shard, {})[call.workflow_id] = None  # For the next tick.
+            self._add_ready(call.workflow_id)  # For the next tick.
             return
         try:
             outcome = request.result_of(value_of(reply_of(end.reply)))
@@ -419,7 +466,7 @@ class StoredCalls:
             )
         heappush(self._paused, (self._clock.monotonic_ns() + line.pause_ns, workflow_id))
         if not holds_lane(error):
-            for number, _ in list(line.calls):
+            for number, *_ in list(line.calls):
                 self._leave_lane(number, may_send=is_answer)
 
     def _end(self, call: CallStored, refusal: str) -> None:
@@ -457,8 +504,9 @@ class StoredCalls:
 
     def _on_ended(self, workflow_id: str) -> None:
         """Go on with an ID's next call. Only now can no primary repeat the last one (SQ-2)."""
-        calls, shard = self._lines.pop(workflow_id).calls, self._shard_of(workflow_id)
-        number, size_bytes = calls.popleft()
+        line = self._lines.pop(workflow_id)
+        calls, shards = line.calls, {line.shard: None}
+        number, size_bytes, _ = calls.popleft()
         self._failing_since_ns.pop(workflow_id, None)
         self._count(-1, -size_bytes)
         if (ended := self._ends.pop(workflow_id, None)) is not None:
@@ -466,10 +514,16 @@ class StoredCalls:
         if calls:
             self._lines[workflow_id] = _Line(calls)
             self._make_ready(workflow_id)
+            if not self._lines[workflow_id].is_behind_lane:
+                shards[self._lines[workflow_id].shard] = None
         self._leave_lane(number)
-        if not self._is_closed:
+        for shard in () if self._is_closed else shards:
             self._router.send_queued(shard)
             self._send_ready(shard)
+
+
+def _entry_of(number: int, call: CallStored) -> _Call:
+    return number, len(call.call), "" if call.version is None else intern(call.name)
 
 
 def _kind_of(call: CallStored) -> str:

@@ -38,8 +38,8 @@ class _Entry:
 class StragglerTable:
     """The stragglers of one reign."""
 
-    def __init__(self, holder_of: Callable[[int], Session | None], lapse_ns: int) -> None:
-        """`holder_of` returns the session that has been granted a shard and has not released it."""
+    def __init__(self, holder_of: Callable[[str], Session | None], lapse_ns: int) -> None:
+        """`holder_of` returns the session that holds the lease of a workflow ID."""
         self._holder_of = holder_of
         self._lapse_ns = lapse_ns
         self._by_shard: defaultdict[int, dict[Straggler, _Entry]] = defaultdict(dict)
@@ -48,6 +48,11 @@ class StragglerTable:
     def of_shards(self, shards: Iterable[int]) -> list[Straggler]:
         """Return the stragglers that the next owner of some shards must wait for."""
         return [step for shard in shards for step in self._by_shard.get(shard, ())]
+
+    def ids_of(self, session: Session, shard: int) -> set[str]:
+        """Return the workflow IDs of a worker's stragglers in one shard."""
+        entries = self._by_shard.get(shard, {}).items()
+        return {step.workflow_id for step, entry in entries if entry.session is session}
 
     def declare(self, session: Session, message: Stragglers) -> None:
         """Add stragglers of a worker. Raises `SessionError`."""
@@ -113,7 +118,7 @@ class StragglerTable:
     ) -> None:
         by_holder: defaultdict[Session, list[Straggler]] = defaultdict(list)
         for step in steps:
-            if (holder := self._holder_of(_shard(step))) is not None:
+            if (holder := self._holder_of(step.workflow_id)) is not None:
                 by_holder[holder].append(step)
         for holder, of_holder in by_holder.items():
             holder.send(kind(of_holder))

@@ -92,17 +92,20 @@ SELECT json_group_array(json_array(number, id, ordinal)) FROM (
 )
 """
 _IN_SHARDS = "shard IN (SELECT value FROM json_each(?))"
+_IN_FLEET = "(workflow IN (SELECT value FROM json_each(?))) = ?"
+_HAS_RUNS = "SELECT EXISTS (SELECT 1 FROM runs WHERE workflow = ?)"
 _DUE_IN = f"""
 SELECT json_group_array(json_array(due_us, shard, id, ordinal)) FROM (
     SELECT due_us, shard, id, ordinal FROM runs
     WHERE due_us != 0 AND due_us <= ? AND (due_us, shard, id, ordinal) > (?, ?, ?, ?)
-        AND +{_IN_SHARDS}
+        AND +{_IN_SHARDS} AND {_IN_FLEET}
     ORDER BY due_us, shard, id, ordinal LIMIT ?
 )
 """
 _AWAKE_IN = f"""
 SELECT json_group_array(json_array(id, ordinal, status)) FROM (
-    SELECT id, ordinal, status FROM runs WHERE awake = 1 AND {_IN_SHARDS} ORDER BY number
+    SELECT id, ordinal, status FROM runs
+    WHERE awake = 1 AND {_IN_SHARDS} AND (status != 0 OR {_IN_FLEET}) ORDER BY number
 )
 """
 _OPEN_PAGE = """
@@ -122,6 +125,23 @@ _decode_awake_in = msgspec.json.Decoder(list[tuple[str, int, int]]).decode
 _decode_ordinals = msgspec.json.Decoder(list[int]).decode
 _decode_due = msgspec.json.Decoder(list[Due]).decode
 _decode_awake = msgspec.json.Decoder(list[tuple[int, str, int]]).decode
+
+
+class WorkflowSet(msgspec.Struct, frozen=True):
+    """Some workflows, or all but those."""
+
+    names: frozenset[str]
+    is_inverted: bool
+
+    def __contains__(self, name: str) -> bool:
+        return (name in self.names) != self.is_inverted
+
+    def values(self) -> tuple[str, bool]:
+        """Return the parameters of `_IN_FLEET`."""
+        return msgspec.json.encode(sorted(self.names)).decode(), not self.is_inverted
+
+
+ALL_WORKFLOWS = WorkflowSet(frozenset(), is_inverted=True)
 
 
 class Reader:
@@ -275,15 +295,31 @@ class Reader:
         return self._read(decoded, _decode_awake, self._ask(_AWAKE, (after, runs_max)))
 
     def due_in(
-        self, shards: Sequence[int], after: Due | None, until_us: int, runs_max: int
+        self,
+        shards: Sequence[int],
+        after: Due | None,
+        until_us: int,
+        runs_max: int,
+        workflows: WorkflowSet = ALL_WORKFLOWS,
     ) -> list[Due]:
-        """Return what `due` returns, but only for some shards."""
-        values = until_us, *(after or (0, 0, "", 0)), str(list(shards)), runs_max
+        """Return what `due` returns, but only for some shards and workflows."""
+        wanted = str(list(shards)), *workflows.values()
+        values = until_us, *(after or (0, 0, "", 0)), *wanted, runs_max
         return self._read(decoded, _decode_due, self._ask(_DUE_IN, values))
 
-    def awake_in(self, shards: Sequence[int]) -> list[tuple[str, int, int]]:
-        """Return ID, ordinal and status of all active runs of some shards, in start order."""
-        return self._read(decoded, _decode_awake_in, self._ask(_AWAKE_IN, (str(list(shards)),)))
+    def awake_in(
+        self, shards: Sequence[int], workflows: WorkflowSet = ALL_WORKFLOWS
+    ) -> list[tuple[str, int, int]]:
+        """Return ID, ordinal and status of the active runs of some shards, in start order.
+
+        Of the open runs, it returns only those of `workflows`.
+        """
+        values = str(list(shards)), *workflows.values()
+        return self._read(decoded, _decode_awake_in, self._ask(_AWAKE_IN, values))
+
+    def has_runs(self, workflow: str) -> bool:
+        """Return whether any run of a workflow is stored."""
+        return bool(self._ask(_HAS_RUNS, (workflow,))[0])
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
         """Return the runs numbered above `after`, in start order. Large journals shorten a page."""

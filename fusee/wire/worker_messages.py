@@ -81,6 +81,8 @@ class EndReason(StrEnum):
     """The worker lacks the key that the others encrypt with. Trying again does not help."""
     OTHER_APPLICATION = "other_application"
     """The server serves an application of another name. Trying again does not help."""
+    FLEET_REFUSED = "fleet_refused"
+    """The server cannot have the worker's fleet. Trying again does not help."""
     UPGRADE_REQUIRED = "upgrade_required"
     """The group has not committed the format level of server mode."""
     NOT_PRIMARY = "not_primary"
@@ -110,6 +112,7 @@ FINAL_REASONS = frozenset(
         EndReason.KEY_MISSING,
         EndReason.WRONG_KEY,
         EndReason.OTHER_APPLICATION,
+        EndReason.FLEET_REFUSED,
     }
 )
 """After any other reason, a worker connects again."""
@@ -149,6 +152,8 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     """The build of its application, or None if that is unknown."""
     application: Text = ""
     """The name of its application, if it has one (SV-24)."""
+    fleet: Text = ""
+    """The fleet of a worker, unless that is the default one. From format level 8 on."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):
@@ -176,6 +181,18 @@ class ServerState(Message, frozen=True, tag="state"):
     """The key to encrypt with, for a session that has it (EN-7)."""
     corrections: ClockCorrections = NO_CORRECTIONS
     """The corrections of group time (TM-4)."""
+    fleets_started: int = 0
+    """It rises when a fleet gets its first worker, so that the calls for it are sent again."""
+
+
+class Homes(Message, frozen=True, tag="homes"):
+    """Tells a worker which fleet runs each workflow (FL-1). From format level 8 on.
+
+    A session begins without fleets, and each message replaces the previous one.
+    """
+
+    fleets: dict[Name, Text] | None
+    """By workflow, its fleet, unless that is the default one. None if the server has no fleets."""
 
 
 class RemoteCode(Message, frozen=True, tag="remote_code"):
@@ -207,6 +224,8 @@ class WorkerWelcome(Message, frozen=True, tag="worker_welcome"):
     """The server reads `WorkerHello.is_host`."""
     knows_deploy_checks: bool = False
     """The server reads `DeployChecked` and `AskSurvey`."""
+    knows_fleets: bool = False
+    """The server reads `WorkerHello.fleet`."""
 
 
 class SessionEnd(Message, frozen=True, tag="end"):
@@ -495,6 +514,8 @@ class Call(Message, frozen=True, tag="call"):
     workflow_id: Id | None
     request: bytes
     code: Code | None = None
+    source_id: Id | None = None
+    """A reset to a new ID names the ID of its source, whose fleet must execute it (FL-2)."""
 
 
 class RoutedCall(Message, frozen=True, tag="routed"):
@@ -538,6 +559,10 @@ class Retry(Message, frozen=True, tag="retry"):
     text: Text = ""
     is_vacant: bool = False
     """No worker can take the call's shard, so the server answers what needs no key (SV-17)."""
+    fleet: Text = ""
+    """This fleet cannot take the call now, so the origin must pause before it repeats it (FL-7)."""
+    is_unknown: bool = False
+    """The call would start a workflow that no fleet has."""
 
 
 class Forget(Message, frozen=True, tag="forget"):
@@ -653,6 +678,7 @@ ToServer = (
 ToWorker = (
     ServerState
     | RemoteCode
+    | Homes
     | SessionEnd
     | CheckConnections
     | HeartbeatAck

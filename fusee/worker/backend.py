@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import EngineError
+from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import SHARD_COUNT, WORKER_WORKFLOWS_MAX
 from fusee.base.version import __version__
@@ -127,6 +128,8 @@ def _hello_of(registry: Registry, config: EngineConfig, environment: Environment
     hello = replace(
         hello, is_host=environment.is_host, build=config.build, application=config.application or ""
     )
+    if code and config.fleet not in (None, DEFAULT_FLEET):
+        hello = replace(hello, fleet=config.fleet)
     retentions_s = {(one.name, one.version): one.retention_s for one in registry}
     return replace(hello, retentions_s=[retentions_s.get(one, RETENTION_S) for one in code])
 

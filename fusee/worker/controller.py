@@ -8,6 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import EngineError, NotPrimary
+from fusee.base.fleets import DEFAULT_FLEET, FleetView
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.client.start_check import KnownCode, OtherWorkers
@@ -59,6 +60,7 @@ class WorkerController:
         self._log = log
         self._index = index
         self._takes_shards = hello.takes_shards
+        self._fleet, self._fleets_started = hello.fleet or DEFAULT_FLEET, 0
         self._generation = fork.generation
         self.local = local = parts.create_dispatcher(self._check_usable, link.confirm)
         handlers = WorkerHandlers(local, parts.registry, log)
@@ -107,6 +109,7 @@ class WorkerController:
             messages.CheckConnections: lambda _: link.check_connections(),
             messages.ServerState: self._on_state,
             messages.RemoteCode: lambda said: parts.remote_versions.replace(said.versions),
+            messages.Homes: self._on_homes,
             messages.PermitsGranted: self._permits.on_granted,
             messages.QueueRules: self._queues.on_rules,
             messages.Admit: self._queues.on_admit,
@@ -211,6 +214,7 @@ class WorkerController:
         self._is_declared = False
         self._on_state(welcome.state)
         self._parts.remote_versions.replace(())
+        self._on_homes(messages.Homes(None))
         if self._check is not None:
             self._check.begin_session(welcome)
         self._declare()
@@ -267,6 +271,13 @@ class WorkerController:
             LOGGER.diagnose("restored-and-paused", "%s", PAUSED_TEXT)
         core.note_pause(state.is_paused)
         core.encryption.follow_server(has_marker=state.is_encrypted, key_id=state.key_id)
+        if state.fleets_started != self._fleets_started:
+            self._fleets_started = state.fleets_started
+            self.router.retry_waiting()
+
+    def _on_homes(self, homes: messages.Homes) -> None:
+        view = None if homes.fleets is None else FleetView(self._fleet, homes.fleets)
+        self._core.fleets = self._parts.remote_versions.fleets = view
 
     def _on_grant(self, grant: messages.Grant) -> None:
         self._link.clock.correct(grant.now_us)

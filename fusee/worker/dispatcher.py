@@ -14,8 +14,9 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
 from fusee.client.local import NOT_OWNED
-from fusee.client.start_check import check_own_arguments
+from fusee.client.start_check import bind_foreign, check_own_arguments
 from fusee.engine.outbox.dispatch import when_sent
+from fusee.engine.outbox.messages import StartChild
 from fusee.engine.outbox.receiver import receive_all
 from fusee.engine.run_index import IndexMiss
 
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.api.code_types import CodeTypes
     from fusee.api.requests import CheckedStart, Request
     from fusee.client.local import Handler, LocalDispatcher
-    from fusee.engine.outbox.messages import Receipt
+    from fusee.engine.outbox.messages import AnyMessage, Receipt
     from fusee.sdk.registry import Registry
     from fusee.worker.commit_log import RemoteCommitLog
 
@@ -93,15 +94,23 @@ class WorkerHandlers:
         log = self._log
         log.advance_time(request.at_us)
         log.now_us()
-        before = log.appended
+        before, messages = log.appended, self._bound(request.messages)
         receipts = await self._local.call_or_refuse(
-            receive_all, self._core, request.workflow_id, request.messages, request.is_repeat
+            receive_all, self._core, request.workflow_id, messages, request.is_repeat
         )
         ticket = log.appended
         await self._local.committed(ticket)
         if ticket == before:  # No append has shown that this worker still has the lease (SV-13).
             await self._local.confirmed()
         return receipts
+
+    def _bound(self, messages: list[AnyMessage]) -> list[AnyMessage]:
+        """Return a child's start with the names of this code's parameters. It comes alone."""
+        if not isinstance(start := messages[0], StartChild):
+            return messages
+        call = start.call
+        data = bind_foreign(self._registry, call.workflow, call.version, call.input)
+        return messages if data is call.input else [replace(start, call=replace(call, input=data))]
 
     async def _delete(self, delete: Handler, request: DeleteRequest) -> Any:
         """Delete a run once the messages of its end have been delivered (OB-4)."""

@@ -142,6 +142,7 @@ class ServerLink:
         self._connector = connector
         self._check = check
         self._hello = encode_hello(hello)
+        self._fleet = hello.fleet
         self._is_hosted_worker = hello.is_host and hello.takes_shards
         self._random = environment.random
         self._loop = asyncio.get_running_loop()
@@ -367,6 +368,11 @@ class ServerLink:
             if answer.reason in FINAL_REASONS:
                 raise EngineError(f"the server at {stream.address} refuses: {answer.text}")
             raise ConnectFailed(answer.text)
+        if self._fleet and not answer.knows_fleets:
+            raise EngineError(
+                f"the server at {stream.address}, release {answer.version}, has no fleets; upgrade"
+                " it and run `fusee cluster upgrade --finalize`, or remove the setting fleet"
+            )
         if self.group_id and answer.group_id != self.group_id:
             raise EngineError(
                 f"the server at {stream.address} has another log than the one that this engine has"

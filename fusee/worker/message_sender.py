@@ -16,6 +16,7 @@ from fusee.base.limits import MESSAGE_BYTES_IN_FLIGHT_MAX
 from fusee.base.logging import logger
 from fusee.engine.outbox.messages import size_of
 from fusee.engine.outbox.remote import RemoteOutbox
+from fusee.worker.router import FleetUnavailable
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Container
@@ -69,15 +70,20 @@ class MessageSender:
 
     async def _serve(self, channel: Channel) -> None:
         receipts: list[Receipt] | None = None
+        fleet = ""
         try:
             try:
                 receipts = await self._send(channel)
+            except FleetUnavailable as unavailable:
+                # The first time, the channel gives up its place in its shard at once (FL-7).
+                if (fleet := unavailable.fleet) == channel.lane:
+                    await asyncio.sleep(RETRY_S)
             except FuseeError as error:
                 self._warn(channel, error)
                 await asyncio.sleep(RETRY_S)
             del self._tasks[channel]
             self._core.log.now_us()
-            self._outbox.finish(channel, receipts)
+            self._outbox.finish(channel, receipts, fleet)
         except Exception as error:
             self._on_bug(error)
 

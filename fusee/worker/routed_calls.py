@@ -60,6 +60,9 @@ class RoutedCallHandler(RequestExecutor):
         if call.workflow_id and not self._local.core.owns(call.workflow_id):
             self._link.send(Retry(call.number, False, NOT_OWNED))
             return
+        if self._local.core.fleets is not None:  # FL-3
+            last_ordinal = 0 if call.state is None else call.state.last_ordinal
+            self._local.core.table.forget_ended(call.workflow_id, last_ordinal)
         if call.state is not None:
             self._index.add(call.workflow_id, call.state)
         self._begin(call.number, partial(self._reply_to_routed, call))

@@ -4,6 +4,8 @@
            ├── any other ID ──> server ──> the owner of its shard
            └── no ID, as in a list ──> server
 
+With fleets, only the server knows whose an ID is, so calls for the own shards go there too (FL-3).
+
 `RetryingCaller` repeats a call that ends without an answer, with the same request ID.
 """
 
@@ -18,8 +20,14 @@ from msgspec.structs import replace
 
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.envelopes import Unread
-from fusee.api.requests import ListStoredCallsRequest, OutcomesRequest, ReadItemsRequest
-from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge
+from fusee.api.requests import (
+    ListStoredCallsRequest,
+    MessagesRequest,
+    OutcomesRequest,
+    ReadItemsRequest,
+    ResultRequest,
+)
+from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge, UnknownWorkflow
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
     FORWARDED_CALLS_MAX,
@@ -47,7 +55,7 @@ if TYPE_CHECKING:
     from fusee.client.encryption import Send
     from fusee.client.local import LocalDispatcher
     from fusee.wire.calls import StepOutcome
-    from fusee.wire.worker_messages import Answer, Code, Retry
+    from fusee.wire.worker_messages import Answer, Retry
     from fusee.worker.link import ServerLink
 
 T = TypeVar("T")
@@ -57,8 +65,20 @@ REQUEST_BYTES_MAX = WIRE_FRAME_BYTES_MAX - 8 * KIB
 _decode_reply = body_decoder(CallReply)
 
 
-class _ShardVacant(RequestLost):
-    """No worker can take the call's shard."""
+class _Returned(RequestLost):
+    """The server has given a call back."""
+
+    def __init__(self, retry: Retry) -> None:
+        super().__init__(retry.may_have_begun)
+        self.retry = retry
+
+
+class FleetUnavailable(Exception):
+    """The fleet of a message's receiver cannot take it now (FL-7)."""
+
+    def __init__(self, fleet: str) -> None:
+        super().__init__(fleet)
+        self.fleet = fleet
 
 
 class WorkerRouter(RetryingCaller):
@@ -96,9 +116,9 @@ class WorkerRouter(RetryingCaller):
         self._retry_text = retry.text
         future = self._pending.get(retry.number)
         if future is not None and not future.done():
-            lost = _ShardVacant if retry.is_vacant else RequestLost
-            future.set_exception(lost(retry.may_have_begun))
-            self.retry_waiting()
+            future.set_exception(_Returned(retry))
+            if not retry.fleet:  # Else the server has not held it, so the call pauses.
+                self.retry_waiting()
 
     def on_session_end(self) -> None:
         """Have the pending calls wait for the next session."""
@@ -117,16 +137,26 @@ class WorkerRouter(RetryingCaller):
     # ------------------------------------------------------------ RetryingCaller
 
     def _executes(self, request: Request[Any]) -> bool:
-        workflow_id = request.routing_id
-        return workflow_id is not None and self._local.core.owns(workflow_id)
+        workflow_id, core = request.routing_id, self._local.core
+        if workflow_id is None or not core.owns(workflow_id):
+            return False
+        if core.fleets is None:
+            return True
+        # Waiting for a run that is open here changes nothing, and needs no look-up.
+        run = core.table.remembered(workflow_id)
+        is_open = run is not None and run.closed_status is None
+        return is_open and type(request) is ResultRequest and not request.is_next
 
     async def _forward(self, request: Request[T], until_s: float | None) -> T:
         if self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
         core, workflow_id = self._local.core, request.routing_id
+        if core.fleets is not None and len(parts := _by_id(request)) > 1:
+            await self._forward_all(parts, until_s)
+            return cast("T", None)
         sent = request.at_level(core.log.format_level)
         code = sent.needed_code
-        send = partial(self._send, workflow_id, code, until_s is None)
+        send = partial(self._send, Call(0, workflow_id, b"", code, sent.copied_id), until_s is None)
         if isinstance(reading := cast("object", sent), ReadItemsRequest):
             reply = value_of(await send(replace(reading, is_stored=True)))
             return cast("T", opened(reading.result_of(reply), core.table, reading))
@@ -134,13 +164,25 @@ class WorkerRouter(RetryingCaller):
             return request.result_of(value_of(await send(sent)))
         try:
             return request.result_of(await forward(core, sent, send))
-        except _ShardVacant:
+        except _Returned as returned:
+            retry = returned.retry
+            if retry.fleet and type(sent) is MessagesRequest:
+                raise FleetUnavailable(retry.fleet) from None
+            if retry.is_unknown:
+                raise UnknownWorkflow(retry.text) from None
             # A caller that has the key must not get a description with its data left out.
             traits = sent.traits
             is_for_server = traits.executor == "owner_or_server" and traits.user_data != "optional"
-            if core.table.codec.cipher is None or not is_for_server:
+            if core.table.codec.cipher is None or not (retry.is_vacant and is_for_server):
                 raise
         return request.result_of(await _send_without_key(sent, send))
+
+    async def _forward_all(self, requests: list[OutcomesRequest], until_s: float | None) -> None:
+        """Send requests side by side, so that a fleet without workers delays no other."""
+        sending = (self._forward(request, until_s) for request in requests)
+        for end in await asyncio.gather(*sending, return_exceptions=True):
+            if isinstance(end, BaseException):
+                raise end
 
     async def send_outcomes(self, outcomes: list[StepOutcome]) -> None:
         """Send outcomes of one shard to its owner once, also while the engine is closing.
@@ -159,7 +201,7 @@ class WorkerRouter(RetryingCaller):
     # ------------------------------------------------------------ one attempt
 
     async def _send(
-        self, workflow_id: str | None, code: Code | None, is_unlimited: bool, request: Request[Any]
+        self, header: Call, is_unlimited: bool, request: Request[Any]
     ) -> CallReply | Unread:
         """Send a request within the server's limits for one session, and return its reply."""
         data = encode_message(request)
@@ -173,7 +215,7 @@ class WorkerRouter(RetryingCaller):
             async with nullcontext() if is_unlimited else self._room:
                 if not is_unlimited:  # The engine may have stopped while the call waited for room.
                     self._check_usable()
-                encoded = await self._exchange(workflow_id, code, data)
+                encoded = await self._exchange(header, data)
         finally:
             self._counts[is_unlimited] -= 1
         try:
@@ -182,7 +224,7 @@ class WorkerRouter(RetryingCaller):
             return Unread(str(error))
         return reply
 
-    async def _exchange(self, workflow_id: str | None, code: Code | None, data: bytes) -> bytes:
+    async def _exchange(self, header: Call, data: bytes) -> bytes:
         is_full = self._size_bytes + len(data) > FORWARDED_CALL_BYTES_MAX
         if is_full or self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
@@ -190,7 +232,7 @@ class WorkerRouter(RetryingCaller):
         future: asyncio.Future[bytes] = self._loop.create_future()
         self._pending[number] = future
         self._size_bytes += len(data)
-        self._link.send(Call(number, workflow_id, data, code))
+        self._link.send(Call(number, header.workflow_id, data, header.code, header.source_id))
         try:
             return await future
         except asyncio.CancelledError:
@@ -215,6 +257,14 @@ class ClientRouter(WorkerRouter):
             await super().call(ListStoredCallsRequest(limit=1))
         reply: T = await store_call(super().call, self._local.core, self._local.entropy, request)
         return reply
+
+
+def _by_id(request: Request[Any]) -> list[OutcomesRequest]:
+    """Split the outcomes of a shard by ID, because those may belong to several fleets (FL-6)."""
+    by_id: dict[str, list[StepOutcome]] = {}
+    for outcome in request.outcomes if isinstance(request, OutcomesRequest) else ():
+        by_id.setdefault(outcome.step.workflow_id, []).append(outcome)
+    return [OutcomesRequest(outcomes) for outcomes in by_id.values()]
 
 
 async def _send_without_key(request: Request[Any], send: Send) -> Any:

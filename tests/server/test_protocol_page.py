@@ -51,7 +51,7 @@ def test_the_page_has_every_reason_for_the_end_of_a_session():
     reasons = re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)
 
     assert sorted(reasons) == sorted(m.EndReason)
-    assert set(reasons[:6]) == m.FINAL_REASONS
+    assert set(reasons[:7]) == m.FINAL_REASONS
 
 
 @pytest.mark.parametrize(

@@ -23,6 +23,10 @@ def _read_items(
     return read_items(local, request)
 
 
+async def _has_no_fleets(local: LocalDispatcher, request: requests.Request[Any]) -> None:
+    raise ConfigError("only a server has fleets, and this engine runs all of its workflows itself")
+
+
 async def _needs_server(local: LocalDispatcher, request: requests.Request[Any]) -> None:
     raise ConfigError("only a server stores calls; open this directory with `fusee server`")
 
@@ -71,4 +75,6 @@ HANDLERS: HandlerTable = {
     requests.StoreCallRequest: _needs_server,
     requests.ListStoredCallsRequest: _needs_server,
     requests.ChangeStoredCallRequest: _needs_server,
+    requests.ListFleetsRequest: _has_no_fleets,
+    requests.ChangeFleetRequest: _has_no_fleets,
 }

@@ -97,6 +97,9 @@ def fork(
     if (repeated := find_fork(core, workflow_id, request_id)) is not None:
         return repeated
     reset.check_source(core, source, version, versions_of)
+    if core.fleets is not None and (fleet := core.fleets.other_fleet_of(source.facts().workflow)):
+        text = f"belongs to fleet {fleet!r}, and fleet {core.fleets.own!r} has runs of its ID or of"
+        raise reset.refusal(core, source, f"{text} {workflow_id!r}; choose another new ID")
     journal = reset.read_source(core, source, prepared)
     history = journal.history
     timeout_us = reset.renewed_timeout_us(core, source, history)

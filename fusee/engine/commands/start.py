@@ -20,7 +20,7 @@ import msgspec
 
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import stop_text
-from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull, UnknownQueue
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, NotPrimary, StorageFull, UnknownQueue
 from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
@@ -46,6 +46,7 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from fusee.base.fleets import FleetView
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
@@ -97,6 +98,8 @@ def start(
     # This test has no function call, because every start makes it.
     if SCHEDULE_ID_PREFIX in workflow_id or started.workflow == SCHEDULE_WORKFLOW:
         check_start(core, workflow_id, started.workflow)
+    if core.fleets is not None:
+        _check_fleet(core, core.fleets, workflow_id, started)
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started, following, along)
     known = core.table.of_request(workflow_id, started.request_id)
@@ -142,6 +145,22 @@ def start(
         ),
         ticket_of(core, before),
     )
+
+
+def _check_fleet(core: Core, fleets: FleetView, workflow_id: str, started: Started) -> None:
+    """Refuse to start the workflow of another fleet, unless this request has started it (FL-2)."""
+    fleet = fleets.other_fleet_of(started.workflow)
+    if not fleet or core.table.of_request(workflow_id, started.request_id) is not None:
+        return
+    run = core.table.newest_between(workflow_id, 1, core.table.last_ordinal(workflow_id))
+    if run is None:  # It was deleted after the server had chosen this fleet.
+        raise CommandRefusal(NotPrimary("this ID has left this fleet"), core.log.appended)
+    kind = AlreadyRunning if run.closed_status is None else AlreadyFinished
+    text = (
+        f"the ID {workflow_id!r} belongs to fleet {fleets.own!r}, which has its run {run.ordinal},"
+        f" and {started.workflow!r} runs in fleet {fleet!r}; choose another ID, or delete its runs"
+    )
+    raise CommandRefusal(kind(text, run), ticket_of(core, run))
 
 
 def _difference(recorded: Started, repeated: Started) -> Difference:

@@ -20,6 +20,7 @@ from fusee.base.errors import (
     DecodeError,
     FuseeError,
     KeyMissing,
+    NotPrimary,
     RunNotFound,
     RunStoreDamaged,
     UpgradeRequired,
@@ -134,6 +135,8 @@ def receive(core: Core, workflow_id: str, message: AnyMessage, delivery: Deliver
     try:
         return _apply(core, workflow_id, message, delivery)
     except CommandRefusal as refused:
+        if isinstance(refused.error, NotPrimary):  # Another fleet must take it (FL-2).
+            raise
         return refused_with(refused.error)
     except (KeyMissing, DecodeError, RunStoreDamaged):
         raise  # A problem of this engine must not become the operation's outcome.

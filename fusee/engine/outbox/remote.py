@@ -56,6 +56,8 @@ class Channel:
     sender_shard: int
     receiver: str
     receiver_shard: int
+    lane: int | str
+    """The receiver's shard, or while the channel is set aside, the name of its fleet (FL-7)."""
     entries: deque[_Entry] = field(default_factory=deque[_Entry])
     in_call: list[_Entry] = field(default_factory=list[_Entry])
     is_active: bool = False
@@ -82,10 +84,10 @@ class RemoteOutbox:
         self.is_inheriting = is_inheriting
         """Returns whether the active runs of a new shard are still being loaded."""
         self.channels: dict[tuple[str, str], Channel] = {}
-        self._active: Counter[int] = Counter()
-        self._queued: defaultdict[int, deque[Channel]] = defaultdict(deque)
-        """By the receiver's shard, the channels that wait until fewer are active. A shard without
-        an owner therefore delays only its own messages."""
+        self._active: Counter[int | str] = Counter()
+        self._queued: defaultdict[int | str, deque[Channel]] = defaultdict(deque)
+        """By lane, the channels that wait until fewer are active. A shard without an owner, or a
+        fleet without workers, therefore delays only its own messages."""
         self.awaited: dict[tuple[str, int], list[Callable[[None], object]]] = {}
         """The callbacks that wait until the outbox of a closed run is empty, or until an open run
         has notified its parent."""
@@ -128,17 +130,17 @@ class RemoteOutbox:
             channel.entries.append(entry)
             return
         shard = shard_of(receiver, self._core.table.shard_count)
-        channel = Channel(run.workflow_id, run.shard, receiver, shard, deque([entry]))
+        channel = Channel(run.workflow_id, run.shard, receiver, shard, shard, deque([entry]))
         self.channels[run.workflow_id, receiver] = channel
         self._queued[shard].append(channel)
         self._activate_queued(shard)
 
-    def _activate_queued(self, shard: int) -> None:
-        queued = self._queued[shard]
-        while queued and self._active[shard] < CHANNELS_PER_SHARD_MAX:
+    def _activate_queued(self, lane: int | str) -> None:
+        queued = self._queued[lane]
+        while queued and self._active[lane] < CHANNELS_PER_SHARD_MAX:
             channel = queued.popleft()
             channel.is_active = True
-            self._active[shard] += 1
+            self._active[lane] += 1
             self._activate(channel)
 
     def drop(self, shards: Container[int]) -> None:
@@ -146,7 +148,7 @@ class RemoteOutbox:
         for key, channel in list(self.channels.items()):
             if channel.sender_shard in shards:
                 del self.channels[key]
-                self._active[channel.receiver_shard] -= channel.is_active
+                self._active[channel.lane] -= channel.is_active
         for run_key in list(self.awaited):
             if shard_of(run_key[0], self._core.table.shard_count) in shards:
                 del self.awaited[run_key]
@@ -186,8 +188,11 @@ class RemoteOutbox:
                 size_bytes += size_of(message)
         return messages
 
-    def finish(self, channel: Channel, receipts: Sequence[Receipt] | None) -> None:
-        """End a channel's call with the receipts of its first messages, or None if it was lost."""
+    def finish(self, channel: Channel, receipts: Sequence[Receipt] | None, fleet: str = "") -> None:
+        """End a channel's call with the receipts of its first messages, or None if it was lost.
+
+        If its receiver's `fleet` could not take the call, the channel is set aside.
+        """
         sent, channel.in_call = channel.in_call, []
         left: list[_Entry] = []
         for entry, receipt in zip(sent, receipts or (), strict=False):
@@ -203,12 +208,24 @@ class RemoteOutbox:
             left.append(entry)
         channel.entries.extendleft(reversed(left))
         channel.is_active = False
-        self._active[channel.receiver_shard] -= 1
+        lane, channel.lane = channel.lane, fleet or channel.receiver_shard
+        self._active[lane] -= 1
         if channel.entries:
-            self._queued[channel.receiver_shard].append(channel)
+            self._queued[channel.lane].append(channel)
         else:
             del self.channels[channel.sender, channel.receiver]
-        self._activate_queued(channel.receiver_shard)
+        if receipts and lane != channel.lane:
+            self._take_back(lane)
+        self._activate_queued(lane)
+        if lane != channel.lane:
+            self._activate_queued(channel.lane)
+
+    def _take_back(self, fleet: int | str) -> None:
+        """Return the channels that were set aside to their shards, because their fleet answers."""
+        for channel in self._queued.pop(fleet, ()):
+            channel.lane = channel.receiver_shard
+            self._queued[channel.lane].append(channel)
+            self._activate_queued(channel.lane)
 
     def _is_wanted(self, entry: _Entry) -> bool:
         """Return whether a message still needs a receipt. A closed run drops its calls (OB-3)."""

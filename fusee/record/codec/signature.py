@@ -60,6 +60,9 @@ _Placed = list[tuple["_Param", Any]]
 Layout = dict[str, bool]
 """How a call passes its arguments: for each key of its payload, whether by position."""
 
+_FIRST_KEY_BYTES = 32
+"""The key of a call's first argument is within this many bytes, even after some white space."""
+
 
 class _Param(msgspec.Struct, frozen=True):
     name: str
@@ -273,6 +276,20 @@ class CallSignature:
             return self._check_others(self._place(*call), wide) if wide else self.check(*call)
         except DecodeError as exc:
             raise self._mismatch(str(exc)) from exc
+
+    def bind_foreign(self, data: bytes) -> bytes:
+        """Return the call of a workflow with the `input` of another language as its first argument.
+
+        Any other call is returned as it is (FL-11).
+        """
+        if b'"input"' not in data[:_FIRST_KEY_BYTES] or not self._positional:
+            return data
+        if "input" in self._by_name or self._least > 1:
+            return data
+        with contextlib.suppress(DecodeError):
+            if (members := self._members(data)).keys() == {"input"}:
+                return write({self._positional[0].key: members["input"]})
+        return data
 
     def check_stored(self, data: bytes) -> None:
         """Raise `DecodeError` if a workflow could not begin with the payload of a call."""

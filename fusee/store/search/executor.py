@@ -141,6 +141,21 @@ class _Start(NamedTuple):
     is_rare: bool
 
 
+# `totals` counts the starts under the status 0, and the ends under the others.
+_WORKLOADS = """
+SELECT workflow, sum(iif(status = 0, count, -count)), 0 FROM totals GROUP BY workflow
+UNION ALL SELECT workflow, 0, count(*) FROM runs INDEXED BY runs_awake WHERE awake = 1
+    GROUP BY workflow
+UNION ALL SELECT workflow, 0, count(*) FROM runs INDEXED BY runs_due
+    WHERE due_us != 0 AND due_us <= ? AND awake != 1 GROUP BY workflow
+"""
+_QUEUE_SLOTS = """
+SELECT queue, workflow, count(*) FROM queued_runs JOIN runs USING (number)
+WHERE queue IN (SELECT queue FROM queue_sizes WHERE waiting > 0) AND is_waiting = 0
+GROUP BY queue, workflow
+"""
+
+
 class SearchExecutor:
     """Lists and counts runs."""
 
@@ -300,6 +315,16 @@ class SearchExecutor:
         with self._read_transaction():
             query = "SELECT DISTINCT shard, workflow, version FROM runs WHERE status = 0"
             return self._connection.execute(query).fetchall()
+
+    def workloads(self, now_us: int) -> list[tuple[str, int, int]]:
+        """Return workflows, each with some of its open runs and some of its active or due ones."""
+        with self._read_transaction():
+            return self._connection.execute(_WORKLOADS, (now_us,)).fetchall()
+
+    def queue_slots(self) -> list[tuple[str, str, int]]:
+        """Return how many slots each workflow holds in each queue in which runs wait."""
+        with self._read_transaction():
+            return self._connection.execute(_QUEUE_SLOTS).fetchall()
 
     def last_expiry_us(self, closed_until_us: int) -> int:
         """Return the last expiry of the runs that had closed by a group time, or 0."""

@@ -1,0 +1,202 @@
+"""The fleets of a server, and the fleet of each workflow and each ID (FL-1, FL-2).
+
+The fleet that runs a workflow is its *home*. The table is the only hidden run of `FLEETS_ID`. A
+server whose workers name no fleet never writes it. docs/internals/fleets.md has the rules.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from itertools import count
+from typing import TYPE_CHECKING
+
+from fusee.base.fleets import DEFAULT_FLEET
+from fusee.base.limits import FLEET_WORKFLOWS_MAX, FLEETS_MAX, SHARD_COUNT
+from fusee.engine.run_state import RunState
+from fusee.engine.run_table import FLEETS_ID
+from fusee.record.kinds import RETENTION_S, FleetRow, FleetsChanged
+from fusee.store.reader import ALL_WORKFLOWS, WorkflowSet
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping
+
+    from fusee.engine.core import Core
+    from fusee.server.session import Session
+    from fusee.wire.worker_messages import Code
+
+
+@dataclass(slots=True, eq=False)
+class Fleet:
+    """Workers that share their workflows, and their leases of all shards."""
+
+    number: int
+    name: str
+    code: dict[Code, int] = field(default_factory=dict["Code", int])
+    """The versions that its workers had last, with their retentions. See `code_of`."""
+    builds: tuple[str, ...] = ()
+    unreadable: tuple[int, ...] = ()
+    """See `FleetRow`."""
+    workers: list[Session] = field(default_factory=list["Session"])
+    """Those that have joined, oldest first."""
+    session_count: int = 0
+    """How many workers are admitted, whether or not they have joined."""
+
+    @property
+    def leases(self) -> range:
+        """The indexes of its leases in `LeaseTable.shards`."""
+        return range(self.number * SHARD_COUNT, (self.number + 1) * SHARD_COUNT)
+
+    def eligible(self) -> list[Session]:
+        """Return the workers that may get work, oldest first.
+
+        Those that have not passed their deploy checks may only if no other can take it (DC-10).
+        """
+        passed = [one for one in self.workers if one.has_passed]
+        return list(self.workers) if all(one.is_leaving for one in passed) else passed
+
+    def staff(self) -> list[Session]:
+        """Return those of them that are not closing."""
+        return [one for one in self.eligible() if not one.is_leaving]
+
+    @property
+    def is_staffed(self) -> bool:
+        """Whether `staff` has any worker."""
+        return not all(one.is_leaving for one in self.workers)
+
+    def known_code(self) -> Mapping[Code, int]:
+        """Return the code of its workers, or while it has none, that of the last ones."""
+        return code_of(self.eligible()) if self.workers else self.code
+
+
+def code_of(workers: Iterable[Session]) -> dict[Code, int]:
+    """Return the versions of workers with their retentions. The newest worker's come last."""
+    found: dict[Code, int] = {}
+    for worker in workers:
+        for code in worker.workflows:
+            earlier_s = found.pop(code, RETENTION_S)
+            found[code] = worker.retentions_s.get(code, earlier_s)
+    return found
+
+
+class FleetTable:
+    """The fleets of one reign."""
+
+    def __init__(self, core: Core) -> None:
+        """Read the recorded fleets. Raises `RunStoreDamaged`."""
+        self._core = core
+        self.default = Fleet(0, DEFAULT_FLEET)
+        self.by_number = {0: self.default}
+        self.homes: dict[str, Fleet] = {}
+        """By workflow, its fleet, unless that is the default one."""
+        recorded = core.hidden.latest(FLEETS_ID, FleetsChanged)
+        self._rows = () if recorded is None else recorded.fleets
+        for row in self._rows:
+            fleet = self.by_number.setdefault(row.number, Fleet(row.number, row.name))
+            fleet.code = {(name, version): kept_s for name, version, kept_s in row.code}
+            fleet.builds, fleet.unreadable = row.builds, row.unreadable
+            self.homes.update(dict.fromkeys(row.workflows, fleet))
+        self.is_divided = len(self.by_number) > 1
+        """Whether other fleets than the default one get leases. All workers then know it (FL-3)."""
+
+    def __iter__(self) -> Iterator[Fleet]:
+        return iter(self.by_number.values())
+
+    def named(self, name: str) -> Fleet | None:
+        """Return the fleet of a name, if there is one."""
+        return next((fleet for fleet in self if fleet.name == name), None)
+
+    def refusal_of(self, name: str, code: Collection[Code]) -> str:
+        """Return why a worker of a fleet would pass a bound, or ""."""
+        fleet = self.named(name)
+        if fleet is None and len(self.by_number) > FLEETS_MAX:
+            return (
+                f"the server already has {FLEETS_MAX} fleets, so it cannot add {name!r}; retire one"
+                " with `fusee fleet retire`"
+            )
+        if fleet is self.default and len(self.by_number) == 1:
+            return ""
+        others = [one.known_code() for one in self if one is not fleet]
+        names = {workflow for known in (code, *others) for workflow, _ in known}
+        if max(len(code) + sum(map(len, others)), len({*names, *self.homes})) > FLEET_WORKFLOWS_MAX:
+            return (
+                f"the fleets of a server may have {FLEET_WORKFLOWS_MAX:,} workflow versions"
+                " together; register fewer, or retire a fleet with `fusee fleet retire`"
+            )
+        return ""
+
+    def add(self, name: str) -> Fleet:
+        """Return the fleet of a name, and create it if there is none."""
+        if (fleet := self.named(name)) is None:
+            number = next(one for one in count() if one not in self.by_number)
+            fleet = self.by_number[number] = Fleet(number, name)
+        return fleet
+
+    def remove(self, fleet: Fleet) -> None:
+        """Forget a fleet that has no workflow, worker or lease. The default fleet only empties."""
+        fleet.code = {}
+        if fleet is not self.default:
+            del self.by_number[fleet.number]
+        self.is_divided = self.is_divided and len(self.by_number) > 1
+
+    # ------------------------------------------------------------ homes
+
+    def home_of(self, workflow: str) -> Fleet:
+        """Return the fleet that runs a workflow."""
+        return self.homes.get(workflow, self.default)
+
+    def set_home(self, workflow: str, fleet: Fleet) -> None:
+        """Move a workflow. Only `FleetMoves` knows when that is safe (FL-5)."""
+        self.homes.pop(workflow, None)
+        if fleet is not self.default:
+            self.homes[workflow] = fleet
+
+    def fleet_of(self, workflow_id: str) -> Fleet | None:
+        """Return the fleet of an ID's newest kept run, if it has one. Raises `RunStoreDamaged`."""
+        if not self.is_divided:
+            return self.default
+        table = self._core.table
+        if (run := table.remembered(workflow_id)) is None:
+            if not (last := table.peek_last_ordinal(workflow_id)):
+                return None
+            if not table.is_gone(workflow_id, last) and (row := table.index.row(workflow_id, last)):
+                return self.home_of(row.workflow)  # This reads no journal.
+            if (run := table.newest_between(workflow_id, 1, last)) is None:
+                return None
+        return self.home_of(run.facts().workflow if isinstance(run, RunState) else run.workflow)
+
+    def workflows_of(self, fleet: Fleet) -> WorkflowSet:
+        """Return the workflows that a fleet runs."""
+        if fleet is not self.default:
+            own = frozenset(name for name, home in self.homes.items() if home is fleet)
+            return WorkflowSet(own, is_inverted=False)
+        return WorkflowSet(frozenset(self.homes), is_inverted=True) if self.homes else ALL_WORKFLOWS
+
+    def served_code(self) -> dict[Code, int]:
+        """Return the versions that new runs may have: those of each workflow's home.
+
+        If that lacks the workflow, it is about to move, and the versions of the others count.
+        """
+        at_home: dict[Code, int] = {}
+        elsewhere: dict[Code, int] = {}
+        for fleet in self:
+            known = fleet.known_code() if self.is_divided else code_of(fleet.eligible())
+            for code, retention_s in known.items():
+                (at_home if self.home_of(code[0]) is fleet else elsewhere)[code] = retention_s
+        names = {name for name, _ in at_home}
+        return {
+            code: kept_s for code, kept_s in elsewhere.items() if code[0] not in names
+        } | at_home
+
+    # ------------------------------------------------------------ the record
+
+    def record(self) -> None:
+        """Append the table if it has changed. It must precede the grants that rely on it (FL-1)."""
+        rows = tuple(map(self._row_of, self)) if len(self.by_number) > 1 else ()
+        if rows != self._rows:
+            self._rows = rows
+            self._core.hidden.replace(FLEETS_ID, FleetsChanged(self._core.log.now_us(), rows))
+
+    def _row_of(self, fleet: Fleet) -> FleetRow:
+        workflows = tuple(sorted(name for name, home in self.homes.items() if home is fleet))
+        code = tuple((*one, retention_s) for one, retention_s in fleet.code.items())
+        return FleetRow(fleet.number, fleet.name, workflows, code, fleet.builds, fleet.unreadable)
