@@ -15,6 +15,7 @@ import pytest
 import yaml
 
 from fusee import __version__
+from fusee.cli.kubernetes.plan import FLEET_LABEL
 
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "cluster/helm/fusee"
@@ -35,6 +36,30 @@ EVERYTHING = {
     "stepProcesses": 3,
     "ipFamily": "IPv6",
 }
+FLEETS = [
+    {
+        "name": "mail",
+        "image": "example.com/mail:7",
+        "workflows": "mail:WORKFLOWS",
+        "replicas": 1,
+        "maxReplicas": 6,
+        "backlogPerWorker": 50,
+        "resources": {"limits": {"memory": "1Gi"}},
+        "env": [{"name": "MINE", "value": "2"}, {"name": "SMTP", "value": "relay"}],
+        "volumes": [{"name": "spool", "emptyDir": {}}],
+        "volumeMounts": [{"name": "spool", "mountPath": "/spool"}],
+        "nodeSelector": {"zone": "a"},
+        "sidecars": [],
+    },
+    {"name": "mail-2"},
+    {"name": "007", "command": ["node", "worker.js"], "port": 0, "replicas": 0},
+    {"name": "rare", "externalAutoscaler": True},
+]
+WITH_FLEETS = EVERYTHING | {"fleets": FLEETS, "command": ["shop"], "args": ["-v"], "build": "b1"}
+
+
+def with_fleet(**fleet):
+    return {"mode": "server", "fleets": [{"name": "mail"} | fleet]}
 
 
 def helm(*arguments, chart=CHART, **values):
@@ -89,7 +114,12 @@ def everything():
     return render(**EVERYTHING)
 
 
-@pytest.mark.parametrize("values", [{}, EVERYTHING])
+@pytest.fixture(scope="module")
+def fleets():
+    return render(**WITH_FLEETS)
+
+
+@pytest.mark.parametrize("values", [{}, EVERYTHING, WITH_FLEETS])
 def test_the_chart_passes_lint(values):
     done = helm("lint", "--strict", **values)
 
@@ -120,6 +150,23 @@ def test_the_chart_has_the_version_of_fusee():
         ({"fullnameOverride": "My.shop"}, "fullnameOverride"),
         ({"backup": {"url": "bucket/shop"}}, "url"),
         ({"env": [{"name": "FUSEE_DIR", "value": "/tmp"}]}, "the chart sets FUSEE_DIR"),
+        ({"fleets": [{"name": "mail"}]}, "set `mode: server`"),
+        ({"mode": "server", "defaultFleet": False}, "`fleets` is empty"),
+        ({"mode": "server", "fleets": [{"name": "a"}] * 2}, "two fleets have the name a"),
+        ({"mode": "server", "fleets": [{"name": f"f{n}"} for n in range(33)]}, "at most 32"),
+        ({"mode": "server", "fleets": [{"image": "mail:1"}]}, "name"),
+        (with_fleet(name="Mail"), '"Mail" cannot name a fleet'),
+        (with_fleet(name=""), '"" cannot name a fleet'),
+        (with_fleet(name="m" * 53), "at most 52"),
+        (with_fleet(name="default"), "another name"),
+        (with_fleet(workers=2), "workers"),
+        (with_fleet(workflows="a:b", command=["c"]), "not both"),
+        (with_fleet(port=7003), "give the fleet mail another `port`"),
+        (with_fleet(maxReplicas=1), "set maxReplicas of the fleet mail"),
+        (with_fleet(replicas=0, maxReplicas=4), "from zero"),
+        (with_fleet(externalAutoscaler=True, replicas=0), "remove its `replicas`"),
+        (with_fleet(env=[{"name": "FUSEE_BUILD", "value": "1"}]), "sets FUSEE_BUILD for the fleet"),
+        (with_fleet() | {"env": [{"name": "FUSEE_FLEET", "value": "x"}]}, "sets FUSEE_FLEET"),
     ],
 )
 def test_a_bad_value_is_refused(values, text):
@@ -140,6 +187,7 @@ def test_a_name_that_fits_no_service_or_certificate_is_refused(name):
         ({}, "StatefulSet/shop"),
         (EVERYTHING, "StatefulSet/shop"),
         (EVERYTHING, "Deployment/shop-workers"),
+        (WITH_FLEETS, "Deployment/shop-fleet-mail"),
     ],
 )
 def test_fusee_accepts_the_settings_and_certificates_of_a_pod(values, name, tmp_path):
@@ -320,9 +368,141 @@ def test_an_autoscaler_owns_the_number_of_pods_and_reads_documented_metrics(ever
         assert one[one["type"].lower()]["metric"]["name"] in (ROOT / "docs/metrics.md").read_text()
 
 
+def test_a_fleet_with_only_a_name_has_the_pods_of_the_default_fleet(fleets):
+    plain, default = (pods(fleets)[f"Deployment/shop-{one}"] for one in ("fleet-mail-2", "workers"))
+    (container,), (expected,) = plain["containers"], default["containers"]
+    own = {"name": "FUSEE_FLEET", "value": "mail-2"}
+
+    assert own in container["env"]
+    assert container | {"env": [one for one in container["env"] if one != own]} == expected
+    for key in default.keys() - {"containers", "topologySpreadConstraints"}:
+        assert plain[key] == default[key]
+
+
+def test_the_values_of_a_fleet_replace_or_extend_the_shared_ones(fleets):
+    mail, node = (pods(fleets)[f"Deployment/shop-fleet-{one}"] for one in ("mail", "007"))
+    (container,), (other,) = mail["containers"], node["containers"]
+
+    assert container["image"] == "example.com/mail:7"
+    assert container["command"] == ["fusee", "run", "mail:WORKFLOWS"]
+    assert (other["command"], "args" in other) == (["node", "worker.js"], False)
+    assert container["resources"] == {"limits": {"memory": "1Gi"}}
+    assert "httpGet" in container["startupProbe"]
+    assert container["env"][-2:] == FLEETS[0]["env"]
+    assert len(variables(mail)) == len(container["env"])
+    assert [one["name"] for one in mail["volumes"][-2:]] == ["mine", "spool"]
+    assert [one["name"] for one in mail["initContainers"]] == ["migrate"]
+    assert (mail["nodeSelector"], "nodeSelector" in node) == ({"zone": "a"}, False)
+
+
+@pytest.mark.parametrize(("name", "build"), [("mail", "mail:7"), ("007", "b1")])
+def test_the_controller_finds_the_fleet_and_the_build_of_each_worker(fleets, name, build):
+    deployment = fleets[f"Deployment/shop-fleet-{name}"]
+    template = deployment["spec"]["template"]
+    found = variables(template["spec"])
+
+    assert deployment["metadata"]["annotations"]["fusee/build"] == found["FUSEE_BUILD"] == build
+    for one in (deployment, template):
+        assert one["metadata"]["labels"][FLEET_LABEL] == found["FUSEE_FLEET"] == name
+
+
+def test_adding_fleets_restarts_no_replica_worker_or_step_worker(fleets):
+    before = pods(render(**WITH_FLEETS | {"fleets": []}))
+
+    changed = {name for name, pod in before.items() if pods(fleets)[name] != pod}
+
+    assert changed == {"Deployment/shop-controller", "Job/shop-rollout"}
+
+
+def test_each_selector_finds_the_pods_of_its_own_fleet(fleets):
+    def matching(selector, kind, labels_of):
+        found = {name: one for name, one in fleets.items() if name.startswith(f"{kind}/")}
+        return {name for name, one in found.items() if selector.items() <= labels_of(one).items()}
+
+    def selected(name):
+        selector = fleets[name]["spec"]["selector"]
+        labels = selector.get("matchLabels", selector)
+        return matching(
+            labels, "Deployment", lambda one: one["spec"]["template"]["metadata"]["labels"]
+        )
+
+    deployments = {f"Deployment/shop-fleet-{one['name']}" for one in FLEETS}
+    monitor = fleets["ServiceMonitor/shop-fleets"]["spec"]
+    scraped = matching(
+        monitor["selector"]["matchLabels"], "Service", lambda one: one["metadata"]["labels"]
+    )
+
+    for name in (*deployments, "Deployment/shop-workers"):
+        budget = name.replace("Deployment", "PodDisruptionBudget")
+        assert selected(name) == selected(budget) == {name}
+    assert selected("Service/shop") == {"Deployment/shop-workers"}
+    assert selected("Service/shop-fleet-mail-2") == {"Deployment/shop-fleet-mail-2"}
+    assert "Service/shop-fleet-mail" not in fleets
+    assert (scraped, selected("Service/shop-fleets")) == ({"Service/shop-fleets"}, deployments)
+    assert monitor["endpoints"] == fleets["ServiceMonitor/shop-workers"]["spec"]["endpoints"]
+
+
+def test_a_fleet_scales_on_its_backlog_or_has_a_fixed_size_or_an_autoscaler_of_its_own(fleets):
+    scaler = fleets["HorizontalPodAutoscaler/shop-fleet-mail"]["spec"]
+    sizes = {
+        one["name"]: (
+            fleets[f"Deployment/shop-fleet-{one['name']}"]["spec"].get("replicas"),
+            f"HorizontalPodAutoscaler/shop-fleet-{one['name']}" in fleets,
+        )
+        for one in FLEETS
+    }
+
+    assert (scaler["minReplicas"], scaler["maxReplicas"]) == (1, 6)
+    assert scaler["metrics"][1]["external"] == {
+        "metric": {
+            "name": "fusee_fleet_backlog",
+            "selector": {"matchLabels": {"cluster": "shop", "fleet": "mail"}},
+        },
+        "target": {"type": "AverageValue", "averageValue": "50"},
+    }
+    assert sizes == {
+        "mail": (None, True),
+        "mail-2": (None, True),
+        "007": (0, False),
+        "rare": (None, False),
+    }
+
+
+def test_the_default_fleet_can_be_turned_off(fleets):
+    kinds = "Deployment", "PodDisruptionBudget", "HorizontalPodAutoscaler", "ServiceMonitor"
+
+    gone = fleets.keys() - render(**WITH_FLEETS, defaultFleet=False).keys()
+
+    assert gone == {f"{kind}/shop-workers" for kind in (*kinds, "Service")} | {"Service/shop"}
+
+
+def test_a_release_may_have_32_fleets():
+    objects = render(mode="server", fleets=[{"name": f"f{n}"} for n in range(32)])
+
+    assert len([name for name in objects if name.startswith("Deployment/shop-fleet-")]) == 32
+
+
+def test_values_from_before_fleets_keep_their_workers_and_their_digest():
+    values = EVERYTHING | {"tls": {"issuerRef": {"name": "v"}}, "api": {"tokenSecret": "own"}}
+
+    assert render(**values, fleets=None, defaultFleet=None) == render(**values)
+
+
+def test_the_keda_example_scales_a_deployment_whose_size_the_chart_leaves_open():
+    blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    (values,) = (yaml.safe_load(one) for one in blocks if "externalAutoscaler" in one)
+    (scaled,) = (yaml.safe_load(one) for one in blocks if "ScaledObject" in one)
+
+    deployment = render(**values)[f"Deployment/{scaled['spec']['scaleTargetRef']['name']}"]
+
+    fleet = deployment["metadata"]["labels"][FLEET_LABEL]
+    assert "replicas" not in deployment["spec"]
+    assert f'fleet="{fleet}"' in scaled["spec"]["triggers"][0]["metadata"]["query"]
+
+
 def test_the_values_in_the_manual_are_valid():
     blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
-    examples = [yaml.safe_load(one) for one in blocks if not one.startswith("# prometheus-adapter")]
+    examples = [yaml.safe_load(one) for one in blocks if not one.startswith(("# prom", "# KEDA"))]
 
     assert len(examples) > 5
     for values in examples:

@@ -57,6 +57,25 @@ workers:
   # The autoscaler's target for the metric fusee_steps_active.
   stepsPerWorker: 24
 
+# In server mode, up to 32 further sets of workers, each with its own workflows.
+#   - name: mail
+#     image: registry.example.com/mail:1
+#     # The chart runs `fusee run` with these. A fleet may have `command` and `args` instead.
+#     workflows: mail.workflows:WORKFLOWS
+#     replicas: 1
+#     maxReplicas: 0
+#     # The autoscaler's target for the metric fusee_fleet_backlog.
+#     backlogPerWorker: 24
+#     # Leaves the number of workers to an autoscaler of your own, such as KEDA.
+#     externalAutoscaler: false
+# A fleet may also have resources, stepsPerWorker, build, port, fuseeCommand, stepProcesses, sidecars,
+# initContainers, podAnnotations, serviceAccountName, terminationGracePeriodSeconds, nodeSelector,
+# tolerations and priorityClassName. What it leaves out is as for the workers above. Its env, envFrom,
+# volumes and volumeMounts are added to theirs.
+fleets: []
+# Whether the workers above run beside the fleets, as the fleet `default`.
+defaultFleet: true
+
 # Pools of step workers, by name. Each needs `modules` (Python) or `command` (other languages).
 #   gpu:
 #     modules: [shop.workflows]
@@ -107,7 +126,7 @@ controller:
     requests: {cpu: 10m, memory: 128Mi}
     limits: {memory: 256Mi}
 
-# These apply to the replicas, the workers and the step workers.
+# These apply to the replicas, the workers of all fleets, and the step workers.
 env: []
 envFrom: []
 volumes: []

@@ -18,11 +18,14 @@ from fusee.admin.status.group_view import RESERVED
 from fusee.base.deploy_verdict import DeployRank, DeployVerdict, rank_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping, Sequence
 
     from fusee.admin.status.group_view import GroupView, ReplicaView
     from fusee.base.worker_report import WorkerInfo
     from fusee.cli.kubernetes.state import Pod, State
+
+FLEET_LABEL = "fusee/fleet"
+"""The label that names the fleet of a Deployment or pod. Those of the default fleet lack it."""
 
 
 class Step(msgspec.Struct, frozen=True):
@@ -61,12 +64,17 @@ def next_step(state: State) -> Step | None:
 
 
 def workers_step(
-    deployments: Iterable[Any], workers: Iterable[WorkerInfo], build: str
+    deployments: Sequence[Any], workers: Iterable[WorkerInfo], build: str, fleet_pods: Iterable[Any]
 ) -> Step | None:
-    """Return why the Deployments, which Kubernetes rolls out, are not done; None if they are."""
+    """Return why the Deployments, which Kubernetes rolls out, are not done; None if they are.
+
+    A failed deploy check counts only for the build that this release gives to the worker's fleet,
+    so that it does not stop the rollback. `build` is that of the default fleet.
+    """
+    builds = _builds_by_pod(deployments, fleet_pods)
     for worker in workers:
-        verdict = worker.deploy_check
-        if verdict and verdict.build == build and verdict.rank is DeployRank.FAILED:
+        verdict, wanted_build = worker.deploy_check, builds.get(worker.name, build)
+        if verdict and verdict.build == wanted_build and verdict.rank is DeployRank.FAILED:
             return _stop_for(worker.name, verdict)
     for one in deployments:
         name, wanted, status = one["metadata"]["name"], one["spec"]["replicas"], one["status"]
@@ -77,6 +85,19 @@ def workers_step(
         if not is_seen or counts != {wanted}:
             return Step("wait", f"the Deployment {name} has old or unready pods")
     return None
+
+
+def _builds_by_pod(deployments: Iterable[Any], pods: Iterable[Any]) -> Mapping[str, str]:
+    """Return the build that each pod's fleet should have, or "" if the fleet has been removed."""
+    builds = {
+        one["metadata"]["labels"][FLEET_LABEL]: one["metadata"]["annotations"]["fusee/build"]
+        for one in deployments
+        if FLEET_LABEL in one["metadata"].get("labels", ())
+    }
+    return {
+        pod["metadata"]["name"]: builds.get(pod["metadata"]["labels"][FLEET_LABEL], "")
+        for pod in pods
+    }
 
 
 def _scale(state: State, count: int) -> Step:

@@ -12,7 +12,7 @@ from fusee.admin.messages import AskInfo, OwnerInfo
 from fusee.admin.status.engine_status import ask_primary
 from fusee.admin.status.replies import Reply
 from fusee.cli.kubernetes.api import Api
-from fusee.cli.kubernetes.plan import Step, workers_step
+from fusee.cli.kubernetes.plan import FLEET_LABEL, Step, workers_step
 from fusee.cli.kubernetes.state import State, pod_of
 from fusee.cli.target.group import GroupTarget, tls_of
 from fusee.wire.admin_messages import ReplicaCondition
@@ -86,13 +86,16 @@ class Release:
         )
 
     def workers_step(self, state: State) -> Step | None:
-        """Return why the workers and step workers are not rolled out, or None if they are."""
+        """Return why the fleets and step workers are not rolled out, or None if they are."""
         assert state.view is not None
         deployments = self._api.call("GET", f"deployments?{self._selector}")["items"]
         info = asyncio.run(ask_primary(state.view, AskInfo(), _tls()))
         if not isinstance(info, OwnerInfo):
             return Step("wait", "the primary's engine does not answer")
-        return workers_step(deployments, info.workers.workers if info.workers else (), self._build)
+        # The pods are listed last, so that the list has the pod of every reported worker.
+        fleet_pods = self._api.call("GET", f"pods?{self._selector},{FLEET_LABEL}")["items"]
+        workers = info.workers.workers if info.workers else ()
+        return workers_step(deployments, workers, self._build, fleet_pods)
 
     def carry_out(self, step: Step, state: State) -> None:
         """Try a step once. The next state shows whether it has worked."""

@@ -196,8 +196,39 @@ def test_any_controller_deletes_claims_once_their_replicas_are_removed(
 def test_a_failed_worker_stops_its_own_release_but_not_the_rollback():
     failed = WorkerInfo("w", "", "", [], {}, False, 0, DeployVerdict(DeployState.FAILED, "shop:2"))
 
-    assert workers_step([], [failed], "shop:2").action == "stop"
-    assert workers_step([], [failed], "shop:1") is None
+    assert workers_step([], [failed], "shop:2", []).action == "stop"
+    assert workers_step([], [failed], "shop:1", []) is None
+
+
+@pytest.mark.parametrize(
+    ("builds", "default_build", "stops"),
+    [
+        ({"mail": "app:2"}, "app:1", True),
+        ({"mail": "app:1"}, "app:2", False),
+        ({"mail": "app:1", "pdf": "app:2"}, "app:1", False),
+        ({}, "app:2", False),
+    ],
+)
+def test_a_failed_worker_counts_only_for_the_build_of_its_own_fleet(builds, default_build, stops):
+    failed = WorkerInfo("w", "", "", [], {}, False, 0, DeployVerdict(DeployState.FAILED, "app:2"))
+    pod = {"metadata": {"name": "w", "labels": {"fusee/fleet": "mail"}}}
+    scaled_to_zero = [
+        {
+            "metadata": {
+                "name": fleet,
+                "generation": 1,
+                "labels": {"fusee/fleet": fleet},
+                "annotations": {"fusee/build": build},
+            },
+            "spec": {"replicas": 0},
+            "status": {"observedGeneration": 1},
+        }
+        for fleet, build in builds.items()
+    ]
+
+    found = workers_step(scaled_to_zero, [failed], default_build, [pod])
+
+    assert (found and found.action) == ("stop" if stops else None)
 
 
 @pytest.mark.parametrize(
@@ -214,4 +245,4 @@ def test_a_deployment_is_done_when_it_has_only_new_pods_that_are_available(late)
     done = {"observedGeneration": 7, "replicas": 2, "updatedReplicas": 2, "availableReplicas": 2}
     deployment = {"metadata": {"name": "w", "generation": 7}, "spec": {"replicas": 2}}
 
-    assert bool(workers_step([deployment | {"status": done | late}], [], "")) == bool(late)
+    assert bool(workers_step([deployment | {"status": done | late}], [], "", [])) == bool(late)

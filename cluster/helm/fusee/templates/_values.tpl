@@ -14,11 +14,24 @@
 {{ get (first .).Values.tls (print (last .) "Secret") | default (printf "%s-%s-tls" (include "fusee.name" (first .)) (last .)) }}
 {{- end }}
 
-{{/* Takes the root and a component. */}}
+{{/* Takes the root and a component. The root of a fleet (fleets.yaml) also has its name. */}}
 {{- define "fusee.labels" -}}
 app.kubernetes.io/name: fusee
 app.kubernetes.io/instance: {{ (include "fusee.name" (first .)) | quote }}
 app.kubernetes.io/component: {{ last . }}
+{{- with (first .).Fleet }}
+fusee/fleet: {{ quote .name }}
+{{- end }}
+{{- end }}
+
+{{/* Empty unless the release has workers outside its named fleets. Reused values may lack the key. */}}
+{{- define "fusee.hasDefaultFleet" -}}
+{{ if and (eq .Values.mode "server") (ne (toString .Values.defaultFleet) "false") }}true{{ end }}
+{{- end }}
+
+{{/* Empty unless the release has the Service that leads to the application's port. */}}
+{{- define "fusee.hasService" -}}
+{{ if and .Values.port (or (ne .Values.mode "server") (include "fusee.hasDefaultFleet" .)) }}true{{ end }}
 {{- end }}
 
 {{- define "fusee.build" -}}
@@ -31,7 +44,8 @@ app.kubernetes.io/component: {{ last . }}
 
 {{/* A controller acts only while the StatefulSet has the same digest. */}}
 {{- define "fusee.digest" -}}
-{{ list .Chart.Version .Values | toJson | sha256sum | trunc 16 }}
+{{- $values := ternary (omit .Values "fleets" "defaultFleet") .Values (empty .Values.fleets) -}}
+{{ list .Chart.Version $values | toJson | sha256sum | trunc 16 }}
 {{- end }}
 
 {{/* Empty if the replicas serve no HTTP API. */}}

@@ -1,6 +1,7 @@
 {{- $labels := merge (dict) .Values.monitoring.labels (include "fusee.labels" (list . "monitoring") | fromYaml) }}
-{{- range $component, $job := dict "replica" "fusee" "worker" "fusee-workers" }}
-{{- if and $.Values.monitoring.serviceMonitor (or (eq $component "replica") (eq $.Values.mode "server")) }}
+{{- $exists := dict "replica" true "worker" (include "fusee.hasDefaultFleet" .) "fleet" .Values.fleets }}
+{{- range $component, $job := dict "replica" "fusee" "worker" "fusee-workers" "fleet" "fusee-workers" }}
+{{- if and $.Values.monitoring.serviceMonitor (get $exists $component) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

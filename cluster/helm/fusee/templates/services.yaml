@@ -20,7 +20,7 @@ spec:
     - {name: workers, port: 7002}
     {{- end }}
 {{- end }}
-{{- range ternary (list "replica" "worker") (list "replica") $isServer }}
+{{- range compact (list "replica" (and (include "fusee.hasDefaultFleet" .) "worker") (and .Values.fleets "fleet")) }}
 ---
 apiVersion: v1
 kind: Service
@@ -33,7 +33,7 @@ spec:
   selector: {{- include "fusee.labels" (list $ .) | nindent 4 }}
   ports: [{name: health, port: 7003}]
 {{- end }}
-{{- if .Values.port }}
+{{- if include "fusee.hasService" . }}
 ---
 apiVersion: v1
 kind: Service
