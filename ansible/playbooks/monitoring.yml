@@ -7,6 +7,9 @@
   any_errors_fatal: true
   vars:
     replica_vars: "{{ hostvars[groups['fusee'][0]] }}"
+    workers_per_host: >-
+      {{ replica_vars.fusee_fleets | default([]) | fusee.cluster.workers_per_host(
+         replica_vars.fusee_workers | default(0), replica_vars.fusee_default_fleet | default(true) | bool) }}
   tasks:
     - name: Find the replicas
       fusee.cluster.members:
@@ -23,4 +26,4 @@
         fusee_monitoring_targets: "{{ fusee_members | map(attribute='health') | list }}"
         fusee_monitoring_worker_targets: >-
           {{ fusee_members | fusee.cluster.worker_addresses(
-             replica_vars.fusee_worker_health_port | default(7010), replica_vars.fusee_workers | default(0)) }}
+             replica_vars.fusee_worker_health_port | default(7010), workers_per_host) }}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -31,8 +32,12 @@ def render(tmp_path, **chosen):
     ]
     ports = "{{ [fusee_worker_ports, fusee_aws_worker_ports] | to_json }}"
     requirements = {"content": "{{ fusee_all_requirements | to_json }}", "mode": "0644"}
+    units = {"content": "{{ fusee_fleet_unit_texts | to_json }}", "mode": "0644"}
+    # Outside the role, its lookups search for templates beside the play.
+    shutil.copytree(f"{roles}/fusee/templates", tmp_path / "templates", dirs_exist_ok=True)
     tasks += [
         {"copy": requirements | {"dest": str(tmp_path / "requirements.json")}},
+        {"copy": units | {"dest": str(tmp_path / "units.json")}},
         {"include_vars": f"{roles}/fusee_aws/vars/main.yml"},
         {"copy": {"content": ports, "dest": str(tmp_path / "ports.json"), "mode": "0644"}},
     ]
@@ -46,7 +51,7 @@ def render(tmp_path, **chosen):
         "fusee_monitoring_alertmanagers": [],
         "fusee_monitoring_targets": [],
         "fusee_monitoring_worker_targets": (
-            "{{ fusee_members | fusee.cluster.worker_addresses(7010, fusee_workers) }}"
+            "{{ fusee_members | fusee.cluster.worker_addresses(7010, fusee_worker_count) }}"
         ),
     }
     play = {"hosts": "h1", "gather_facts": False, "tasks": tasks}

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ..plugin_utils.aws import aws_inventory, rules_between_replicas
+from ..plugin_utils.fleets import fleet_workers, worker_tls_variables, workers_per_host
 from ..plugin_utils.inventory import duplicates
 from ..plugin_utils.pki import certificate_problem, trust_bundle
 
@@ -83,6 +84,7 @@ class FilterModule:
         functions = (
             aws_inventory,
             certificate_problem,
+            fleet_workers,
             membership_differences,
             restart_order,
             rules_between_replicas,
@@ -92,5 +94,7 @@ class FilterModule:
             toml_value,
             trust_bundle,
             worker_addresses,
+            worker_tls_variables,
+            workers_per_host,
         )
         return {function.__name__: function for function in functions}

@@ -15,6 +15,8 @@ SHARED_VARIABLES = (
     "fusee_peer_port",
     "fusee_health_port",
     "fusee_workers",
+    "fusee_fleets",
+    "fusee_default_fleet",
     "fusee_server_port",
     "fusee_worker_health_port",
     "fusee_pki_dir",

@@ -11,6 +11,8 @@ fusee_packages: [python3-venv, openssl]
 
 fusee_workers: 0
 fusee_workflows: shop.workflows:WORKFLOWS
+fusee_fleets: []
+fusee_default_fleet: true
 fusee_command: "{{ fusee_workers_command if fusee_workers | int else fusee_shop_command }}"
 fusee_app_port: "{{ 0 if fusee_workers | int else 8000 }}"
 fusee_environment: {}

@@ -58,6 +58,38 @@ argument_specs:
         description: With fusee_workers, the workflows to run, as MODULE:ATTR.
         type: str
         default: shop.workflows:WORKFLOWS
+      fusee_fleets:
+        description: With fusee_workers, up to 32 further sets of workers on each host, each with its own workflows.
+        type: list
+        elements: dict
+        default: []
+        options:
+          name:
+            description: The name of the fleet, in lower-case letters, digits and inner hyphens.
+            type: str
+            required: true
+          workers:
+            description: How many workers each host runs, from 0 to 64. By default fusee_workers.
+            type: int
+          workflows:
+            description: The workflows to run, as MODULE:ATTR. By default fusee_workflows.
+            type: str
+          command:
+            description: The command of one worker, instead of workflows. A relative program comes from the release.
+            type: str
+          build:
+            description: The name of the fleet's code. By default the release's ID, unless the command has an absolute path.
+            type: str
+          environment:
+            description: Environment variables, which are added to fusee_environment.
+            type: dict
+          unit_options:
+            description: Settings for the [Service] section of each worker, such as MemoryMax, which are added to fusee_unit_options.
+            type: dict
+      fusee_default_fleet:
+        description: Run the workers of fusee_workers and fusee_workflows beside fusee_fleets, as the fleet 'default'.
+        type: bool
+        default: true
       fusee_command:
         description: The command of the service. A relative program comes from the release. By default the example shop, or the server and its workers.
         type: str

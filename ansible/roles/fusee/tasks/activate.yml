@@ -5,4 +5,5 @@
     release: "{{ fusee_target_release }}"
     config: "{{ fusee_config_text }}"
     unit: "{{ fusee_unit_text }}"
+    fleets: "{{ fusee_fleet_unit_texts }}"
   register: fusee_activation

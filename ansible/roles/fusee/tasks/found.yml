@@ -45,3 +45,14 @@
     fusee_healthy_timeout_s: >-
       {{ fusee_replace_timeout_s if fusee_found_from and fusee_founding is changed else fusee_timeout_s }}
   when: not ansible_check_mode
+
+- name: Wait for the workers of the fleets
+  fusee.cluster.group_info:
+    seeds: "{{ fusee_seeds }}"
+    until: checked
+    fleet_workers: "{{ fusee_activation.fleet_workers }}"
+    timeout: "{{ fusee_timeout_s }}"
+    advice: Correct fusee_fleets, and run fusee.cluster.rolling_upgrade.
+  when:
+    - not ansible_check_mode
+    - fusee_activation.fleet_workers | length > 0

@@ -6,6 +6,7 @@
       fusee.cluster.group_info:
         seeds: "{{ fusee_seeds }}"
         until: "{{ fusee_until | default('healthy') }}"
+        expects_workers: "{{ fusee_expects_workers }}"
         timeout: "{{ fusee_healthy_timeout_s | default(fusee_timeout_s) }}"
         advice: "{{ fusee_advice }}"
       register: fusee_group

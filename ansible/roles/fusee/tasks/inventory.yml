@@ -11,6 +11,12 @@
     msg: fusee_workers must be a number from 0 to 64. With 0, the application embeds its replica.
   when: not 0 <= fusee_workers | int <= 64
 
+- name: Check the fleets
+  fusee.cluster.fleets:
+    fleets: "{{ fusee_fleets }}"
+    workers: "{{ fusee_workers }}"
+    default_fleet: "{{ fusee_default_fleet }}"
+
 - name: Refuse an encryption key that is not valid
   ansible.builtin.fail:
     msg: >-

@@ -10,6 +10,7 @@
     release: "{{ fusee_activation.previous.release }}"
     config: "{{ fusee_activation.previous.config }}"
     unit: "{{ fusee_activation.previous.unit }}"
+    fleets: "{{ fusee_activation.previous.fleets }}"
   when: fusee_activation.previous is defined
 
 - name: Start the previous release

@@ -58,7 +58,7 @@
 - name: Wait until the replica has caught up
   fusee.cluster.group_info:
     seeds: "{{ fusee_seeds }}"
-    until: healthy
+    until: "{{ 'restartable' if fusee_fleets else 'healthy' }}"  # The next task waits for the fleets, and can roll back.
     timeout: "{{ fusee_timeout_s }}"
     advice: Later hosts were not changed. Follow the advice below, then run this again.
 
@@ -69,6 +69,8 @@
         seeds: "{{ fusee_seeds }}"
         until: checked
         replica: "{{ fusee_me.name }}"
+        fleet_workers: "{{ fusee_activation.fleet_workers }}"
+        expects_workers: "{{ fusee_expects_workers }}"
         timeout: "{{ fusee_timeout_s }}"
         advice: This was the status.
       register: fusee_checked

@@ -6,6 +6,14 @@
     enabled: true
   when: not ansible_check_mode
 
+# systemd starts them with the server, but not if the server was running already.
+- name: Start the workers of the fleets
+  ansible.builtin.systemd_service:
+    name: fusee-fleet-{{ item }}.service
+    state: started
+  loop: "{{ fusee_activation.fleet_workers }}"
+  when: not ansible_check_mode
+
 # The engine reports to systemd before a web server around it has bound its port.
 - name: Wait for the application's port
   ansible.builtin.wait_for:

@@ -3,14 +3,28 @@ fusee_cli: /usr/local/bin/fusee
 fusee_seeds: "{{ fusee_members | map(attribute='peer') | list }}"
 fusee_shop_command: uvicorn shop.app:app --host 0.0.0.0 --port {{ fusee_app_port }} --no-access-log
 # Ansible validates fusee_command before the inventory check has set fusee_me.
-fusee_workers_command: >-
+fusee_default_fleet_command: >-
   fusee run {{ fusee_workflows }} --workers {{ fusee_workers }}
   --worker-health {{ fusee_me.url_host | default('') }}:{{ fusee_worker_health_port }}
+fusee_workers_command: "{{ fusee_default_fleet_command if fusee_default_fleet | bool else 'fusee server' }}"
+fusee_worker_count: "{{ fusee_fleets | fusee.cluster.workers_per_host(fusee_workers, fusee_default_fleet | bool) }}"
+# Their health ports follow those of the default fleet.
+fusee_fleet_workers: >-
+  {{ fusee_fleets | fusee.cluster.fleet_workers(
+     fusee_workers, fusee_workflows, fusee_worker_health_port | int + (fusee_workers | int if fusee_default_fleet | bool else 0)) }}
 fusee_worker_ports: >-
-  {{ [fusee_server_port] + range(fusee_worker_health_port | int, fusee_worker_health_port | int + fusee_workers | int) | list
+  {{ [fusee_server_port] + range(fusee_worker_health_port | int, fusee_worker_health_port | int + fusee_worker_count | int) | list
      if fusee_workers | int else [] }}
 fusee_config_text: "{{ lookup('ansible.builtin.template', 'fusee.toml.j2') }}"
 fusee_unit_text: "{{ lookup('ansible.builtin.template', 'fusee.service.j2') }}"
+fusee_fleet_unit_texts: >-
+  {%- set texts = {} -%}
+  {%- for worker in fusee_fleet_workers -%}
+  {%- set _ = texts.update({worker.name: lookup('ansible.builtin.template', 'fusee-fleet.service.j2', template_vars={'worker': worker})}) -%}
+  {%- endfor -%}
+  {{ texts }}
+# Servers whose fleets all have 0 workers are as healthy as the inventory lets them be.
+fusee_expects_workers: "{{ fusee_worker_count | int > 0 or not fusee_fleets }}"
 # The release that this play has built or chosen, or else the one that the host runs.
 fusee_target_release: "{{ fusee_built.release | default(fusee_host.current_release) }}"
 fusee_backup_credentials_path: /etc/fusee/backup-credentials.toml

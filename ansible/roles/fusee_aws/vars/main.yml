@@ -4,9 +4,11 @@ fusee_aws_hosts: "{{ [fusee_cluster_name] | product(range(1, fusee_aws_replicas 
 fusee_aws_vpc_id: "{{ fusee_aws_subnets.subnets[0].vpc_id }}"
 fusee_aws_has_partitions: "{{ fusee_aws_placement_strategy == 'partition' }}"
 fusee_aws_first_worker_port: "{{ fusee_worker_health_port | default(7010) | int }}"
+fusee_aws_worker_count: >-
+  {{ fusee_fleets | default([]) | fusee.cluster.workers_per_host(fusee_workers | default(0), fusee_default_fleet | default(true) | bool) }}
 fusee_aws_worker_ports: >-
   {{ [fusee_server_port | default(7002)]
-     + range(fusee_aws_first_worker_port, fusee_aws_first_worker_port + fusee_workers | int) | list
+     + range(fusee_aws_first_worker_port, fusee_aws_first_worker_port + fusee_aws_worker_count | int) | list
      if fusee_workers | default(0) | int else [] }}
 fusee_aws_rules:
   - {proto: tcp, ports: [22], cidr_ip: "{{ fusee_aws_ssh_cidrs }}", rule_desc: SSH}
