@@ -63,4 +63,5 @@ def _message_of(job: Job, codecs: Codecs) -> outgoing.Attempt:
         headers=call.headers,
         trace=call.trace,
         pool=call.pool,
+        hosted=call.hosted,
     )

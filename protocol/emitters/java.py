@@ -162,7 +162,7 @@ def _options(definitions: Sequence[Definition]) -> Iterable[tuple[str, str]]:
         for head, values, text in factories:
             body = f"return new {name}(fieldsOf({values}));"
             members.append(_doc(text) + _block(f"public static {name} {head}", [body]))
-        fixed = '"pool"' + "".join(values for _, values, _ in factories)
+        fixed = "".join(values for _, values, _ in factories)
         fields = [*record.fields, *EXTRA_FIELDS.get(name, ())]
         methods = [_setter(name, one) for one in fields if f'"{one.name}"' not in fixed]
         for head, values, text in (*methods, *EXTRA_METHODS.get(name, ())):

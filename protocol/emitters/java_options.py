@@ -96,6 +96,7 @@ TEXTS = {
     "overlap": "What happens while the last run is open. By default, a schedule skips the time.",
     "pause_on_failure": "A run that fails or times out pauses the schedule.",
     "per": "The period of the rate.",
+    "pool": "Sends a {@link RemoteStep} to this pool instead of its own.",
     "pool_timeout": "How long an attempt may wait for a step worker of its pool.",
     "priority": "From -1000 to 1000. Higher ones leave the queue first.",
     "queue": "The name of a queue.",

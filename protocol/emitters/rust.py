@@ -75,7 +75,7 @@ _BUILDERS = {
     "FaultFields": " crate::testing::Faults",
 }
 """By record, what follows `impl` for the type that has its optional fields as methods."""
-_ARGUMENTS = {"pool", "cron", "every", "at"}
+_ARGUMENTS = {"cron", "every", "at"}
 """The optional fields that the SDK takes as arguments."""
 _SINGULARS = {"limits": "limit", "headers": "header"}
 _OPTION_DOCS = {
@@ -120,6 +120,7 @@ _OPTION_DOCS = {
     "pause_on_failure": "Pauses the schedule when a run fails or times out.",
     "paused": "Lets a new schedule begin paused.",
     "per": "Sets the period of a rate.",
+    "pool": "Sends a [`RemoteStep`](crate::RemoteStep) to this pool instead of its own.",
     "pool_timeout": "Limits how long an attempt may wait for a step worker of its pool.",
     "priority": "Sets the priority in the queue, from -1000 to 1000. Higher ones go first.",
     "queue": "Names the queue. The default is the queue of the workflow.",

@@ -94,9 +94,11 @@ class Attempt(Message, tag="attempt"):
     early: Time | None = None
     """The time of the attempt's start, if the program may take the turn of its result early."""
     pool: str = ""
-    """Set on a step worker, where `run` and `id` are 0, and for a simulation's remote step."""
+    """The pool of a remote step. Outside a simulation, `run` and `id` are then 0."""
     kept: bool = False
     """With the feature `kept_values`: `input` is left out, because it is that of the command."""
+    hosted: bool = False
+    """With the feature `serve`, if `run` is 0: the step's workflow is not in Python."""
 
 
 class Stop(Message, tag="stop"):

@@ -10,6 +10,7 @@ import logging
 import os
 import time
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -17,10 +18,12 @@ from msgspec.structs import replace
 from fusee.base.errors import ConfigError
 from fusee.host.calls import CALLS_MAX
 from fusee.host.messages import incoming, outgoing
+from fusee.host.pool_attempts import run_in_program, serving_of
 from fusee.host.simulation.machine import REST_US, Machine
 from fusee.host.simulation.steps import StepMessage
 from fusee.loop.current_loop import RunningLoop
 from fusee.runtime.config import MEMORY
+from fusee.step_worker.serving import check_serving
 from fusee.testing.world.world import LOGGERS
 
 if TYPE_CHECKING:
@@ -189,6 +192,17 @@ class _Session:
         if self._working == token:
             self._working = None
 
+    def _check_serving(self, message: incoming.Serve) -> None:
+        """Refuse what an engine would refuse. The program gets all attempts of pools anyway."""
+        machine = self._machine
+        try:
+            run = partial(run_in_program, machine.proxies)
+            check_serving(serving_of(message, run), ())
+        except ValueError as error:
+            machine.calls.refuse(message.id, 400, "ValueError", str(error))
+        else:
+            machine.reply(message.id, None)
+
     def _admit(self, message: incoming.AnyMessage) -> None:
         machine = self._machine
         match message:
@@ -201,7 +215,7 @@ class _Session:
             case incoming.Stray():
                 machine.hold_stray(message)
             case incoming.Serve():
-                machine.reply(message.id, None)  # The program gets all attempts of pools anyway.
+                self._check_serving(message)
             case incoming.Crash():
                 machine.world.crash()
                 machine.reply(message.id, None)

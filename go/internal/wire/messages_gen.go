@@ -43,6 +43,7 @@ type HostMessage struct {
 	Early          int64             `json:"early,omitzero"`
 	Pool           string            `json:"pool,omitzero"`
 	Kept           bool              `json:"kept,omitzero"`
+	Hosted         bool              `json:"hosted,omitzero"`
 	Status         json.RawMessage   `json:"status,omitzero"`
 	Body           json.RawMessage   `json:"body,omitzero"`
 	More           bool              `json:"more,omitzero"`

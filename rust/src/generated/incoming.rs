@@ -38,6 +38,7 @@ pub struct HostMessage {
     pub early: Option<i64>,
     pub pool: String,
     pub kept: bool,
+    pub hosted: bool,
     pub status: Json,
     pub body: Json,
     pub more: bool,

@@ -36,6 +36,11 @@ impl<T> crate::operation::StepCall<T> {
         self.option("on_cancel", value)
     }
 
+    /// Sends a [`RemoteStep`](crate::RemoteStep) to this pool instead of its own.
+    pub fn pool(self, value: impl Into<String>) -> Self {
+        self.option("pool", value.into())
+    }
+
     /// Limits how long an attempt may wait for a step worker of its pool.
     pub fn pool_timeout(self, value: Duration) -> Self {
         self.option("pool_timeout", value)

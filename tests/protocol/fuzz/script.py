@@ -14,6 +14,8 @@ ERROR = {
 PLAIN_STEP = {"type": "step", "name": "plain", "input": VALUE}
 FAILING_STEP = {"type": "step", "name": "fails", "retry": {"attempts": 2, "initial": "1ms"}}
 WRITING_STEP = {"type": "step", "name": "writes", "heartbeat": "1h"}
+POOL_STEP = {**WRITING_STEP, "pool": "p", "pool_timeout": "1h"}
+SERVE = {"type": "serve", "pools": ["p"], "steps": ["writes"], "slots": 1}
 OPERATIONS = [
     PLAIN_STEP,
     FAILING_STEP,

@@ -36,6 +36,7 @@ def trials():
         ("Message", "finish", [{**script.FAILING_STEP, "id": 1}], script.RETURN),
         ("Message", "heartbeat", [{**script.WRITING_STEP, "id": 1}], script.RETURN),
         ("Message", "write", [{**script.WRITING_STEP, "id": 1}], script.RETURN),
+        ("Message", "serve", [{**script.POOL_STEP, "id": 1}], script.RETURN),
         *(("Message", kind, [], script.RETURN) for kind in ("start", "call")),
     ]
     for suffix, kind, commands, end in plans:
@@ -60,6 +61,8 @@ class SweepingProgram(Program):
             if trial.type == "child":
                 self.commands = [{**trial.commands[0], "workflow_id": f"child-{number}"}]
             self.host.transcript.clear()
+            if trial.type == "serve":
+                yield script.SERVE
             yield script.starts_of(run_id)[trial.type != "call"]
             if script.HANDLERS[0] in trial.commands:
                 yield from (one for one in script.messages_to(run_id) if "/go" not in one["path"])

@@ -137,10 +137,12 @@ export interface AttemptMessage {
   until?: number;
   /** The time of the attempt's start, if the program may take the turn of its result early. */
   early?: number;
-  /** Set on a step worker, where `run` and `id` are 0, and for a simulation's remote step. */
+  /** The pool of a remote step. Outside a simulation, `run` and `id` are then 0. */
   pool?: string;
   /** With the feature `kept_values`: `input` is left out, because it is that of the command. */
   kept?: boolean;
+  /** With the feature `serve`, if `run` is 0: the step's workflow is not in Python. */
+  hosted?: boolean;
 }
 
 /** Asks the function of an attempt to stop. */

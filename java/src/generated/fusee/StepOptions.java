@@ -50,6 +50,11 @@ public final class StepOptions extends Options implements StepOption {
         return new StepOptions(with("on_cancel", value));
     }
 
+    /** Sends a {@link RemoteStep} to this pool instead of its own. */
+    public StepOptions withPool(String value) {
+        return new StepOptions(with("pool", value));
+    }
+
     /** How long an attempt may wait for a step worker of its pool. */
     public StepOptions withPoolTimeout(Duration value) {
         return new StepOptions(with("pool_timeout", value));

@@ -46,6 +46,7 @@ final class Wire {
         @JsonProperty("early") long early;
         @JsonProperty("pool") String pool;
         @JsonProperty("kept") boolean kept;
+        @JsonProperty("hosted") boolean hosted;
         @JsonProperty("status") String status;
         @JsonProperty("body") Json body;
         @JsonProperty("more") boolean more;
