@@ -131,6 +131,23 @@ export function workflow<Input = void, Output = void>(
   return { ...definition, version, schema, options, code };
 }
 
+/**
+ * Declares a workflow whose code is in another program, such as another fleet. A start or a child
+ * takes its newest version.
+ *
+ * @example
+ * ```ts
+ * const campaign = remoteWorkflow<string, number>("campaign");
+ * const sent = await ctx.child(campaign, "campaign-7", "spring");
+ * ```
+ */
+export function remoteWorkflow<Input = void, Output = void>(
+  name: string,
+  options: Checked<Input> = {},
+): WorkflowRef<Input, Output> {
+  return { ...named("workflow", name), schema: schemaOf("remoteWorkflow", options) };
+}
+
 /** Declares a workflow of a Python application for a client. `Input` has its arguments by name. */
 export function pythonWorkflow<Input extends object | void = void, Output = void>(
   name: string,

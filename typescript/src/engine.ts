@@ -16,6 +16,7 @@ import {
 } from "./options.js";
 import { checkPropagator, type Propagating } from "./propagator.js";
 import { drainOnSignal } from "./shutdown.js";
+import type { ServeOptions } from "./steps/served.js";
 import { refuseInStepThread } from "./steps/threads/messages.js";
 
 export interface EngineOptions extends HostOptions, Propagating {
@@ -146,6 +147,19 @@ export class Engine extends Client {
   /** The ID of the host's process. */
   get hostPid(): number {
     return this.#session.host.pid as number;
+  }
+
+  /**
+   * Runs steps for pools until the engine closes. Any engine can serve: a standalone one, each
+   * replica of a group, a worker or a client.
+   *
+   * @example
+   * ```ts
+   * await engine.serve({ pools: ["payments"], steps: [charge], slots: 4 });
+   * ```
+   */
+  serve(options: ServeOptions): Promise<void> {
+    return this.#session.served.add(options);
   }
 
   /** Waits up to `drain` for running steps, and ends the host. Open runs continue at the next `open`. */

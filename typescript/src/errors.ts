@@ -101,6 +101,9 @@ export class HeartbeatTimeout extends StepError {}
 /** The step workers that took an attempt have fallen silent. */
 export class StepWorkerLost extends StepError {}
 
+/** No step worker has taken an attempt within `poolTimeout`. No retry policy repeats the step. */
+export class PoolTimeout extends StepError {}
+
 /** A step has written more than the streams of its run may hold. */
 export class StreamLimitExceeded extends StepError {}
 

@@ -43,6 +43,7 @@ export {
   pythonWorkflow,
   query,
   remoteStep,
+  remoteWorkflow,
   signal,
   step,
   stream,
@@ -66,6 +67,7 @@ export type {
 export type { ContextPropagator } from "./propagator.js";
 export type { Schema } from "./schema.js";
 export type { StepContext } from "./steps/attempt.js";
+export type { ServeOptions } from "./steps/served.js";
 export { StepWorker, type StepWorkerOptions } from "./steps/worker.js";
 export type {
   Cancellable,

@@ -72,8 +72,10 @@ export interface StepOptions {
   readOnly?: boolean;
   /** Whether the end of a cancelled run waits for the running function; its code never does. The default is `"wait"`. */
   onCancel?: "wait" | "try" | "abandon";
-  /** A step worker of this pool runs the step. */
+  /** A step worker of this pool runs the step, or an engine that serves the pool. */
   pool?: string;
+  /** How long an attempt may wait for its pool. The step then throws `PoolTimeout`. Without a pool, it has no effect. */
+  poolTimeout?: Duration;
 }
 
 /** Search attributes by name. */

@@ -28,7 +28,7 @@ cpSync("../examples/manual/typescript", "build/manual/guide", { recursive: true,
 let examples = `
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { Client, Engine, query, StepWorker, signal, step, stream, update, workflow } from "fusee";
+import { Client, Engine, query, remoteWorkflow, StepWorker, signal, step, stream, update, workflow } from "fusee";
 import type { Context, Step, Workflow } from "fusee";
 import { simulate } from "fusee/testing";
 declare const engine: Engine, ctx: Context;

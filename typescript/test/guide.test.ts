@@ -10,6 +10,7 @@ import { type Simulation, simulate } from "fusee/testing";
 import * as cancellation from "../build/manual/guide/cancellation.js";
 import * as children from "../build/manual/guide/children.js";
 import * as messages from "../build/manual/guide/messages.js";
+import * as pools from "../build/manual/guide/pools.js";
 import * as queues from "../build/manual/guide/queues.js";
 import * as replay from "../build/manual/guide/replay.js";
 import * as schedules from "../build/manual/guide/schedules.js";
@@ -93,6 +94,12 @@ test("a replay does not log again", async (t) => {
     await assert.rejects(run.query(query<void, void>("loads the code")));
   }
   assert.equal(readFileSync(log, "utf8").match(/the trial has begun/g)?.length, 1);
+});
+
+test("the engine serves its own pool", async () => {
+  await using engine = await Engine.open({ dir: ":memory:", workflows: [pools.publish] });
+  await pools.takeWork(engine);
+  assert.equal(await engine.run(pools.publish, "a", "film"), "film.mp4");
 });
 
 test("the tenant reaches the step", async () => {

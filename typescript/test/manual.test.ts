@@ -54,6 +54,13 @@ test("the guide's step worker serves a remote step, and ends at Ctrl-C", async (
   assert.deepEqual(await worker.ended, [null, "SIGINT"]);
 });
 
+test("the guide's engine serves a shared and a private pool", async () => {
+  const { convert, takeWork } = await import(compiled("video").href);
+  await using engine = await Engine.open({ dir: ":memory:", workflows: [convert] });
+  await takeWork(engine);
+  assert.equal(await engine.run(convert, "a", "film"), "/tmp/film.mp4");
+});
+
 test("the steps in threads count primes", async (t) => {
   const survey = program(t, temporaryDirectory(t), "survey");
   assert.deepEqual(await survey.ended, [0, null]);

@@ -8,7 +8,7 @@ import { Attempt, Expired, type Outcome } from "../steps/attempt.js";
 import { ThreadPool } from "../steps/threads/pool.js";
 import { isUndecodable, verdictOf } from "../steps/verdict.js";
 import { now } from "../timers.js";
-import { decode, encode, type Json } from "../values.js";
+import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
 import type { AttemptMessage, AttemptNews, ProgramMessage } from "./protocol.js";
 
@@ -61,6 +61,8 @@ export class Attempts {
       return;
     }
     const writes: Deferred<void>[] = [];
+    // Only a workflow in TypeScript can read `undefined` and instances of classes.
+    const isForPython = message.run === 0 && !message.hosted;
     const attempt = new Attempt(
       message,
       {
@@ -69,7 +71,8 @@ export class Attempts {
         write: async (items) => {
           if (this.#error) throw this.#error;
           const answers = items.map((item) => {
-            this.#send({ type: "write", token, ...item });
+            const value = isForPython ? forOtherLanguage(item.value) : item.value;
+            this.#send({ type: "write", token, stream: item.stream, value });
             const answer = deferred<void>();
             writes.push(answer);
             return answer.promise;
@@ -85,7 +88,7 @@ export class Attempts {
     this.#running.delete(token);
     if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
     const partial = attempt.hasSeenClosing || undefined;
-    const fields = fieldsOf(outcome, attempt);
+    const fields = fieldsOf(outcome, attempt, isForPython);
     if ("thrown" in outcome && isUndecodable(outcome.thrown, code.schema, message.input)) {
       fields.undecodable = true;
     }
@@ -138,10 +141,16 @@ export class Attempts {
   }
 }
 
-function fieldsOf(outcome: Outcome, attempt: Attempt): { value?: Json; [field: string]: unknown } {
+function fieldsOf(
+  outcome: Outcome,
+  attempt: Attempt,
+  isForPython: boolean,
+): { value?: Json; [field: string]: unknown } {
   try {
-    if ("value" in outcome)
-      return { value: encode(outcome.value, "result", attempt), readable: true };
+    if ("value" in outcome) {
+      const value = encode(outcome.value, "result", attempt);
+      return isForPython ? { value: forOtherLanguage(value) } : { value, readable: true };
+    }
     if (outcome.thrown instanceof Expired) return { expired: true, clock: now() };
     const verdict = verdictOf(outcome.thrown);
     if (attempt.hasGivenUp(verdict)) return { stopped: true, partial: undefined };

@@ -11,9 +11,12 @@ import { LOSSY_VALUE, refuseLoss } from "../losses.js";
 import { wireOptions } from "../options.js";
 import { type ContextPropagator, inContext, type Propagating } from "../propagator.js";
 import { storable } from "../schema.js";
+import { ServedSteps } from "../steps/served.js";
+import { callStep } from "../steps/threads/pool.js";
 import { now } from "../timers.js";
+import { inTrace } from "../tracing.js";
 import { decode, encode, type Json } from "../values.js";
-import { capture, hasValues } from "../workflow/async-context.js";
+import { capture, contextOf, hasValues } from "../workflow/async-context.js";
 import { Context } from "../workflow/context.js";
 import { type Answer, answerOf, Execution, type StepCode } from "../workflow/execution.js";
 import { Answers, allowsMore, omitResult } from "./answers.js";
@@ -49,6 +52,7 @@ interface EarlyTurn {
 
 /** The test that a simulation runs. */
 export interface Tester {
+  readonly served: ServedSteps;
   stubOf(attempt: AttemptMessage): StepCode | undefined;
   /** Sees the answer to each turn that is no replay. */
   note(answer: Answer): void;
@@ -62,6 +66,7 @@ const FEATURES = [
   "input_checks",
   "kept_values",
   "run_calls",
+  "serve",
   "simulation",
 ];
 
@@ -77,6 +82,7 @@ const keyOf = (name: string, version: string): string => JSON.stringify([name, v
 export class Session {
   readonly earlyErrors = registeredNames();
   readonly calls = new Calls((message) => this.host.send(message), this);
+  readonly served = new ServedSteps(this.calls, (message) => this.calls.ask(message));
   readonly host: HostProcess;
   /** Resolves when the engine is open, or when a replay has its report. */
   readonly ready = deferred<Replayed | undefined>();
@@ -142,6 +148,10 @@ export class Session {
   /** Whether the host is alive and takes diagnostics, which that of Fusee 0.4.0 does not. */
   get hasDiagnostics(): boolean {
     return hosts.has(this.#sendDiagnostic);
+  }
+
+  get hasPoolTimeouts(): boolean {
+    return this.calls.features.includes("serve");
   }
 
   readonly #sendDiagnostic = (diagnostic: DefinitionDiagnostic): void =>
@@ -282,10 +292,26 @@ export class Session {
     let code = own;
     if (own && stub) code = (input, s) => own(input, s, stub);
     else if (stub) code = (input, s) => inContext(this.propagator, s, () => stub(input, s));
+    else if (message.pool) code = this.#servedCode(message.pool, message.name);
     void this.#attempts.run(message, code, execution?.steps.values, (value, now, finish) => {
       const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
       this.#receive([{ type: "early", turn, value, after, finish }]);
     });
+  }
+
+  /** Each attempt gets an async context of its own, as a run does. */
+  #servedCode(pool: string, name: string): StepCode | undefined {
+    const step = (this.tester ?? this).served.find(pool, name);
+    if (!step) return undefined;
+    const code: StepCode = (input, s) =>
+      contextOf({}, this.inherited).runInAsyncScope(() =>
+        inTrace(s.trace, () =>
+          // The query of an ORM begins only in `then`, which must see this context too.
+          Promise.resolve(inContext(this.propagator, s, () => callStep(step, input, s))),
+        ),
+      );
+    code.schema = step.schema;
+    return code;
   }
 
   #earlyTurn({ turn, value, after, finish }: EarlyTurn): void {

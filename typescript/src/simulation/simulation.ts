@@ -7,6 +7,7 @@ import type { SimulationReport } from "../host/protocol.js";
 import { type Duration, durationOf } from "../options.js";
 import type { ContextPropagator } from "../propagator.js";
 import type { StepContext } from "../steps/attempt.js";
+import type { ServeOptions } from "../steps/served.js";
 import { decode } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
 import { bodyOf, inStub, type Trial } from "./trial.js";
@@ -54,6 +55,11 @@ export class Simulation extends Client {
     if (typeof code !== "function") throw new TypeError(`the stub of ${name} must be a function`);
     if (step === name) this.#trial.notes.named.add(name);
     this.#trial.stubs.set(name, code as StepCode);
+  }
+
+  /** Like `engine.serve`. A served step runs unless it has a stub, and `slots` limits nothing. */
+  serve(options: ServeOptions): Promise<void> {
+    return this.#trial.served.add(options);
   }
 
   /** Returns the calls of one step or of all, in order, with those that a crash has repeated. */

@@ -9,6 +9,7 @@ import type { Calls } from "../host/calls.js";
 import type { AttemptMessage, Question } from "../host/protocol.js";
 import type { Tester } from "../host/session.js";
 import type { Attempt } from "../steps/attempt.js";
+import { ServedSteps } from "../steps/served.js";
 import { now, sleep } from "../timers.js";
 import type { Answer, StepCode } from "../workflow/execution.js";
 import { Activity } from "./activity.js";
@@ -33,6 +34,7 @@ export function bodyOf<T>(reply: Response): T {
 
 export class Trial implements Transport, Tester {
   readonly stubs = new Map<string, StepCode>();
+  readonly served: ServedSteps;
   readonly #calls: Calls;
   readonly #activity = new Activity();
   readonly #failure = deferred<never>();
@@ -45,6 +47,7 @@ export class Trial implements Transport, Tester {
     readonly notes: Notes,
   ) {
     this.#calls = calls;
+    this.served = new ServedSteps(calls, (message) => this.ask(message));
   }
 
   /** Runs a test until it ends, or until one of its stubs fails it. */
@@ -83,11 +86,13 @@ export class Trial implements Transport, Tester {
   stubOf({ name, pool, token }: AttemptMessage): StepCode | undefined {
     this.notes.called.add(name);
     const stub = this.stubs.get(name);
-    if (!stub && !pool) return undefined;
+    if (!stub && (!pool || this.served.find(pool, name))) return undefined;
     return async (input, s) => {
       try {
         if (stub) return await inStub.run({ token, attempt: s as Attempt }, stub, input, s);
-        throw new Error(`the remote step ${name} needs a stub: call sim.stub("${name}", ...)`);
+        throw new Error(
+          `the remote step ${name} needs a stub: call sim.stub("${name}", ...), or sim.serve for its pool ${pool}`,
+        );
       } catch (error) {
         if (!stub || isAssertion(error)) this.#failure.reject(error as Error);
         throw error;

@@ -9,7 +9,7 @@ import {
   SILENCE_MAX_MS,
 } from "../client/transport.js";
 import { deferred } from "../deferred.js";
-import { type AnyStep, nameOf } from "../definitions.js";
+import type { AnyStep } from "../definitions.js";
 import { actionOfVariable, printAlone, printOnce } from "../diagnostics.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
@@ -21,6 +21,7 @@ import { clearTimeout, nextTurn, now, setTimeout, sleep } from "../timers.js";
 import { inTrace } from "../tracing.js";
 import { decode, encode, forOtherLanguage, type Json } from "../values.js";
 import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
+import { stepsByName } from "./served.js";
 import { refuseInStepThread } from "./threads/messages.js";
 import { callStep, ThreadPool } from "./threads/pool.js";
 import { isUndecodable, refusalOf, type Verdict, verdictOf } from "./verdict.js";
@@ -110,7 +111,7 @@ export class StepWorker {
   readonly #drainMs: number;
   readonly #transport: HttpTransport;
   readonly #threads: ThreadPool;
-  readonly #steps = new Map<string, AnyStep>();
+  readonly #steps: Map<string, AnyStep>;
   readonly #running = new Map<string, Job>();
   /** The tokens of the attempts that have not begun, and have not been asked to stop. */
   readonly #waiting = new Set<string>();
@@ -141,13 +142,7 @@ export class StepWorker {
     this.#abandonMs = Math.min(abandonSeconds * 1000, TIMER_MS_MAX);
     this.#drainMs = Math.min((options.drainSeconds ?? 10) * 1000, TIMER_MS_MAX);
     if (steps.length === 0) throw new ConfigError("a step worker needs at least one step");
-    for (const one of steps) {
-      const name = nameOf(one, "step");
-      if (!one.code)
-        throw new ConfigError(`the step ${name} has no function; define it with step()`);
-      if (this.#steps.has(name)) throw new ConfigError(`two steps have the name ${name}`);
-      this.#steps.set(name, one);
-    }
+    this.#steps = stepsByName(steps);
     this.#options = options;
     this.#threads = new ThreadPool(options.threads, TRACEBACK_BYTES_MAX);
     this.#transport = new HttpTransport({ ...options, retrySeconds: 1 });

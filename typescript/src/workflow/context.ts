@@ -200,6 +200,18 @@ export class Context<Input = never> {
     return restores ? { ...merged, ...Object.fromEntries(erased) } : merged;
   }
 
+  /**
+   * A pool runs its own step of that name, and never the closure. Released programs may rely on that,
+   * so a call without a pool timeout gets only a warning.
+   */
+  #refuseClosureInPool(name: string, { pool, poolTimeout }: StepOptions): void {
+    const text = () =>
+      `passes a closure as the step ${name}, which cannot run in the pool ${pool}; define the step` +
+      " with step() or remoteStep(), and pass that definition to ctx.step";
+    if (poolTimeout !== undefined) throw new TypeError(`the workflow ${text()}`);
+    this.#execution.warn("ignored-option", text, name);
+  }
+
   /** Runs a step, and records its input and its outcome. The options override the step's own. */
   step<StepInput, Output>(
     step: Step<StepInput, Output>,
@@ -220,6 +232,7 @@ export class Context<Input = never> {
     const { signal, ...options } = all;
     if (typeof step === "string") {
       if (typeof given !== "function") throw new TypeError(`step ${step} needs a function`);
+      if (options.pool !== undefined) this.#refuseClosureInPool(step, options);
       const command: Operation = {
         ...wireStepOptions(options),
         type: "step",
@@ -243,8 +256,10 @@ export class Context<Input = never> {
     ) {
       input = encode(undefined);
     }
+    const chosen = this.#overridden(step.options, options);
+    if (chosen.poolTimeout !== undefined && chosen.pool) this.#execution.checkPoolTimeout(name);
     const command: Operation = {
-      ...wireStepOptions(this.#overridden(step.options, options)),
+      ...wireStepOptions(chosen),
       type: "step",
       name,
       input,

@@ -58,6 +58,7 @@ interface Surroundings extends LossReporter {
   readonly inherited: AsyncResource | undefined;
   readonly propagator: ContextPropagator | undefined;
   readonly hasDiagnostics: boolean;
+  readonly hasPoolTimeouts: boolean;
   /** The names of the error classes that were registered when the session began. */
   readonly earlyErrors: ReadonlySet<string>;
   diagnose(code: string, text: string, subject: string): void;
@@ -261,6 +262,14 @@ export class Execution {
   hold(what: string): void {
     this.#hold = what;
     this.#isDead = true;
+  }
+
+  /** Holds the run if the host would ignore a step's pool timeout, and so wait without a limit. */
+  checkPoolTimeout(step: string): void {
+    if (this.#session.hasPoolTimeouts || !this.mayAct()) return;
+    this.hold(
+      `a call of step ${step} with a poolTimeout, which needs the host of the SDK's release`,
+    );
   }
 
   /** Holds the run if no converter reads a recorded value, so that no `catch` takes that for a failure. */
