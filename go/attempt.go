@@ -35,7 +35,7 @@ type attempt struct {
 	session  *session
 	codec    Codec
 	message  *wire.HostMessage
-	run      *execution // It is nil on a step worker.
+	run      *execution // It is nil on a step worker, and for a served step.
 	turns    int        // The run's turns before the attempt. Another withdraws the offer of an early turn.
 	ctx      context.Context
 	deadline time.Time
@@ -68,10 +68,13 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 		}
 	}
 	s.turnLock.Unlock()
+	if code == nil && m.Pool != "" {
+		code = s.served.codeOf(m.Pool, m.Name)
+	}
 	ctx := context.WithValue(context.Background(), attemptKey{}, a)
 	if s.test != nil {
 		ctx = context.WithValue(context.WithValue(ctx, bridge.TestKey{}, s.test), bridge.AttemptKey{}, m)
-		if stub := s.test.Stub(m); stub != nil {
+		if stub := s.test.Stub(m, code != nil); stub != nil {
 			code = stub
 		}
 	}

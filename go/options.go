@@ -14,6 +14,9 @@ type StepOptions struct {
 	ReadOnly   bool          // The step has no effect, so it may begin before its call is durable.
 	OnCancel   OnCancel      // By default, a cancelled run stays open until the function has returned.
 	FixedOrder bool          // It has no effect.
+
+	Pool        string        // Sends a [RemoteStep] to this pool instead of its own.
+	PoolTimeout time.Duration // How long an attempt may wait for its pool, before [ErrPoolTimeout].
 }
 
 // Attempts returns the options of a step with n attempts. It panics unless n is positive or [Unlimited].

@@ -39,6 +39,7 @@ type session struct {
 	logger     *slog.Logger
 	open       *wire.OpenMessage
 	pooled     map[wire.PoolStepFields]stepCode
+	served     servedSteps
 	test       *bridge.Test
 	began      time.Time
 	calls      hostCalls
@@ -57,6 +58,7 @@ type session struct {
 	losses         loggedLosses
 	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
 	keepsValues    bool // The host has the feature kept_values.
+	canServe       bool // The host has the feature serve.
 	hasClosed      bool
 	err            error // Why the host has died. Others may read it after done.
 }
@@ -88,6 +90,7 @@ func openSession(
 	if s.test != nil {
 		s.test.Ask = s.calls.askForBody
 		s.test.ReportLoss = func(ctx context.Context, loss values.Loss) error { return attemptIn(ctx).reportLoss(loss) }
+		s.test.ForgetServed = s.served.clear
 		s.test.Prepare(open)
 	}
 	go s.run()
@@ -188,6 +191,9 @@ func (s *session) greet(hello *wire.HostMessage) {
 	}
 	if s.keepsValues = !lacks("kept_values"); s.keepsValues {
 		s.open.Features = append(s.open.Features, "kept_values")
+	}
+	if s.canServe = !lacks("serve"); s.canServe {
+		s.open.Features = append(s.open.Features, "serve")
 	}
 	if !lacks("input_checks") {
 		s.open.Features = append(s.open.Features, "input_checks")

@@ -40,7 +40,11 @@ func StartStep[I, O any](
 	if function == nil {
 		x.refuse("a step %q whose function is nil", name)
 	}
-	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(x.codec, function), input, merged(options))
+	chosen := merged(options)
+	if chosen.Pool != "" {
+		x.refuse("a step %q with a function and a Pool (only a RemoteStep can run in a pool)", name)
+	}
+	return startStep[O](x, &wire.StepCommand{Name: name}, codeOf(x.codec, function), input, chosen)
 }
 
 func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode, input I, options StepOptions) *Future[O] {
@@ -91,7 +95,8 @@ func encodeResult[O any](codec Codec, output O, a *attempt) (data json.RawMessag
 	return data, nil
 }
 
-// A RemoteStep is a step that the step workers of a pool run, in any language. See [Work].
+// A RemoteStep is a step that the step workers of a pool run, in any language. See [Work] and
+// [Engine.Serve].
 type RemoteStep[I, O any] struct{ Pool, Name string }
 
 // Call is like [Step].
@@ -101,11 +106,14 @@ func (r RemoteStep[I, O]) Call(ctx *Context, input I, options ...StepOptions) (O
 
 // Start is like [StartStep].
 func (r RemoteStep[I, O]) Start(ctx *Context, input I, options ...StepOptions) *Future[O] {
-	x := ctx.act()
-	if r.Pool == "" {
+	x, chosen := ctx.act(), merged(options)
+	if r.Pool == "" && chosen.Pool == "" {
 		x.refuse("a remote step %q without a pool", r.Name)
 	}
-	return startStep[O](x, &wire.StepCommand{Name: r.Name, Pool: r.Pool}, nil, input, merged(options))
+	if chosen.PoolTimeout != 0 && !x.session.canServe {
+		x.refuse("a call of the step %q whose PoolTimeout needs the host of the SDK's release", r.Name)
+	}
+	return startStep[O](x, &wire.StepCommand{Name: r.Name, Pool: r.Pool}, nil, input, chosen)
 }
 
 // A Completion is what the outside world needs to complete an operation. The token is a credential.

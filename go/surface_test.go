@@ -109,7 +109,7 @@ func TestTheOptionsAreThoseOfTheEngine(t *testing.T) {
 		public, generated any
 		differences       string // The SDK handles these fields in another way.
 	}{
-		{fusee.StepOptions{}, wire.StepOptions{}, "FixedOrder Pool"},
+		{fusee.StepOptions{}, wire.StepOptions{}, "FixedOrder"},
 		{fusee.Retry{}, wire.Retry{}, ""},
 		{fusee.Limit{}, wire.Limit{}, ""},
 		{fusee.Limit{}, wire.LimitSettings{}, "Name Key Reason"},

@@ -11,19 +11,41 @@ import (
 	"fusee.invalid/fusee/internal/wire"
 )
 
-// A StepDefinition is a remote step with its function, for [WorkerConfig.Steps].
+// A StepDefinition is a remote step with its function, for [WorkerConfig.Steps] or [ServeConfig.Steps].
 type StepDefinition struct {
-	fields wire.PoolStepFields
-	code   func(Codec) (stepCode, error) // Work reports the error.
+	fields   wire.PoolStepFields
+	function *stepFunction
+}
+
+type stepFunction struct {
+	code func(Codec) (stepCode, error)
 }
 
 // Define gives the step its function.
 func (r RemoteStep[I, O]) Define(function func(context.Context, I) (O, error)) StepDefinition {
 	d := StepDefinition{fields: wire.PoolStepFields(r)}
 	if function != nil {
-		d.code = func(codec Codec) (stepCode, error) { return codeOf(codec, function), checkTypes[I, O](codec) }
+		d.function = &stepFunction{func(codec Codec) (stepCode, error) {
+			return codeOf(codec, function), checkTypes[I, O](codec)
+		}}
 	}
 	return d
+}
+
+// codeFor returns the code of a step for a list, which may have that step already.
+func (d StepDefinition) codeFor(codec Codec, isListed bool) (code stepCode, err error) {
+	switch {
+	case isListed:
+		err = errors.New("it is listed twice")
+	case d.function == nil:
+		err = errors.New("its function is nil")
+	default:
+		code, err = d.function.code(codec)
+	}
+	if err != nil {
+		return nil, errorf(ErrConfig, "the step %q cannot be defined: %v", d.fields.Name, err)
+	}
+	return code, nil
 }
 
 // WorkerConfig has the options of [Work]. Those without a comment are as in [Config].
@@ -57,18 +79,11 @@ func Work(ctx context.Context, config WorkerConfig) error {
 		return errorf(ErrConfig, "a step worker needs Steps")
 	}
 	for _, d := range config.Steps {
-		var err error
-		switch {
-		case codes[d.fields] != nil:
-			err = errors.New("it is listed twice")
-		case d.code == nil:
-			err = errors.New("its function is nil")
-		default:
-			codes[d.fields], err = d.code(config.Codec)
-		}
+		code, err := d.codeFor(config.Codec, codes[d.fields] != nil)
 		if err != nil {
-			return errorf(ErrConfig, "the step %q cannot be defined: %v", d.fields.Name, err)
+			return err
 		}
+		codes[d.fields] = code
 		fields.Steps = append(fields.Steps, d.fields)
 	}
 	config.Steps = nil

@@ -36,9 +36,10 @@ type Faults struct {
 type Engine struct {
 	*fusee.Client
 
-	t     testing.TB
-	host  *bridge.Test
-	codec fusee.Codec
+	t      testing.TB
+	engine *fusee.Engine
+	host   *bridge.Test
+	codec  fusee.Codec
 
 	mu      sync.Mutex
 	stubs   map[string]bridge.StepCode
@@ -69,6 +70,7 @@ func Seeds(t *testing.T, config fusee.Config, count int, faults Faults, test fun
 			defer func() { isOpen = false }()
 			e.begin(t)
 			e.ask(&wire.ReseedMessage{Seed: seed}, new(any))
+			e.host.ForgetServed()
 			test(t, e)
 		})
 		if isOpen {
@@ -104,7 +106,7 @@ func open(t testing.TB, config fusee.Config, faults Faults) *Engine {
 			t.Errorf("fuseetest: %v", err)
 		}
 	})
-	e.Client = engine.Client
+	e.Client, e.engine = engine.Client, engine
 	return e
 }
 

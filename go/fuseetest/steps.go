@@ -13,8 +13,8 @@ import (
 	"fusee.invalid/fusee/internal/wire"
 )
 
-// Stub replaces the function of every step with a name. Each remote step needs a stub. The step's
-// retries and timeouts still apply.
+// Stub replaces the function of every step with a name. A remote step needs a stub unless it is
+// served. The step's retries and timeouts still apply.
 func Stub[I, O any](e *Engine, step string, function func(context.Context, I) (O, error)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -37,14 +37,22 @@ func Stub[I, O any](e *Engine, step string, function func(context.Context, I) (O
 	}
 }
 
-func (e *Engine) stubOf(attempt *wire.HostMessage) bridge.StepCode {
+// Serve is like [fusee.Engine.Serve]. A served step runs unless it has a stub, and Slots limits nothing.
+func (e *Engine) Serve(config fusee.ServeConfig) {
+	e.t.Helper()
+	if err := e.engine.Serve(e.t.Context(), config); err != nil {
+		e.t.Fatalf("fuseetest: %v", err)
+	}
+}
+
+func (e *Engine) stubOf(attempt *wire.HostMessage, hasFunction bool) bridge.StepCode {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if stub := e.stubs[attempt.Name]; stub != nil || attempt.Pool == "" {
+	if stub := e.stubs[attempt.Name]; stub != nil || attempt.Pool == "" || hasFunction {
 		return stub
 	}
 	return func(context.Context, json.RawMessage) (json.RawMessage, error) {
-		return nil, e.misuse("the remote step %q needs a stub; call fuseetest.Stub", attempt.Name)
+		return nil, e.misuse("the remote step %q needs a stub; call fuseetest.Stub, or Serve for its pool %q", attempt.Name, attempt.Pool)
 	}
 }
 

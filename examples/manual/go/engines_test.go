@@ -44,6 +44,16 @@ func TestEachOutcomeIsToldApart(t *testing.T) {
 	}
 }
 
+func TestTheEngineServesItsOwnPool(t *testing.T) {
+	t.Parallel()
+	ctx, config := t.Context(), configOf(Publish.Define(publish))
+	config.Dir = ":memory:"
+	engine := must(fusee.Open(ctx, config))
+	defer engine.Close()
+	ok(t, takeWork(ctx, engine))
+	equal(t, must(must(Publish.Start(ctx, engine, "a", "film")).Result(ctx)), "film.mp4")
+}
+
 func TestTheTenantReachesTheStep(t *testing.T) {
 	t.Parallel()
 	equal(t, must(greetTenant(t.Context())), "hello, acme")

@@ -31,11 +31,12 @@ type AttemptKey struct{}
 // A Test changes how an engine opens, and which functions it calls.
 type Test struct {
 	Prepare func(*wire.OpenMessage)
-	Stub    func(attempt *wire.HostMessage) StepCode // It returns nil for the step's own function.
+	Stub    func(attempt *wire.HostMessage, hasFunction bool) StepCode // It returns nil for the step's own function.
 
 	// The engine sets these.
-	Ask        func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
-	ReportLoss func(context.Context, values.Loss) error                 // It takes the context of an attempt.
-	Replayed   *wire.HostMessage
-	Actions    map[string]string // The setting `diagnostics`.
+	Ask          func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
+	ReportLoss   func(context.Context, values.Loss) error                 // It takes the context of an attempt.
+	ForgetServed func()
+	Replayed     *wire.HostMessage
+	Actions      map[string]string // The setting `diagnostics`.
 }
