@@ -57,7 +57,7 @@ final class Attempt implements Runnable {
     volatile boolean hasSeenClosing;
 
     private final Wire.HostMessage message;
-    private final Execution execution; // It is null on a step worker.
+    private final Execution execution; // It is null on a step worker, and for a served step.
     private final Wire.HostMessage offeredAfter;
     private final Code code;
     private final CompletableFuture<Void> disturbed = new CompletableFuture<>(); // By a stop or a close.

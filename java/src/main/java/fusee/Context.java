@@ -121,8 +121,13 @@ public final class Context {
     public <I, O> Task<O> startStep(RemoteStep<I, O> step, I input, StepOption... options) {
         execution.act();
         execution.check(step.name(), step.input, step.output);
-        Message command =
-                withInput(stepCommand(step.name(), options).pool(step.pool()), execution.encodeCall(input, step.input));
+        Wire.StepCommand command = stepCommand(step.name(), options);
+        command.fields.putIfAbsent("pool", step.pool());
+        if (command.fields.containsKey("pool_timeout") && !execution.session.canServe) {
+            throw execution.refuse("a call of the step \"" + step.name()
+                    + "\" whose pool timeout needs the host of the SDK's release");
+        }
+        withInput(command, execution.encodeCall(input, step.input));
         return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
     }
 
@@ -142,6 +147,10 @@ public final class Context {
         Signature types = execution.require("the step", name, () -> Signature.of(original));
         execution.check(name, types.input(), types.output());
         Message command = withInput(stepCommand(name, options), execution.encodeCall(input, types.input()));
+        if (command.fields.containsKey("pool")) {
+            throw execution.refuse(
+                    "a step \"" + name + "\" with a function and a pool (only a RemoteStep can run in a pool)");
+        }
         return execution.begin(
                 new Task<O>(execution, reader(types.output(), name)), command, Attempt.codeOf(types, function));
     }

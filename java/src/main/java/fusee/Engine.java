@@ -31,6 +31,7 @@ import java.util.function.Function;
 public final class Engine extends Client implements AutoCloseable {
     private final Builder builder;
     private final Opening opening;
+    private final ServedSteps served = new ServedSteps();
 
     /** The way from a built engine to its host. A recovered step may call the engine before its opening has returned. */
     private static final class Opening {
@@ -70,7 +71,7 @@ public final class Engine extends Client implements AutoCloseable {
             throw new IllegalStateException("this engine has already been opened or closed; build another");
         }
         try {
-            Session session = builder.start();
+            Session session = builder.start(served);
             setup.diagnostics().session = session;
             opening.done.complete(session);
             return this;
@@ -78,6 +79,16 @@ public final class Engine extends Client implements AutoCloseable {
             opening.done.completeExceptionally(new CompletionException(e));
             throw e;
         }
+    }
+
+    /**
+     * Runs remote steps for pools until the engine closes, and returns at once. Any open engine can serve: a standalone one,
+     * each replica of a group, a worker or a client.
+     *
+     * @throws ConfigException if a pool already has another function for one of the steps, or if the host refuses
+     */
+    public void serve(Serving serving) {
+        served.serve(opening.session(Deadline.NONE), serving);
     }
 
     /**
@@ -264,7 +275,7 @@ public final class Engine extends Client implements AutoCloseable {
             return new Engine(this, new Opening());
         }
 
-        private Session start() {
+        private Session start(ServedSteps served) {
             if (dir != null
                     && !dir.equals(":memory:")
                     && configFile == null
@@ -277,7 +288,7 @@ public final class Engine extends Client implements AutoCloseable {
                                 + " plain text; use FUSEE_DIR instead, or pass encryption_key_file as a setting",
                         null);
             }
-            return start(new Wire.OpenMessage().dir(dir), attempt -> null);
+            return start(new Wire.OpenMessage().dir(dir), served::codeOf);
         }
 
         Session start(Wire.OpenMessage open, Function<Wire.HostMessage, Attempt.Code> stubs) {

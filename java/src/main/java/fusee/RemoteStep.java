@@ -4,7 +4,8 @@ import com.fasterxml.jackson.core.type.TypeReference;
 import java.lang.reflect.Type;
 
 /**
- * A step that the {@linkplain StepWorker step workers} of a pool run, in any language.
+ * A step that the {@linkplain StepWorker step workers} of a pool run, in any language, or the engines that
+ * {@linkplain Engine#serve serve} it.
  *
  * @param <I> the type of its input, or {@link Void} for none
  * @param <O> the type of its result, or {@link Void} for none

@@ -46,6 +46,9 @@ final class Session {
     /** Whether the host has the feature {@code kept_values}. */
     volatile boolean keepsValues;
 
+    /** Whether the host has the feature {@code serve}. */
+    volatile boolean canServe;
+
     private final Wire.OpenMessage open;
     private final Consumer<String> hostLog;
     private final Function<Wire.HostMessage, Attempt.Code> stepsByName;
@@ -212,6 +215,10 @@ final class Session {
         keepsValues = hello.features.contains("kept_values");
         if (keepsValues) {
             needed.add("kept_values");
+        }
+        canServe = hello.features.contains("serve");
+        if (canServe) {
+            needed.add("serve");
         }
         if (hello.features.contains("input_checks")) {
             needed.add("input_checks");

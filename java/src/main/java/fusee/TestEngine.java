@@ -48,16 +48,18 @@ public final class TestEngine extends Client implements AutoCloseable {
 
     private final Session session;
     private final Map<String, Attempt.Code> stubs;
+    private final ServedSteps served;
 
     /** These fail the test even if the workflow handles the step's exception. */
     private final Set<String> misuses;
 
     private boolean isClosed;
 
-    private TestEngine(Session session, Map<String, Attempt.Code> stubs, Set<String> misuses) {
+    private TestEngine(Session session, Map<String, Attempt.Code> stubs, ServedSteps served, Set<String> misuses) {
         super(deadline -> session.calls, session.setup);
         this.session = session;
         this.stubs = stubs;
+        this.served = served;
         this.misuses = misuses;
     }
 
@@ -73,18 +75,20 @@ public final class TestEngine extends Client implements AutoCloseable {
         var open = new Wire.OpenMessage()
                 .dir(":memory:")
                 .simulation(new Wire.SimulationFields().seed(seed).faults(faults));
-        Session session = builder.start(
-                open,
-                attempt -> stubs.getOrDefault(
-                        attempt.name,
-                        attempt.pool == null
-                                ? null
-                                : (codec, input) -> {
-                                    String text = "the remote step \"" + attempt.name + "\" needs a stub";
-                                    misuses.add(text);
-                                    throw Step.nonRetryable(new IllegalStateException(text));
-                                }));
-        return new TestEngine(session, stubs, misuses);
+        var served = new ServedSteps();
+        Session session = builder.start(open, attempt -> {
+            Attempt.Code code = stubs.getOrDefault(attempt.name, served.codeOf(attempt));
+            if (code != null || attempt.pool == null) {
+                return code;
+            }
+            return (codec, input) -> {
+                String text = "the remote step \"%s\" needs a stub, or a call of serve for its pool \"%s\""
+                        .formatted(attempt.name, attempt.pool);
+                misuses.add(text);
+                throw Step.nonRetryable(new IllegalStateException(text));
+            };
+        });
+        return new TestEngine(session, stubs, served, misuses);
     }
 
     /** Runs a test with faults, once for each seed below {@code count} and each time on an empty engine. A failure names its seed. */
@@ -97,6 +101,7 @@ public final class TestEngine extends Client implements AutoCloseable {
             for (int seed = 0; seed < count; seed++) {
                 engine.session.calls.ask(new Wire.ReseedMessage().seed(seed));
                 engine.stubs.clear();
+                engine.served.clear();
                 try {
                     test.accept(engine);
                 } catch (Exception | AssertionError e) {
@@ -157,8 +162,8 @@ public final class TestEngine extends Client implements AutoCloseable {
     }
 
     /**
-     * Replaces the function of every step with a name. The step's retries and timeouts still apply. Each remote step needs
-     * a stub. With {@code Void.class}, the stub ignores the input.
+     * Replaces the function of every step with a name. The step's retries and timeouts still apply. A remote step needs
+     * a stub unless it is {@linkplain #serve served}. With {@code Void.class}, the stub ignores the input.
      */
     public <I> void stub(String step, Class<I> input, Step.Function<I, ?> function) {
         Signature.complete(input);
@@ -170,6 +175,11 @@ public final class TestEngine extends Client implements AutoCloseable {
                 throw Step.nonRetryable(e);
             }
         });
+    }
+
+    /** Like {@link Engine#serve}. A served step runs unless it has a stub, and the slots limit nothing. */
+    public void serve(Serving serving) {
+        served.serve(session, serving);
     }
 
     /** Returns the input of each call of a step's function, with retries and repeats after crashes. */
