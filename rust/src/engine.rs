@@ -2,6 +2,7 @@
 
 use crate::fields::{Field, Fields, Json};
 use crate::options::{Action, Limit, Queue};
+use crate::serving::{self, Serving};
 use crate::session::{Owner, Session, Setup};
 use crate::values::{self, Check};
 use crate::workflow::{Code, Site, code_of};
@@ -218,6 +219,15 @@ impl Engine {
     /// Returns a client to clone and share. It works for as long as this engine is open.
     pub fn client(&self) -> Client {
         self.client.clone()
+    }
+
+    /// Runs remote steps for pools until the engine closes, and returns at once. Any engine can serve: a
+    /// standalone one, each replica of a group, a worker or a client.
+    ///
+    /// It fails with [`kind::CONFIG`] if a pool already has one of the steps, or if `S` is not the type of the
+    /// engine's state.
+    pub async fn serve<S: 'static>(&self, serving: Serving<S>) -> Result<(), Failure> {
+        serving::serve(&self.owner.0, serving).await
     }
 
     /// Waits for running steps, up to the setting `drain` (10 seconds), and ends the host. It kills a host

@@ -141,6 +141,7 @@ names! {
     /// }
     /// ```
     Stream<T>(name);
-    /// The name of a step that the [step workers](crate::StepWorker) of a pool run, in any language.
+    /// The name of a step that the [step workers](crate::StepWorker) of a pool run, in any language, or the
+    /// engines that [serve](crate::Engine::serve) it.
     RemoteStep<I, O>(pool, name);
 }

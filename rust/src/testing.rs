@@ -22,9 +22,10 @@ use crate::diagnostics::{catch_async, lock};
 use crate::fields::{Field, Fields, Json};
 use crate::incoming::{HostMessage, SimulationReport, StepCall};
 use crate::options::groups;
+use crate::serving::ServedSteps;
 use crate::step::{Attempt, StepCode, step_code};
 use crate::{
-    Client, Config, Engine, Error, Failure, Payload, Result, Step, Timestamp, kind, outgoing, values,
+    Client, Config, Engine, Error, Failure, Payload, Result, Serving, Step, Timestamp, kind, outgoing, values,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -90,6 +91,7 @@ pub async fn run_seeds<S>(
     let engine = TestEngine::open(config, faults).await;
     for seed in seeds {
         engine.ask(outgoing::reseed_message(seed)).await;
+        engine.engine.owner.0.setup.served.clear();
         engine.verify(catch_async(test(&engine)).await).await;
     }
 }
@@ -140,16 +142,19 @@ pub fn step<S: Send + Sync + 'static>(state: S, key: &str) -> Step<S> {
     Step::of(Attempt::new(None, Arc::new(state), message, 0))
 }
 
-fn stub_of(stubs: &Arc<Mutex<Stubs>>, attempt: &HostMessage) -> Option<StepCode> {
+fn stub_of(stubs: &Arc<Mutex<Stubs>>, served: &ServedSteps, attempt: &HostMessage) -> Option<StepCode> {
     let (stub, stubs, name) =
         (lock(stubs).by_name.get(&attempt.name).cloned(), stubs.clone(), attempt.name.clone());
-    if stub.is_none() && attempt.pool.is_empty() {
+    if stub.is_none() && (attempt.pool.is_empty() || served.code_of(attempt).is_some()) {
         return None;
     }
     Some(Arc::new(move |attempt| {
         let (stub, stubs, name) = (stub.clone(), stubs.clone(), name.clone());
         Ok(Box::pin(async move {
-            let missing = || Failure::new(kind::CONFIG, "a remote step needs a stub").non_retryable();
+            let missing = || {
+                Failure::new(kind::CONFIG, "a remote step needs a stub, or a call of `serve` for its pool")
+                    .non_retryable()
+            };
             let outcome =
                 catch_async(async { Ok(stub.ok_or_else(missing)?(attempt)?.await) }).await.flatten();
             outcome.inspect_err(|error| {
@@ -163,9 +168,9 @@ impl<S> TestEngine<S> {
     async fn open(config: Config<S>, faults: Faults) -> Self {
         let mut config = config.dir(":memory:").option("simulation", Fields::one("faults", faults));
         let stubs = Arc::default();
-        let shared = Arc::clone(&stubs);
+        let (shared, served) = (Arc::clone(&stubs), config.setup.served.clone());
         config.setup.features.push("simulation");
-        config.setup.steps = Box::new(move |attempt| stub_of(&shared, attempt));
+        config.setup.steps = Box::new(move |attempt| stub_of(&shared, &served, attempt));
         Self {
             engine: Engine::open(config).await.expect("cannot open the test engine"),
             stubs,
@@ -203,14 +208,22 @@ impl<S> TestEngine<S> {
         assert!(problems.is_empty(), "{}\n\n{}", problems.join("\n"), report.trace);
     }
 
-    /// Replaces the function of every step with a name. Its retries and timeouts still apply. Each remote
-    /// step needs a stub. A panic in a stub, such as a failed assertion, fails the test.
+    /// Replaces the function of every step with a name. Its retries and timeouts still apply. A remote
+    /// step needs a stub unless it is served. A panic in a stub, such as a failed assertion, fails the test.
     pub fn stub<I: Payload, O: Payload, F: Future<Output = Result<O>> + Send + 'static>(
         &self,
         step: &str,
         function: impl Fn(Step<S>, I) -> F + Send + Sync + 'static,
     ) {
         lock(&self.stubs).by_name.insert(step.into(), step_code(function));
+    }
+
+    /// Like [`Engine::serve`]. A served step runs unless it has a stub, and the slots limit nothing.
+    pub async fn serve(&self, serving: Serving<S>)
+    where
+        S: 'static,
+    {
+        self.engine.serve(serving).await.expect("cannot serve the steps");
     }
 
     /// Moves the clock, fires the timers on the way, and returns the new time. Zero only reads the clock.

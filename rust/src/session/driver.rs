@@ -110,7 +110,9 @@ impl<'a> Driver<'a> {
                 if message.kept {
                     message.input = input.unwrap_or_default();
                 }
-                let code = (session.setup.steps)(&message).or(own);
+                let code = (session.setup.steps)(&message)
+                    .or(own)
+                    .or_else(|| session.setup.served.code_of(&message));
                 Attempt::begin(session, message, code, run.map_or(0, |run| run.turns()));
             }
             "stop" | "closing" | "written" => {
@@ -153,6 +155,8 @@ impl<'a> Driver<'a> {
         open = open.features(self.keeps_values.then(|| vec!["kept_values"]));
         open = open
             .features(hello.features.iter().any(|one| one == "input_checks").then(|| vec!["input_checks"]));
+        let can_serve = self.session.serve.get_or_init(|| hello.features.iter().any(|one| one == "serve"));
+        open = open.features(can_serve.then(|| vec!["serve"]));
         let wants_copies =
             self.session.host.has_own_log && hello.features.iter().any(|one| one == "log_copies");
         open = open.features(wants_copies.then(|| vec!["log_copies"]));

@@ -13,6 +13,7 @@ use crate::engine::WorkflowCode;
 use crate::fields::{Fields, Json};
 use crate::incoming::HostMessage;
 use crate::propagator::AnyPropagator;
+use crate::serving::ServedSteps;
 use crate::step::{Attempt, StepCode};
 use crate::{Failure, kind, outgoing};
 use driver::Driver;
@@ -41,6 +42,7 @@ pub(crate) struct Setup {
     pub state: Arc<dyn Any + Send + Sync>,
     pub workflows: Vec<WorkflowCode>,
     pub steps: StepLookup,
+    pub served: Arc<ServedSteps>,
     pub propagator: Option<Arc<dyn AnyPropagator>>,
     pub turn_timeout: Duration,
 }
@@ -55,6 +57,7 @@ impl Setup {
             state,
             workflows: Vec::new(),
             steps: Box::new(|_| None),
+            served: Arc::default(),
             propagator: None,
             turn_timeout,
         }
@@ -87,6 +90,8 @@ pub(crate) struct Session {
     pub replayed: OnceLock<HostMessage>,
     /// Whether the host has the feature `diagnostics`. One of 0.4.0 does not.
     diagnostics: OnceLock<bool>,
+    /// Whether the host has the feature `serve`.
+    serve: OnceLock<bool>,
     /// The setting `diagnostics`, once the engine is open.
     actions: OnceLock<BTreeMap<String, String>>,
     began: Instant,
@@ -139,6 +144,7 @@ impl Session {
             attempts: Mutex::default(),
             replayed: OnceLock::new(),
             diagnostics: OnceLock::new(),
+            serve: OnceLock::new(),
             actions: OnceLock::new(),
             began: Instant::now(),
             notices: Mutex::default(),
@@ -231,6 +237,10 @@ impl Session {
 
     pub fn has_diagnostics(&self) -> bool {
         self.diagnostics.get() == Some(&true)
+    }
+
+    pub fn can_serve(&self) -> bool {
+        self.serve.get() == Some(&true)
     }
 
     /// Returns what the setting `diagnostics` says about a code.

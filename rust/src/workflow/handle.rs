@@ -88,16 +88,29 @@ impl Handle {
 
     /// Adds an option to the command, which the host gets only at the end of the turn.
     pub fn amend(&self, name: &'static str, value: Field) {
-        self.act(|state, id, _| match state.promises[&id].command {
-            Some((turn, index)) if turn == state.turns => state.commands[index].set(name.into(), value),
-            Some(_) => state.refuse(
-                "a change to the options of an operation that began before an earlier await,",
-                self.site,
-            ),
-            None => {
-                if let Some(Plan::Command(command, _)) = state.plans.get_mut(&id) {
-                    command.set(name.into(), value);
+        self.act(|state, id, _| {
+            let command = match (state.promises[&id].command, state.plans.get_mut(&id)) {
+                (Some((turn, index)), _) if turn == state.turns => &mut state.commands[index],
+                (Some(_), _) => {
+                    let mistake =
+                        "a change to the options of an operation that began before an earlier await,";
+                    return state.refuse(mistake, self.site);
                 }
+                (None, Some(Plan::Command(command, _))) => command,
+                (None, _) => return,
+            };
+            match name {
+                "pool" if command.get("pool").is_none() => state.refuse(
+                    "a step with a function and a pool, although only `ctx.remote` can use a pool,",
+                    self.site,
+                ),
+                "pool_timeout" if command.get("pool").is_some() && !self.execution.session.can_serve() => {
+                    state.refuse(
+                        "a step with `pool_timeout`, which needs the host of the SDK's release,",
+                        self.site,
+                    );
+                }
+                _ => command.set(name.into(), value),
             }
         });
     }

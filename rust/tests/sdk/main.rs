@@ -22,6 +22,7 @@ mod mistakes;
 mod modes;
 mod programs;
 mod propagator;
+mod served_pools;
 mod tasks;
 mod test_engine;
 mod traces;

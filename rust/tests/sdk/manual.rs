@@ -161,9 +161,22 @@ fn careful(config: Config) -> Config {
         .diagnostic("unread-signals", Action::Ignore)
 }
 
-use fusee::{RemoteStep, StepWorker};
+use fusee::{RemoteStep, Serving};
 
-const CHARGE: RemoteStep<i64, String> = RemoteStep::new("payments", "charge"); // ctx.remote(CHARGE, &990)
+const CHARGE: RemoteStep<i64, String> = RemoteStep::new("payments", "charge");
+
+async fn take_work(engine: &Engine, machine: &str) -> Result<()> {
+    Ok(engine.serve(Serving::pools(["payments", machine]).step(CHARGE, charge).slots(8)).await?)
+}
+
+async fn charge_on(ctx: Ctx, machine: String) -> Result<String> {
+    match ctx.remote(CHARGE, &990).pool(machine).pool_timeout(Duration::from_secs(30)).await {
+        Err(error) if error.is(fusee::kind::POOL_TIMEOUT) => ctx.remote(CHARGE, &990).await, // It is gone.
+        outcome => outcome,
+    }
+}
+
+use fusee::StepWorker;
 
 async fn work() {
     let worker = StepWorker::new().url("http://127.0.0.1:7118").step(CHARGE, charge).slots(8);
