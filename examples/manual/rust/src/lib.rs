@@ -10,6 +10,7 @@ pub mod cancellation;
 pub mod changing_code;
 pub mod children;
 pub mod messages;
+pub mod pools;
 pub mod queues;
 pub mod replay;
 pub mod schedules;

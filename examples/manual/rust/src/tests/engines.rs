@@ -3,7 +3,7 @@
 use super::{DAY, TempDir, order_of, printed};
 use crate::changing_code::{self, ORDER};
 use crate::workflows::{self, CHECKOUT};
-use crate::{queues, steps};
+use crate::{pools, queues, steps};
 use fusee::{Config, Engine, Result};
 use std::process::Command;
 use std::sync::Arc;
@@ -18,6 +18,18 @@ async fn a_run_is_started_exported_and_replayed() -> Result<()> {
         export.args(["export", "journals", "--dir", "data"]).current_dir(&dir.0).output()?;
     assert!(output.status.success(), "{output:?}");
     crate::testing::replay(&dir.0.join("journals")).await;
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_engine_serves_its_own_pool() -> Result<()> {
+    let config = Config::new().dir(":memory:").workflow(pools::PUBLISH.define(pools::publish));
+    let engine = Engine::open(config).await?;
+    pools::take_work(&engine).await?;
+    assert_eq!(
+        engine.start(pools::PUBLISH, "a", &"film".into()).await?.result().await?,
+        "film.mp4"
+    );
     Ok(())
 }
 

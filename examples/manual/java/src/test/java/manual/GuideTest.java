@@ -118,6 +118,17 @@ class GuideTest {
         System.setOut(new PrintStream(output, true, UTF_8));
     }
 
+    @Test
+    void theEngineServesItsOwnPool() {
+        try (Engine own = Engine.builder()
+                .inMemory()
+                .workflow(Pools.PUBLISH, Pools::publish)
+                .open()) {
+            Pools.takeWork(own);
+            assertEquals("film.mp4", own.start(Pools.PUBLISH, "a", "film").result());
+        }
+    }
+
     /** Returns the lines since the last call. */
     private List<String> printed() {
         List<String> lines = output.toString(UTF_8).lines().toList();
