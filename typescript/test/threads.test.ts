@@ -40,11 +40,13 @@ test("steps in threads", async (t) => {
   const engine = await Engine.open({ dir: ":memory:", workflows, threads: 1, settings: { api } });
   const worker = StepWorker.start({ url: `http://${api}`, pool: "cpu", steps: [act], threads: 1 });
   t.after(() => worker.close().then(() => engine.close()));
+  await engine.serve({ pools: ["served"], steps: [act], slots: 10 });
   let count = 0;
 
   for (const [where, place] of [
     ["an engine", {}],
     ["a step worker", { pool: "cpu" }],
+    ["an engine that serves", { pool: "served" }],
   ] as const) {
     const start = (action: Action, options?: StepOptions) =>
       engine.start(acting, `run-${count++}`, [action, { ...place, ...options }]);

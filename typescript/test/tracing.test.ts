@@ -35,6 +35,7 @@ const query = step("query", async (_: void, s) => {
 const job = workflow("job", async (ctx) => [
   await ctx.step(query),
   await ctx.step(query, undefined, { pool: "node" }),
+  await ctx.step(query, undefined, { pool: "served" }),
 ]);
 
 async function open(t: TestContext): Promise<Client[]> {
@@ -42,6 +43,7 @@ async function open(t: TestContext): Promise<Client[]> {
   const engine = await Engine.open({ dir: ":memory:", workflows: [job], settings: { api } });
   const worker = StepWorker.start({ url: `http://${api}`, pool: "node", steps: [query] });
   t.after(() => worker.close().then(() => engine.close()));
+  await engine.serve({ pools: ["served"], steps: [query] });
   return [engine, Client.connect({ url: `http://${api}` })];
 }
 
@@ -60,7 +62,7 @@ test("spans inside steps belong to the trace of their run's caller", async (t) =
     const { caller, seen } = await traced(client, `é${index}`);
     const [traceId, parentId] = [caller.traceId, caller.spanId];
     const expected = { traceId, parentId, givenId: parentId, tenant: `é${index}` };
-    assert.deepEqual(seen, [expected, expected]);
+    assert.deepEqual(seen, [expected, expected, expected]);
   });
   await Promise.all(runs);
 
@@ -84,5 +86,5 @@ test("where the host exports, they are children of their step's span", async (t)
   for (const { traceId, parentId, givenId } of seen) {
     assert.deepEqual([traceId, parentId], [caller.traceId, givenId]);
   }
-  assert.equal(new Set([caller.spanId, ...seen.map(({ parentId }) => parentId)]).size, 3);
+  assert.equal(new Set([caller.spanId, ...seen.map(({ parentId }) => parentId)]).size, 4);
 });
