@@ -452,6 +452,9 @@ bench-features: $(DEV) ## measure what children, schedules, encryption, the web 
 bench-server: $(CLUSTER) $(BENCH) ## measure server mode: latency, scaling, recovery, and many workers and clients
 	@$(BIN)/python -m bench.server $(ARGS)
 
+bench-placement: $(CLUSTER) $(BENCH) ## measure served pools and fleets, and compare with Celery on Redis, which it installs; needs micromamba
+	@$(BIN)/python -m bench.placement $(ARGS)
+
 bench-engines: $(BENCH) ## compare with other engines, which it installs and starts on loopback
 	@$(BIN)/python -m bench.engines $(ARGS)
 

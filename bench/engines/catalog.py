@@ -66,9 +66,13 @@ DBOS_AGENTS_SDK = Component(
 ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
 RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.3.0", "hypercorn==0.18.0")
 TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.35.0")
+CELERY_SDK = _sdk(
+    "celery-sdk", "celery[redis]==5.7.0", "kombu==5.7.0", "redis==8.2.1", "hiredis==3.5.0"
+)
 DBOS_NODE_SDK = Component("dbos-node-sdk", "npm", ("@dbos-inc/dbos-sdk@5.3.0",))
 RESTATE_NODE_SDK = Component("restate-node-sdk", "npm", ("@restatedev/restate-sdk@1.17.2",))
 POSTGRESQL = Component("postgresql", "conda-forge", ("postgresql=18.6",))
+REDIS = Component("redis", "conda-forge", ("redis-server=8.8.0",))
 TEMPORAL = Component("temporal", "conda-forge", ("temporalio-cli=1.7.0",))
 # Restate's platform packages hold only the programs. Its wrapper packages add install telemetry.
 RESTATE = Component(
@@ -109,6 +113,16 @@ CONTENDERS = (
     Contender("fusee-replicated", "Fusee, three replicas", _IN_QUORUM, nodes=3),
     Contender("restate-cluster", "Restate, three nodes", _IN_QUORUM, RESTATE_SDK, RESTATE, nodes=3),
 )
+
+_IN_REDIS = "Redis, `appendfsync always`"
+
+TASK_CONTENDERS = (
+    Contender("fusee-served", "Fusee, a served pool", "its log, flushed"),
+    Contender("celery-prefork", "Celery, prefork", _IN_REDIS, CELERY_SDK, REDIS),
+    Contender("fusee-unpooled", "Fusee, without a pool", "its log, flushed"),
+    Contender("celery-solo", "Celery, solo", _IN_REDIS, CELERY_SDK, REDIS),
+)
+"""Their drivers are in `bench/placement/`."""
 
 PYTHON = Contender("fusee-python", "Fusee in Python", "its log, flushed")
 """What the SDK of each other language is compared with."""

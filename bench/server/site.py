@@ -19,7 +19,7 @@ from fusee.base.checksum import shard_of
 from fusee.base.limits import LEASE_S, MIB, SHARD_COUNT
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Iterable
+    from collections.abc import AsyncGenerator, Iterable, Mapping
 
 _numbers = count()
 
@@ -40,16 +40,27 @@ class Site:
 
 @asynccontextmanager
 async def open_site(
-    parent: Path, processes: int, *, engines_each: int = 1, lease_s: float = LEASE_S
+    parent: Path,
+    processes: int,
+    *,
+    engines_each: int = 1,
+    lease_s: float = LEASE_S,
+    program: str = "bench.server.workers",
+    variables: Mapping[str, str] | None = None,
 ) -> AsyncGenerator[Site]:
-    """Start a server in a new directory, and yield once its workers have their shards."""
+    """Start a server in a new directory, and yield once its workers have their shards.
+
+    Each worker process runs the module `program`, with `variables` added to its environment.
+    """
     directory = Path(mkdtemp(dir=parent))
     server = LocalServer(directory, lease_s)
     workers = [
         Child(
-            "bench.server.workers",
+            program,
             *(server.url, str(index), str(engines_each)),
             log=directory / f"worker-{index}.log",
+            enter=(),
+            **(variables or {}),
         )
         for index in range(processes)
     ]

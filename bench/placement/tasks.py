@@ -1,0 +1,101 @@
+"""Compare the tasks a second, and the time from enqueue to start, with those of Celery on Redis."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from bench.deployment import ROOT, BenchmarkError
+from bench.engines.catalog import Contender
+from bench.rows import Row, checked, failed_row, progress
+from bench.stats import p50, p99
+
+SERVED = "fusee-served"
+TRIALS = 3
+SIZES, SIZES_QUICK = (3_000, 300), (200, 20)
+"""The tasks of a trial's burst, and those that it sends at a low rate."""
+
+
+class Trial(msgspec.Struct):
+    """What `task_trial` prints."""
+
+    per_s: float
+    cpu_us: float
+    waits_us: list[float]
+
+
+def run_trial(engine: Contender, place: Path, cache: Path, sizes: Sequence[int]) -> Trial:
+    """Measure an engine in new processes, on a new directory."""
+    python = cache / engine.sdk.name / "bin" / "python" if engine.sdk else sys.executable
+    with tempfile.TemporaryDirectory(dir=place) as directory:
+        arguments = map(str, (engine.name, directory, cache, *sizes))
+        command = [python, "-m", "bench.placement.task_trial", *arguments]
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise BenchmarkError(f"a trial of {engine.name} failed: {done.stderr[-2000:]}")
+    return msgspec.json.decode(done.stdout, type=Trial)
+
+
+def engine_row(engine: Contender, trials: Sequence[Trial]) -> Row:
+    """Return the median rate of an engine, and the percentiles of the waits of all its trials."""
+    rates = [trial.per_s for trial in trials]
+    waits_us = [wait for trial in trials for wait in trial.waits_us]
+    cpu_us = p50([trial.cpu_us for trial in trials])
+    return Row(
+        engine.name,
+        f"tasks a second: {engine.title}",
+        f"{p50(rates):,.0f} ({min(rates):,.0f}-{max(rates):,.0f})",
+        {"per_s": p50(rates), "p50_us": p50(waits_us), "p99_us": p99(waits_us), "cpu_us": cpu_us},
+        notes=[
+            f"from enqueue to start: p50 {p50(waits_us) / 1000:.2f} ms, "
+            f"p99 {p99(waits_us) / 1000:.2f} ms; CPU of a task: {cpu_us:,.0f} µs"
+        ],
+    )
+
+
+def comparison(rows: Mapping[str, Row]) -> list[Row]:
+    """Compare each figure of the served pool with Celery's best, if both were measured."""
+    measured = {name: row.figures for name, row in rows.items() if not row.problem}
+    theirs = [figures for name, figures in measured.items() if name.startswith("celery-")]
+    if SERVED not in measured or not theirs:
+        return []
+    ours = measured[SERVED]
+    rate = ours["per_s"] / max(one["per_s"] for one in theirs)
+    median, tail = (ours[key] / min(one[key] for one in theirs) for key in ("p50_us", "p99_us"))
+    return [
+        Row(
+            "task_rate",
+            "rate of the served pool / Celery's best",
+            f"{rate:.2f}",
+            {"ratio": rate},
+            notes=["the aim is 2"],
+        ),
+        Row(
+            "task_wait",
+            "its time to start / Celery's best: p50, p99",
+            f"{median:.2f}, {tail:.2f}",
+            {"p50_ratio": median, "p99_ratio": tail},
+        ),
+    ]
+
+
+def measure(engines: Sequence[Contender], place: Path, cache: Path, *, quick: bool) -> list[Row]:
+    """Give the engines their trials in turn. One that fails gets a failed row, and no more."""
+    sizes, count = (SIZES_QUICK, 1) if quick else (SIZES, TRIALS)
+    trials: dict[Contender, list[Trial]] = {engine: [] for engine in engines}
+    rows: dict[str, Row] = {}
+    for engine in list(engines) * count:
+        if engine.name in rows and rows[engine.name].problem:
+            continue
+        with progress(engine.name):
+            try:
+                trials[engine].append(run_trial(engine, place, cache, sizes))
+                rows[engine.name] = checked(engine_row(engine, trials[engine]))
+            except BenchmarkError as error:
+                rows[engine.name] = failed_row(engine.name, str(error))
+    return [*rows.values(), *comparison(rows)]
