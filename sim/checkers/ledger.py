@@ -127,10 +127,13 @@ class Ledger:
         """Check a query's reply, which lists the step results that the run has seen."""
         values = (value for one in chain_of(self.facts, run) for value in self.facts.values[one])
         durable = {json.loads(p) for p in values if p[:1] == b'"'}
+        if (first := first_of(self.facts, run)) in self.facts.resets:
+            # The fork of a continued run has the results of the earlier runs in its input.
+            durable.update(json.loads(self.facts.started[first].input).get("seen") or ())
         for value in seen:
             if value not in durable:
                 self.blame(f"query of {run} answered {value!r}, which is not durable")
-        run = first_of(self.facts, run)  # A successor reports what the whole chain has seen.
+        run = first  # A successor reports what the whole chain has seen.
         before = self.answers.get(run, [])
         if seen[: len(before)] != before[: len(seen)]:
             self.blame(f"query of {run} answered {before}, then {seen}")

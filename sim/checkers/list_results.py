@@ -36,7 +36,12 @@ def mislisted(
         is_newest = row.ordinal == past.newest
         # A run that started after the request may be shown in any of its states.
         since = past.changes if is_newest else len(said) if row.ordinal < past.newest else 1
-        if row.attributes not in said[since - 1 :]:
+        shown = dict(row.attributes)
+        if (parent := facts.started[run].parent) is not None:
+            listed = shown.pop("parent", None)
+            if listed is None or listed.value != parent.workflow_id:
+                yield f"{run} is listed with the parent {listed}, and has {parent.workflow_id}"
+        if shown not in said[since - 1 :]:
             yield f"{run} is listed with {row.attributes}; since the request it had {said}"
         is_over = row.ordinal < past.newest or (is_newest and past.closed)
         if is_over and row.status is RunStatus.RUNNING:

@@ -13,4 +13,5 @@ health           the same with differences of configuration, and a test of their
 progress         a group, or servers with workers, under lasting faults and continuous calls
 streams          the workload of streams on one machine, or in a group
 server           a server, alone or as a group, with two workers and a client
+fleets           the same with a fleet for each worker
 """

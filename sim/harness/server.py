@@ -48,21 +48,25 @@ class ServerHarness(ClusterHarness):
     """A standalone server and its workers in virtual time."""
 
     settings = (Settings(restart_us_max=20_000),)
+    worker_settings: tuple[Settings, ...] = (Settings(restart_us_max=20_000, async_steps=1),) * 2
     group: Deployment
 
     def __init__(self) -> None:
-        workers = (Settings(restart_us_max=20_000, async_steps=1),) * 2
         self.group = Deployment(
             0,
             self.settings,
-            workers,
+            self.worker_settings,
             LeaseTiming(LEASE_MS * MS, GRACE_MS * MS),
             make_workflows=self.make_workflows,
         )
         for machine in self.group.machines:
             machine.timing = self.timing
+        self.prepare()
         self.group.begin()
         self._ids = (f"order-{number}" for number in count())
+
+    def prepare(self) -> None:
+        """Set the machines up before they are switched on. A scenario may override this."""
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Return the application. A scenario may override this."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.testing.world.fault_plan import RandomPlan
@@ -30,6 +30,7 @@ from sim.server.deployment import Deployment
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
     from fusee.testing.world.outcome import SeedOutcome
+    from fusee.testing.world.world import Settings
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
@@ -83,14 +84,14 @@ class Seed(cluster.Seed):
         has_group = seed % 2 == 1 and GROUP not in options.without
         without = options.without | LEFT_OUT | (frozenset() if has_group else ONLY_IN_A_GROUP)
         weather = self.weather = draw_weather(stream(seed, "weather"), without, 1 + 2 * has_group)
-        drawn = self.faults = faults.draw_worker_faults(stream(seed, "workers"), without)
+        drawn = self.faults = self.draw_workers(without)
         if keys is None:
             keys = (TEST_KEY,) if seed % 8 in (3, 6) and ENCRYPTION not in without else ()
         workers = draw_weather(stream(seed, "worker settings"), LEFT_OUT, len(drawn.are_local))
         group = self.group = Deployment(
             seed,
             [replace(settings, format_level=format_level) for settings in weather.settings],
-            [replace(settings, keys=keys) for settings in workers.settings],
+            [self.adjust(replace(settings, keys=keys)) for settings in workers.settings],
             drawn.timing,
             delay_us=weather.delay_us,
             stall=weather.stall,
@@ -113,21 +114,32 @@ class Seed(cluster.Seed):
         self.callers = cluster.Callers(called, group.ledger, seed)
         self.clients = self.make_clients()
 
+    def draw_workers(self, without: frozenset[str]) -> faults.WorkerFaults:
+        """Return the workers and their faults."""
+        return faults.draw_worker_faults(stream(self.seed, "workers"), without)
+
+    def adjust(self, settings: Settings) -> Settings:
+        """Return the settings of a worker. Another workload may change the drawn ones."""
+        return settings
+
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """See `cluster.Seed.make_workflows`."""
         return [*super().make_workflows(service, ledger), stored_calls.collect]
 
     def make_clients(self) -> list[Any]:
-        """Return the clients. In one seed of three, two more have their calls stored."""
-        clients: list[Any] = super().make_clients()
-        if self.seed % 3 == 0 and stored_calls.FAMILY not in self.options.without:
-            ledger = self.group.ledger
-            callers = cluster.Callers([self.group.client], ledger, self.seed)
-            clients += (
-                stored_calls.StoringClient(callers, ledger, stream(self.seed, name), name)
-                for name in ("stored-0", "stored-1")
-            )
-        return clients
+        """Return the clients."""
+        return [*super().make_clients(), *self.make_storing_clients()]
+
+    def make_storing_clients(self) -> list[stored_calls.StoringClient]:
+        """In one seed of three, return two clients that have their calls stored."""
+        if self.seed % 3 or stored_calls.FAMILY in self.options.without:
+            return []
+        ledger, client = self.group.ledger, cast("Any", self.group.client)
+        callers = cluster.Callers([client], ledger, self.seed)
+        return [
+            stored_calls.StoringClient(callers, ledger, stream(self.seed, name), name)
+            for name in ("stored-0", "stored-1")
+        ]
 
     async def story(self) -> None:
         """Let the clients work while faults happen, and then let all work finish."""

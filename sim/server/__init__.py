@@ -4,6 +4,7 @@ sockets         the network between the workers and the servers
 servers         the machines and processes of the servers
 workers         the machines and processes of the workers and of a client
 lease_checker   checks the leases, from the log and from the bytes on the network
+homes           follows the fleets of workflows and runs in the log
 permit_checker  checks the limits across all workers
 service         the external service, which checks the lease of each caller
 observer        runs the checkers of the servers

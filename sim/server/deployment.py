@@ -9,6 +9,7 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.sdk.registry import Registry
 from fusee.testing.world.seeds import stream
 from sim.cluster.group import SimCluster
+from sim.server.homes import Homes
 from sim.server.lease_checker import LeaseChecker
 from sim.server.observer import ServerObserver, StandaloneServerObserver
 from sim.server.servers import ServerMachine
@@ -55,7 +56,10 @@ class Deployment(SimCluster):
         super().__init__(seed, servers, delay_us=delay_us, stall=stall, **options)
         world = self.world
         self.leases = self.ledger.leases = LeaseChecker(
-            self.ledger.blame, world.marks.hit, lambda *event: world.trace.add(world.now_us, *event)
+            Homes(self.ledger),
+            self.ledger.blame,
+            world.marks.hit,
+            lambda *event: world.trace.add(world.now_us, *event),
         )
         random = stream(seed, "worker network")
         self.worker_network = WorkerNetwork(
@@ -75,12 +79,12 @@ class Deployment(SimCluster):
         self.client = self._add_worker(CLIENT_SLOT, workers[0], Registry(()))
 
     def _add_worker(self, slot: int, settings: Settings, registry: Registry) -> WorkerMachine:
-        machine = self.worker_class(
+        machine: WorkerMachine = self.worker_class(
             self._seed,
             slot,
             self.worker_network,
             tuple(server.address for server in self.machines),
-            make_registry=lambda: registry,
+            make_registry=lambda: machine.registry or registry,
             settings=settings,
             watcher=self._observer,
             beside=self.world,
@@ -103,13 +107,22 @@ class Deployment(SimCluster):
         """The process of the server that takes workers; None while there is none, or two."""
         return super().primary
 
+    def fleets(self) -> dict[str, list[WorkerMachine]]:
+        """Return the machines of each fleet."""
+        found: dict[str, list[WorkerMachine]] = {}
+        for machine in self.workers:
+            found.setdefault(machine.fleet, []).append(machine)
+        return found
+
+    def staff_fleets(self) -> None:
+        """Switch on a worker in each fleet whose workers are all away."""
+        for machines in self.fleets().values():
+            if all(machine.is_away for machine in machines):
+                machines[0].begin()
+
     def is_balanced(self) -> bool:
-        """Whether the workers that are there own all shards, in nearly equal parts (SV-6)."""
-        present = [machine for machine in self.workers if not machine.is_away]
-        if not all(machine.is_serving for machine in present):
-            return False
-        counts = [len(machine.shards) for machine in present]
-        return sum(counts) == SHARD_COUNT and max(counts) - min(counts) <= 1
+        """Whether the workers of each fleet own all shards, in nearly equal parts (SV-6)."""
+        return all(map(_is_balanced, self.fleets().values()))
 
     def is_over(self) -> bool:
         """Whether every run has ended, its messages are delivered, and all shards have settled."""
@@ -154,9 +167,19 @@ class Deployment(SimCluster):
         said = [] if self._standalone is not None else [super().describe()]
         for machine in self.workers:
             if machine.is_serving:
-                said.append(f"worker {machine.slot} has {len(machine.shards)} shards")
+                said.append(
+                    f"worker {machine.slot} of {machine.fleet} has {len(machine.shards)} shards"
+                )
             else:
                 said.append(f"worker {machine.slot} is {'away' if machine.is_away else 'not open'}")
         return "; ".join(
             [*said, f"open runs: {sorted(facts.started.keys() - facts.closed.keys())}"]
         )
+
+
+def _is_balanced(workers: Sequence[WorkerMachine]) -> bool:
+    present = [machine for machine in workers if not machine.is_away]
+    if not all(machine.is_serving for machine in present):
+        return False
+    counts = [len(machine.shards) for machine in present]
+    return sum(counts) == SHARD_COUNT and max(counts) - min(counts) <= 1

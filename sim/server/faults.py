@@ -91,14 +91,13 @@ class WorkerFaultInjector:
                 world.trace.add(world.now_us, "fault", kind, machine.slot)
 
     def end(self) -> None:
-        """Stop all faults, and make sure that a worker is there."""
+        """Stop all faults, and make sure that each fleet has a worker."""
         self._network.change(set())
         self._network.late_hellos.clear()
         self._network.is_sound = True
         for machine in (*self._workers, self._deployment.client):
             machine.heal()
-        if all(machine.is_away for machine in self._workers):
-            self._workers[0].begin()
+        self._deployment.staff_fleets()
 
     def _pause_us(self) -> int:
         return round(self._random.choice(PAUSES) * self._faults.timing.lease_ns / 1000)

@@ -7,6 +7,7 @@
     a step function begins     its worker has been sent the newest lease of the shard
     a shard is revoked         no other shard is being moved for balance
 
+With fleets, the lease of a group or a step is that of the fleet which the log names for its run.
 The checker reads no state of the server or of the workers.
 """
 
@@ -17,11 +18,20 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.base.checksum import shard_of
+from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.limits import SHARD_COUNT, WORKER_PACKET_BYTES_MAX
-from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS, LEASES_ID
+from fusee.engine.run_table import ENCRYPTION_MARKER, FLEETS_ID, HIDDEN_IDS, LEASES_ID
 from fusee.log.batch import sections
 from fusee.record.group import decode_group, decode_records, decode_section
-from fusee.record.kinds import Closed, Controlled, LeasesChanged, Queued, QueueStage, Status
+from fusee.record.kinds import (
+    Closed,
+    Controlled,
+    FleetsChanged,
+    LeasesChanged,
+    Queued,
+    QueueStage,
+    Status,
+)
 from fusee.server.handshake import decode_hello
 from fusee.wire import worker_messages as messages
 from fusee.wire.packets import server_decoder, worker_decoder
@@ -32,6 +42,7 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.record.group import Group
     from fusee.wire.packets import PacketDecoder
+    from sim.server.homes import Homes
     from sim.server.sockets import StreamSocket
 
 GroupKey = tuple[str, int, int, bytes]
@@ -52,6 +63,7 @@ class Connection:
     slot: int
     """The worker's machine."""
     worker_id: bytes = b""
+    fleet: str = DEFAULT_FLEET
     leases: dict[int, int] = field(default_factory=dict)
     """The leases that it was granted and has not released."""
     revoked: set[int] = field(default_factory=set)
@@ -71,14 +83,18 @@ class LeaseChecker:
 
     def __init__(
         self,
+        homes: Homes,
         blame: Callable[[str], None],
         mark: Callable[[str], None],
         trace: Callable[..., None],
     ) -> None:
+        self.homes = homes
+        self.has_mixed_code = False
+        """Set if one fleet's workers may differ. A start then moves its shard at once (SV-8)."""
         self.recorded: dict[int, Lease] = {}
-        """The leases in the committed log, by shard."""
+        """The leases in the committed log, by `Homes.index`."""
         self.granted: dict[int, Lease] = {}
-        """The newest lease of each shard that a server has sent."""
+        """By the same index, the newest lease that a server has sent."""
         self.connections: dict[int, Connection] = {}
         """The newest connection of each worker's machine."""
         self.grant_count = 0
@@ -98,40 +114,66 @@ class LeaseChecker:
         """Check the next committed batch of records.
 
         A batch is sorted by shard, so a group may be under a lease that a record of the same batch
-        replaces. It cannot be under a lease that this batch grants (SV-4).
+        replaces. It cannot be under a lease that this batch grants (SV-4). Likewise it may be
+        under either fleet of a workflow that moves in this batch.
         """
+        groups: list[tuple[int, Group, set[str]]] = []
+        tables: list[FleetsChanged] = []
         changes: list[LeasesChanged] = []
         for shard, section in sections(batch):
             for group in decode_section(section):
                 if group.workflow_id == LEASES_ID:
                     records = decode_records(group.records)
                     changes += (record for record in records if type(record) is LeasesChanged)
+                elif group.workflow_id == FLEETS_ID:
+                    records = decode_records(group.records)
+                    tables += (record for record in records if type(record) is FleetsChanged)
                 else:
-                    self._check_author(batch.op, shard, group)
+                    groups.append((shard, group, self.homes.of_group(group)))
+        for table in tables:
+            self._on_fleets(table)
+        for shard, group, fleets in groups:
+            self._check_author(batch.op, shard, group, fleets | self.homes.of_group(group))
         for change in changes:
             self._on_recorded(change)
 
-    def _check_author(self, op: int, shard: int, group: Group) -> None:
+    def _on_fleets(self, table: FleetsChanged) -> None:
+        facts, homes = self.homes.facts, self.homes
+        before = {run: homes.of_run(run) for run in facts.started if run not in facts.closed}
+        homes.on_recorded(table)
+        self._trace("homes", sorted(homes.by_workflow.items()))
+        if any(fleet != homes.of_run(run) for run, fleet in before.items()):
+            self._mark("fleet:open-run-moved")
+
+    def _check_author(self, op: int, shard: int, group: Group, fleets: set[str]) -> None:
         key = _key_of(group)
         self._committed.add(key)
-        authors, lease = self._authors.get(key, set()), self.recorded.get(shard)
+        authors = self._authors.get(key, set())
+        leases = [self.recorded.get(self.homes.index(fleet, shard)) for fleet in sorted(fleets)]
+        lease = leases[0]
         is_by_server = not authors and group.workflow_id in (ENCRYPTION_MARKER, *HIDDEN_IDS)
         if not authors and not is_by_server and _is_control(group):
             self._mark("server:controls-a-run")
-            if lease is not None:
+            if lease is not None and None not in leases:
                 self._blame(
                     f"in op {op}, the server controls {group.workflow_id}/{group.ordinal} while a"
                     f" worker may still act under lease {lease.number} of its shard (SV-17)"
                 )
-        elif lease not in authors and not is_by_server:
+        elif authors.isdisjoint(leases) and not is_by_server:
             self._blame(
                 f"op {op} has a group of {group.workflow_id}/{group.ordinal} that was sent under"
                 f" the leases {sorted(one.number for one in authors)} of shard {shard}, while the"
-                f" log has lease {lease and lease.number}: the shard has two owners (SV-2)"
+                f" log has lease {lease and lease.number} for fleet {min(fleets)!r}: the run has"
+                " two owners (SV-2, FL-4)"
             )
 
     def _on_recorded(self, change: LeasesChanged) -> None:
-        leases = {row.shard: Lease(row.number, bytes.fromhex(row.worker)) for row in change.leases}
+        leases: dict[int, Lease] = {}
+        for row in change.leases:
+            if (index := self.homes.index_of_row(row.shard)) is not None:
+                leases[index] = Lease(row.number, bytes.fromhex(row.worker))
+            elif row.number > self._last_number:
+                self._blame(f"lease {row.number} is recorded before its fleet (FL-1)")
         for shard, lease in leases.items():
             if lease != self.recorded.get(shard) and lease.number <= self._last_number:
                 self._blame(f"shard {shard} gets lease {lease.number}, which is not new (SV-1)")
@@ -178,6 +220,7 @@ class LeaseChecker:
                     connection.revoked.discard(shard)
             case messages.WorkerHello():
                 connection.worker_id = message.worker_id
+                connection.fleet = message.fleet or DEFAULT_FLEET
                 if message.takes_shards:  # A test of a connection has an ID of its own.
                     self.connections[connection.slot] = connection
             case messages.Leave():
@@ -195,7 +238,7 @@ class LeaseChecker:
             lease = Lease(append.leases.get(shard, 0), connection.worker_id)
             self._authors.setdefault(key, set()).add(lease)
             connection.unreported.append((ticket, key))
-            if lease != self.granted.get(shard):
+            if lease != self.granted.get(self.homes.index(connection.fleet, shard)):
                 self._mark("lease:stale-append")
 
     def _on_commit_reported(self, connection: Connection, ticket: int) -> None:
@@ -210,7 +253,8 @@ class LeaseChecker:
         self.grant_count += 1
         connection.leases.update(leases)
         for shard, number in leases.items():
-            lease, before = Lease(number, connection.worker_id), self.granted.get(shard)
+            index = self.homes.index(connection.fleet, shard)
+            lease, before = Lease(number, connection.worker_id), self.granted.get(index)
             if number > self._last_number:
                 self._blame(f"lease {number} of shard {shard} is sent before its commit (SV-4)")
             if before is not None and before.number > number:
@@ -218,11 +262,11 @@ class LeaseChecker:
             if before is not None:
                 is_same = before.worker_id == lease.worker_id
                 self._mark("lease:reclaimed" if is_same else "lease:moved")
-            self.granted[shard] = lease
+            self.granted[index] = lease
 
     def _on_revoke(self, connection: Connection, shard: int) -> None:
         self._mark("lease:revoked")
-        if connection.revoked:
+        if connection.revoked and not self.has_mixed_code:
             self._overlap = f"shard {shard} is revoked while {min(connection.revoked)} moves (SV-6)"
         connection.revoked.add(shard)
         if connection.revoked >= connection.leases.keys():
@@ -236,14 +280,14 @@ class LeaseChecker:
 
     # ------------------------------------------------------------ step functions
 
-    def lease_of(self, slot: int, workflow_id: str, key: str) -> int:
+    def lease_of(self, slot: int, run: str, key: str) -> int:
         """Check that a worker may start a step function now, and return its lease number."""
-        shard = shard_of(workflow_id, SHARD_COUNT)
-        lease = self.granted.get(shard, Lease(0, b""))
+        shard, fleet = shard_of(run.rpartition("/")[0], SHARD_COUNT), self.homes.of_run(run)
+        lease = self.granted.get(self.homes.index(fleet, shard), Lease(0, b""))
         if lease.worker_id != self.connections[slot].worker_id:
             self._blame(
                 f"worker {slot} starts step {key} although another worker has been granted lease"
-                f" {lease.number} of shard {shard} (SV-3)"
+                f" {lease.number} of shard {shard} in fleet {fleet!r} (SV-3, FL-5)"
             )
         return lease.number
 

@@ -22,6 +22,9 @@ class ServerLedger(GroupLedger):
     def __init__(self) -> None:
         super().__init__()
         self.permits = SharedPermitChecker(self)
+        self.is_calm = False
+        """Set if there are no faults, so that no attempt may be called twice."""
+        self._attempts: set[tuple[str, int]] = set()
         self._calls: set[tuple[str, int, int]] = set()
         """The operation, the attempt and the lease number of each call."""
 
@@ -37,8 +40,11 @@ class ServerLedger(GroupLedger):
         """Check the call of a step with side effects."""
         assert self.caller is not None, "a worker is calling"
         operation = operation or key
-        lease = self.leases.lease_of(self.caller.world.slot, operation.rsplit("/", 2)[0], key)
+        lease = self.leases.lease_of(self.caller.world.slot, operation.rpartition("/")[0], key)
         if (operation, attempt, lease) in self._calls:
             self.blame(f"step {key} was called twice as attempt {attempt} under lease {lease}")
+        if self.is_calm and (operation, attempt) in self._attempts:
+            self.blame(f"step {key} was repeated as attempt {attempt} without a fault (FL-5)")
+        self._attempts.add((operation, attempt))
         self._calls.add((operation, attempt, lease))
         Ledger.on_input(self, key, attempt, given, operation=operation)

@@ -43,6 +43,8 @@ class WorkerObserver(WorldWatcher):
                 self._blame(
                     process, f"run {run.workflow_id}/{run.ordinal} outlives its lease (SV-5)"
                 )
+        if self._ledger.leases.homes.by_workflow:
+            self._check_fleet(process)
         if not process.is_settled:
             return
         for text in lost_wakeups(core):
@@ -60,11 +62,25 @@ class WorkerObserver(WorldWatcher):
         for process in processes:
             self._compare(process)
 
+    def _has_lease(self, process: WorkerProcess, shard: int) -> bool:
+        """Return whether the log has the lease that a worker believes it has."""
+        leases = self._ledger.leases
+        recorded = leases.recorded.get(leases.homes.index(process.fleet, shard))
+        return recorded is not None and recorded.number == process.backend.node.leases.get(shard)
+
+    def _check_fleet(self, process: WorkerProcess) -> None:
+        """Check that a worker has no open run of another fleet, which it would run or hold."""
+        homes = self._ledger.leases.homes
+        for run in process.engine.runtime.core.table.open_runs():
+            key = f"{run.workflow_id}/{run.ordinal}"
+            is_foreign = key in homes.facts.started and homes.of_run(key) != process.fleet
+            if is_foreign and self._has_lease(process, run.shard):
+                verb = "holds" if run.held else "has"
+                self._blame(process, f"it {verb} run {key} of fleet {homes.of_run(key)!r} (FL-4)")
+
     def _compare(self, process: WorkerProcess) -> None:
         """Compare a worker that has no uncommitted groups, unless it has lost a lease unawares."""
-        recorded = self._ledger.leases.recorded
-        held = process.backend.node.leases.items()
-        if all(shard in recorded and recorded[shard].number == number for shard, number in held):
+        if all(self._has_lease(process, shard) for shard in process.backend.node.leases):
             table = process.engine.runtime.core.table
             compared = compare_in_memory(table, table_of(self._decided), self._ledger.deletable)
             if compared.count:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from fusee.base.fleets import DEFAULT_FLEET
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import WorkerConfig
 from fusee.testing.world.seeds import number
@@ -37,7 +38,8 @@ class WorkerProcess(NetworkedProcess):
         super().__init__(*args)
         settings = WorkerConfig(name=f"worker-{self.world.slot}", plain=True)
         url = f"fusee://{','.join(self.world.servers)}"
-        self.engine.config = replace(self.engine.config, dir=url, worker=settings)
+        self.fleet = self.world.fleet
+        self.engine.config = replace(self.engine.config, dir=url, worker=settings, fleet=self.fleet)
 
     @property
     def backend(self) -> WorkerBackend:
@@ -135,6 +137,10 @@ class WorkerMachine(StoreWorld):
         self.slot = slot
         self.network = network
         self.servers = servers
+        self.fleet = DEFAULT_FLEET
+        """The fleet of its next process."""
+        self.registry: Registry | None = None
+        """The code of its next process, if that differs from the deployment's."""
         self.is_away = False
         self.hears_of_death = 0.7
         """How often a server learns at once that a remote worker has crashed."""

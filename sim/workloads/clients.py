@@ -71,9 +71,7 @@ class Client:
 
     async def work(self, calls: int) -> None:
         """Make so many calls, with pauses, and wait for every result that was asked for."""
-        random = self._random
-        doings = (self.start,) * 6 + (self.signal,) * 4 + (self.ask,) * 2
-        doings += (self.repeat, self.delete, self.list_runs)
+        random, doings = self._random, self._doings()
         for _ in range(calls):
             await random.choice(doings)(random.choice(self._ids))
             pause = random.choice([0, 0.001, 0.02, 0.3])
@@ -82,6 +80,11 @@ class Client:
         # Not `gather`: over tasks that are done it takes an iteration more before Python 3.12.
         for wait in self._waits:
             await wait
+
+    def _doings(self) -> tuple[Callable[[str], Awaitable[None]], ...]:
+        """Return the calls to draw from."""
+        often = (self.start,) * 6 + (self.signal,) * 4 + (self.ask,) * 2
+        return (*often, self.repeat, self.delete, self.list_runs)
 
     # ------------------------------------------------------------ calls
 
@@ -170,9 +173,11 @@ class Client:
 
     async def delete(self, workflow_id: str) -> None:
         """Delete a run that has ended."""
-        ledger = self._ledger
-        ordinal = self._random.randint(1, ledger.facts.newest.get(workflow_id, 1))
-        key = f"{workflow_id}/{ordinal}"
+        newest = self._ledger.facts.newest.get(workflow_id, 1)
+        await self._delete(workflow_id, self._random.randint(1, newest))
+
+    async def _delete(self, workflow_id: str, ordinal: int) -> None:
+        ledger, key = self._ledger, f"{workflow_id}/{ordinal}"
         if key not in ledger.facts.closed:
             return
         ledger.deletable.add(key)

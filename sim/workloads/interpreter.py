@@ -290,13 +290,19 @@ class Interpreter:
 
 def workflows(service: Service) -> list[Workflow[Any, Any]]:
     """Return the application: its workflows, whose steps call `service`."""
-    till = Till(service)
+    return [interpreting("perform", Till(service), Interpreter)]
 
-    @fusee.workflow
+
+def interpreting(
+    name: str, till: Till, make: Callable[[Context, Till, str, list[str]], Interpreter]
+) -> Workflow[Any, Any]:
+    """Return a workflow that has the interpreter of `make` perform its program."""
+
+    @fusee.workflow(name=name)
     async def perform(
         ctx: Context, program: list[list[Any]], digest: str = "0", seen: list[str] | None = None
     ) -> str:
-        actor = Interpreter(ctx, till, digest, seen or [])
+        actor = make(ctx, till, digest, seen or [])
         ctx.on_query(SEEN)(lambda: actor.seen)
         await actor.perform(program)
         if actor.rest is not None:
@@ -306,4 +312,4 @@ def workflows(service: Service) -> list[Workflow[Any, Any]]:
                 actor.mix(refused)  # Of what it has cancelled something still runs.
         return actor.digest
 
-    return [perform]
+    return perform
