@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.limits import FLEET_WORKFLOWS_MAX, FLEETS_MAX, SHARD_COUNT
+from fusee.engine.hidden_runs import record_in
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import FLEETS_ID
 from fusee.record.kinds import RETENTION_S, FleetRow, FleetsChanged
@@ -88,7 +89,8 @@ class FleetTable:
         self.by_number = {0: self.default}
         self.homes: dict[str, Fleet] = {}
         """By workflow, its fleet, unless that is the default one."""
-        recorded = core.hidden.latest(FLEETS_ID, FleetsChanged)
+        # Not through `core.hidden`, which still remembers what this server's last reign appended.
+        recorded = record_in(core.table.latest(FLEETS_ID), FleetsChanged)
         self._rows = () if recorded is None else recorded.fleets
         for row in self._rows:
             fleet = self.by_number.setdefault(row.number, Fleet(row.number, row.name))
