@@ -11,6 +11,7 @@ mod diagnostics;
 mod edits;
 mod engine;
 mod errors;
+mod fleets;
 #[cfg(feature = "http")]
 mod http;
 mod losses;
