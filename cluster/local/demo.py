@@ -18,23 +18,25 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.local.failover import NoSuccessor, fail_over, kill, summary
-from cluster.local.group import Group, NotReady, local_group
+from cluster.local.group import LOOK_S, Group, NotReady, local_group
 from cluster.local.judge import prove
 from cluster.local.load import Customers
 from cluster.local.rollout import roll_out
+from cluster.local.step_log import StepLog, shares
 from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
-from examples.checkout.proofs import calls_in
+from examples.checkout.proofs import Proof, calls_in
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from cluster.local.load import Ledger
-    from examples.checkout.proofs import Proof
+    from cluster.local.step_log import StepNote
 
 DEADLINE_S = 600.0
 OWN_PLACE = Path(__file__).with_name("run")
 VIOLATIONS_SHOWN = 5
 ORDERS_BETWEEN_KILLS_S = 0.5
+STEPS_BEFORE_KILLS = 100
 
 
 def say(text: str = "") -> None:
@@ -53,16 +55,30 @@ class Timeline:
         say(f"{time.monotonic() - self._begun:6.1f} s  {text}")
 
 
+def prove_spread(replicas: Iterable[str], notes: Sequence[StepNote]) -> Proof:
+    """Check that each replica has begun one of these steps."""
+    busy = {note.process for note in notes}
+    idle = [f"{name} ran no step" for name in replicas if name not in busy]
+    return Proof("every replica ran steps", f"{len(notes):,} steps", idle)
+
+
 async def kill_under_load(
-    group: Group, customers: Customers, kills: int, rate: float, deploys: bool, story: Timeline
-) -> None:
-    """Place orders, kill the current primary `kills` times, and perhaps deploy two releases."""
+    group: Group, customers: Customers, steps: StepLog, given: argparse.Namespace, story: Timeline
+) -> list[StepNote]:
+    """Place orders, kill the current primary several times, and perhaps deploy two releases.
+
+    Return the steps from before the first kill. Later ones would be on several replicas even
+    without a pool, because the primary changes.
+    """
     took_ms: list[float] = []
     primary = await group.complete()
     where = "in network namespaces" if group[primary].place.enter else "on loopback ports"
     story.tell(f"{len(group.replicas)} replicas {where}; {primary} is the primary")
-    async with customers.ordering(rate):
-        for _ in range(kills):
+    async with customers.ordering(given.rate):
+        while len(first_steps := list(steps.read())) < STEPS_BEFORE_KILLS:  # noqa: ASYNC110
+            await asyncio.sleep(LOOK_S)
+        story.tell(f"all replicas serve one pool; its first steps ran on {shares(first_steps)}")
+        for _ in range(given.kills):
             await asyncio.sleep(ORDERS_BETWEEN_KILLS_S)
             failover = await fail_over(group, kill)
             took_ms.append(failover.took_ms)
@@ -74,10 +90,11 @@ async def kill_under_load(
             await group[failover.old].process.start()
         primary = await group.complete()
         story.tell(f"all replicas are back; {primary} is the primary")
-        if deploys:
+        if given.deploys:
             await roll_out(group, story.tell)
     story.tell(f"{len(customers.ledger.receipts):,} orders have finished")
     story.tell(f"from SIGKILL to the new primary's first commit: {summary(took_ms)}")
+    return first_steps
 
 
 def judge(ledger: Ledger, log: Path) -> bool:
@@ -108,20 +125,26 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
     assert task is not None
     # `make` and service managers stop a process with SIGTERM.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    story = Timeline()
+    story, steps = Timeline(), StepLog(directory)
     say(
         f"checkout: {given.size} replicas, in {shown(directory)}; "
         f"the primary will be killed {given.kills} times"
     )
     async with asyncio.timeout(DEADLINE_S):
         async with local_group(
-            directory, size=given.size, isolated=not given.plain, program="cluster.local.releases"
+            directory,
+            size=given.size,
+            isolated=not given.plain,
+            program="cluster.local.releases",
+            variables=steps.variables,
         ) as group:
             webs = [replica.place.web for replica in group.replicas.values()]
             customers = Customers(webs)
-            await kill_under_load(group, customers, given.kills, given.rate, given.deploys, story)
+            first_steps = await kill_under_load(group, customers, steps, given, story)
             holds = judge(customers.ledger, group.payments)
-    return 0 if holds else 1
+    say("\nchecking where steps ran")
+    say(f"  before the first kill: {shares(first_steps)}; in all: {shares(steps.read())}")
+    return 0 if show_proofs([prove_spread(group.replicas, first_steps)]) and holds else 1
 
 
 def run_demo(place: Path | None, demo: Callable[[Path], Coroutine[None, None, int]]) -> int:

@@ -28,7 +28,7 @@ from fusee.base.addresses import join_address
 from fusee.wire.admin_messages import GetStatus, ReplicaCondition, StatusReply
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Sequence
+    from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
     from pathlib import Path
 
 NAMES = "abcde"
@@ -153,6 +153,7 @@ async def local_group(
     has_links: bool = True,
     own_disks: bool = False,
     program: str = "cluster.local.replica",
+    variables: Mapping[str, str] | None = None,
 ) -> AsyncGenerator[Group]:
     """Create and start a group in an empty directory, together with its payment service.
 
@@ -165,6 +166,7 @@ async def local_group(
         has_links: If False, replicas connect directly on loopback, without relays.
         own_disks: Give each replica a small disk. Raises `NoNamespaces` if that is impossible.
         program: The module that each replica runs.
+        variables: Further variables for its environment.
     """
     names = NAMES[:size]
     async with AsyncExitStack() as held:
@@ -185,7 +187,7 @@ async def local_group(
         replicas = [_replica(program, place, places, directory, url, own_disks) for place in places]
         for replica in replicas:
             await held.enter_async_context(replica.process)
-            await replica.process.start()
+            await replica.process.start(**(variables or {}))
         yield Group(replicas, links, log)
 
 

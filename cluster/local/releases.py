@@ -2,6 +2,8 @@
 
 Each release also has pre-orders, which stay open until their product is in stock. Release 2 screens
 them in a new first step, which their journals lack. Release 3 does the same under a patch.
+
+Every replica serves the pool in which the steps of checkouts run.
 """
 
 from __future__ import annotations
@@ -10,10 +12,20 @@ import os
 from typing import Any
 
 from cluster.local.replica import serve
+from cluster.local.step_log import NoteSteps
+from examples.checkout import shop
+from examples.checkout.orders import Order
 from fusee import Cluster, Context, Engine, workflow
 
 FIRST, BAD, GOOD = "release-1", "release-2", "release-3"
 IN_STOCK = "in-stock"
+POOL = "shop"
+
+
+@workflow(name="checkout")
+async def pooled_checkout(ctx: Context, order: Order) -> shop.Receipt:
+    """Run the shop's checkout, with each step on whichever replica has room."""
+    return await shop.checkout.fn(ctx.options(pool=POOL), order)
 
 
 async def reserve(name: str) -> str:
@@ -55,14 +67,18 @@ PREORDERS = {FIRST: preorder, BAD: screened_preorder, GOOD: patched_preorder}
 def open_release(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:
     """Return the engine of this process's release."""
     build = os.environ.get("FUSEE_BUILD", FIRST)
-    return Engine.open(
+    others = [one for one in workflows if one is not shop.checkout]
+    engine = Engine.open(
         directory,
-        workflows=[*workflows, PREORDERS[build]],
+        workflows=[*others, pooled_checkout, PREORDERS[build]],
         cluster=cluster,
         on_stop="exit",
         build=build,
         deploy_check=True,
+        interceptors=[NoteSteps(cluster.me)],
     )
+    engine.serve(POOL, steps=[shop.price, shop.charge, shop.ship, shop.refund], slots=16)
+    return engine
 
 
 if __name__ == "__main__":

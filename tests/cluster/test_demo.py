@@ -30,7 +30,7 @@ def test_a_group_keeps_its_promises_when_its_primary_is_killed(tmp_path, place):
     assert "first commit after" in done.stdout
     for line in ("release-2 stops at its first replica", "no run is held", "all 25 pre-orders"):
         assert (line in done.stdout) == ("--no-deploys" not in place)
-    assert done.stdout.count("   ok\n") == 5
+    assert done.stdout.count("   ok\n") == 6
 
 
 @needs("linux", "python")
