@@ -79,10 +79,13 @@ demo: $(PROJECT) ## kill an engine several times while it processes orders, and 
 	@$(BIN)/python -m examples.checkout
 
 demo-cluster: $(CLUSTER) ## kill the primary of a group five times and deploy a bad and a good release while it processes orders, and check the result
-	@$(BIN)/python -m cluster.local.demo
+	@$(BIN)/python -m cluster.local.demo $(ARGS)
 
 demo-server: $(CLUSTER) ## kill and pause workers and their server while they process orders, and check the result
 	@$(BIN)/python -m cluster.local.server_demo
+
+demo-fleets: $(CLUSTER) $(SHOP)/dist/main.js ## kill servers, fleets in Python and TypeScript and a pool's processes under load, and move a workflow; needs Node 20 or later
+	@$(BIN)/python -m cluster.local.fleets_demo $(ARGS)
 
 demo-agent: $(AGENT) ## serve a chat with an agent, and kill its server in the middle of an answer; needs no API key
 	@$(BIN)/python -m examples.agent $(ARGS)
@@ -356,6 +359,9 @@ tla-nightly: $(TLC) # Like `make tla`, with larger bounds and many traces. Takes
 ##@ Deployments
 soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
 	@$(BIN)/python -m cluster.local.soak $(ARGS)
+
+test-demo-fleets: $(DEV) demo-fleets ## run the demo of fleets, and check that it fails for a deployment with deliberate bugs
+	@$(BIN)/python -m pytest -q tests/cluster/fleets_demo_checks.py
 
 test-linearizable: $(DEV) $(STATICCHECK) ## run real groups and servers through faults, and check their history with Porcupine; needs root and Go
 	@! gofmt -l cluster/linearizable/checker | sed 's/$$/ needs gofmt/' | grep .

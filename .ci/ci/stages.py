@@ -341,6 +341,15 @@ _INTEGRATIONS = (
         + _below("examples", "agent checkout go_shop shop typescript_shop"),
         tools="node go",
     ),
+    Stage(
+        "fleets",
+        2.0,
+        "make test-demo-fleets",
+        "cluster/local tests/cluster/fleets_demo_checks.py examples/typescript_shop "
+        + _below("fusee", "cli/fleet.py executor server step_worker worker"),
+        "fusee typescript examples/checkout",
+        "node",
+    ),
 )
 
 _SDKS = (

@@ -36,7 +36,7 @@ async def roll_out(group: Group, tell: Callable[[str], None]) -> None:
     """Show both deploys. Raises `DemoBroken` unless only the good one goes through."""
     for name in PREORDERS:
         start = StartRequest(name, "preorder", "1", b"{}", os.urandom(16), "fail", "reject")
-        await _call(group, start)
+        await call(group, start)
     tell(f"{len(PREORDERS)} pre-orders wait for their product")
 
     stopped_at, verdict = await _deploy(group, BAD)
@@ -45,7 +45,7 @@ async def roll_out(group: Group, tell: Callable[[str], None]) -> None:
     cause = verdict.faults[0].text.partition("\n")[0]
     tell(f"{BAD} stops at its first replica: {stopped_at} {verdict.outcome}")
     tell(f"  {verdict.faults[0].subject}: {cause}")
-    held = (await _call(group, CountRunsRequest("held IS NOT NULL"))).total
+    held = (await call(group, CountRunsRequest("held IS NOT NULL"))).total
     if held:
         raise DemoBroken(f"{BAD} has held {held} runs")
     await _restart(group, stopped_at, FIRST)
@@ -56,8 +56,8 @@ async def roll_out(group: Group, tell: Callable[[str], None]) -> None:
         raise DemoBroken(f"{GOOD} has failed on {stopped_at}: {verdict.advice}")
     tell(f"{GOOD} adds that step under a patch, and all replicas run it")
     for name in PREORDERS:
-        await _call(group, SignalRequest(name, 1, IN_STOCK, b"null", IN_STOCK))
-        if (await _call(group, ResultRequest(name, 1)))[1].status != Status.COMPLETED:
+        await call(group, SignalRequest(name, 1, IN_STOCK, b"null", IN_STOCK))
+        if (await call(group, ResultRequest(name, 1)))[1].status != Status.COMPLETED:
             raise DemoBroken(f"{name} has not completed on {GOOD}")
     tell(f"all {len(PREORDERS)} pre-orders have completed")
 
@@ -88,7 +88,7 @@ async def _restart(group: Group, name: str, build: str) -> DeployVerdict:
     return verdicts[0]
 
 
-async def _call(group: Group, request: Request[R]) -> R:
+async def call(group: Group, request: Request[R]) -> R:
     """Send a request to the primary, as the `fusee` command does."""
     address = join_address(*group[await group.primary()].place.listens)
     reply = await ask(address, RunsRequest(encode_message(SendCall(request))), None, CALL_S)

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from cluster.local.layout import Place
+    from cluster.local.links import Address
     from examples.checkout.orders import Order
 
 
@@ -81,8 +82,8 @@ class BoundedCustomers(Customers):
     On a busy machine, the retries of a longer backlog would leave no time for a shop to restart.
     """
 
-    def __init__(self, places: Sequence[Place], rate: float) -> None:
-        super().__init__([one.web for one in places])
+    def __init__(self, webs: Sequence[Address], rate: float) -> None:
+        super().__init__(webs)
         self._waiting_max = BACKLOG_S * rate
 
     async def _customer(self, order: Order) -> None:
@@ -192,7 +193,8 @@ async def run_shops(directory: Path, names: Sequence[str], given: argparse.Names
             story.tell(f"{shop.place.name} has pid {shop.process.pid}, and its host {host}")
         if not is_group:
             await check_changed_order(shops[0])
-        group, customers = Group(shops, Links({}), log), BoundedCustomers(places, given.rate)
+        group = Group(shops, Links({}), log)
+        customers = BoundedCustomers([one.web for one in places], given.rate)
         async with customers.ordering(given.rate):
             for target in TARGETS * given.rounds:
                 await await_orders(customers)
