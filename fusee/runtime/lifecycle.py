@@ -75,6 +75,8 @@ LOGGER = logger("fusee")
 EXIT_CODE_STOPPED = 70
 FLUSH_S_MIN = 0.5
 """Closing waits for the disk for half of the drain time, but at least this long."""
+ELECTED_CHECK_S = 0.25
+"""How often a replica that drains its pools hands over again, if it has become the primary."""
 WAITS = 20
 """That wait is split into this many parts. Many applications block their loop while they exit; such
 a pause then uses up only one part, however long it is."""
@@ -485,9 +487,17 @@ class Runtime:
     async def _drain_with(self, pools: ServedPools, drain_s: float) -> float:
         """Drain local and served steps in one period (RP-15). Return the time left to unwind."""
         until_s, self._is_draining_pools = self.loop.time() + 1.5 * drain_s, True
+        draining = self.loop.create_task(pools.drain(drain_s), name="fusee-drain-pools")
         try:
-            await asyncio.gather(self.controller.drain(drain_s), pools.drain(drain_s))
+            await self.controller.drain(drain_s)
+            while not (await asyncio.wait((draining,), timeout=ELECTED_CHECK_S))[0]:
+                if self.backend.status() is not None:
+                    # A replica may be elected while it closes. It records no outcome then, so it
+                    # would wait for its own steps, and all runs of the group would wait with it.
+                    await self.controller.drain(0)
+            draining.result()
         finally:
+            draining.cancel()
             self._is_draining_pools = False
             pools.close()
         return min(drain_s / 2, until_s - self.loop.time())

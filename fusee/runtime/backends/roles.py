@@ -79,6 +79,8 @@ class RoleController:
         self._wake = wake = parts.pump.wake
         self._check_usable = parts.check_usable
         self._stalled_reign = membership.stalled_reign
+        self._log = membership.log
+        self._is_closing = False
         self._note_closing = membership.note_closing
         self._follows_hang = membership.follows_hang
         self._reign, self._led_us = 0, 0
@@ -129,7 +131,13 @@ class RoleController:
             self._ticks.make_due()
 
     async def drain(self, drain_s: float) -> None:
-        """Hand over if this replica is the primary, then wait for the step functions."""
+        """Hand over if this replica is the primary, then wait for the step functions.
+
+        A later call hands over again, in case this replica has been elected since.
+        """
+        if self._is_closing and not self.roles.leads:  # A closing engine never begins to lead.
+            self._log.hand_over(None, lambda: None)
+        self._is_closing = True
         deadline = self._loop.time() + drain_s
         self._note_closing()
         # Only half of the time, because all runs of the group wait for the handover (HO-3).
