@@ -14,4 +14,6 @@ progress         a group, or servers with workers, under lasting faults and cont
 streams          the workload of streams on one machine, or in a group
 server           a server, alone or as a group, with two workers and a client
 fleets           the same with a fleet for each worker
+pools            a server with workers, or three replicas, that serve pools
+checked_workers  such a server, whose workers have builds and the deploy check
 """

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.testing.world.seeds import stream
 from sim.cluster.trial_outcome import outcome_of
 from sim.progress.trial import (
+    FLEET_FAULTS,
     REPLICA_FAULTS,
     SERVER_FAULTS,
     WORKER_FAULTS,
@@ -28,7 +29,9 @@ if TYPE_CHECKING:
     from fusee.testing.world.outcome import SeedOutcome
 
 NAME: Final = "progress"
-FAMILIES: Final = tuple(dict.fromkeys((*SERVER_FAULTS, *WORKER_FAULTS, "backlog")))
+FAMILIES: Final = tuple(
+    dict.fromkeys((*SERVER_FAULTS, *WORKER_FAULTS, *FLEET_FAULTS, "backlog", "pool"))
+)
 MARKS: Final = tuple(f"lasting:{family}" for family in FAMILIES)
 DEGREES: Final = (15, 50, 201, 500, 1_003, 2_000, 3_000, 5_001, 10_000, 30_000)
 
@@ -58,12 +61,17 @@ def plan_of(seed: int, without: frozenset[str] = frozenset()) -> Plan:
     if has_workers and random.random() < 0.3:
         faults += _draw_faults(random, WORKER_FAULTS, -1)
     backlog = random.choice((0, 0, 2_000))
+    placement = stream(seed, "placement")
+    has_pool = placement.random() < 0.3
+    fleet_fault = placement.choice(FLEET_FAULTS) if placement.random() < 0.4 else ""
     return Plan(
         faults=tuple(fault for fault in faults if fault.kind not in without),
         has_workers=has_workers,
         size=size,
         read_us=random.choice((100, 2_000, 15_000, 30_000)),
         backlog=0 if "backlog" in without else backlog,
+        has_pool=has_pool and "pool" not in without,
+        fleet_fault=fleet_fault if has_workers and fleet_fault not in without else "",
     )
 
 

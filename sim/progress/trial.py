@@ -2,25 +2,42 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.limits import HANDOVER_GRACE_S, LEASE_S
+from fusee.sdk.registry import Registry
 from fusee.server.leases import LeaseTiming
 from fusee.testing.world.world import Settings
 from sim.progress.costs import CostlyGroup, CostlyServers, Costs
-from sim.progress.traffic import LIMIT_S, Traffic, parcel
+from sim.progress.traffic import (
+    LIMIT_S,
+    POOL,
+    Traffic,
+    chore,
+    errand,
+    flood,
+    pack,
+    parcel,
+    shipment,
+)
+from sim.workloads.pools import serving
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from fusee.testing.world.process import Process
     from sim.cluster.group import SimCluster
     from sim.cluster.sockets import Network
 
 REPLICA_FAULTS: Final = ("slow-disk", "slow-cpu", "hang", "dead", "cut-peers", "cut-one-peer")
 SERVER_FAULTS: Final = (*REPLICA_FAULTS, "cut-workers")
 WORKER_FAULTS: Final = ("slow-cpu", "hang", "dead", "cut-primary")
+FLEET_FAULTS: Final = ("fleet-empty", "fleet-dead", "fleet-hang", "fleet-flood")
 WORKERS: Final = 3
+SIDE_WORKERS: Final = 2
+"""Those of the second fleet, in a plan that has one."""
 KEPT_BATCHES: Final = 64
 """Fewer batches stay in memory than in production, so that a short backlog is read from disk."""
 FOREVER_US: Final = 3_600_000_000
@@ -51,6 +68,10 @@ class Plan:
     """The duration of a read on the disks that are well."""
     backlog: int = 0
     """How many batches the last replica in line misses. It returns when the faults begin."""
+    has_pool: bool = False
+    """Each call needs a step of a pool that all replicas, or all workers and the client, serve."""
+    fleet_fault: str = ""
+    """If set, there is a second fleet with this fault. Each call starts a child there."""
     traffic_s: float = 15.0
     limit_s: float = LIMIT_S
 
@@ -61,14 +82,21 @@ class ProgressTrial:
     def __init__(self, seed: int, plan: Plan) -> None:
         self._plan = plan
         members = [Settings()] * plan.size
-        options: dict[str, Any] = {"make_workflows": lambda *_: [parcel]}
+        is_placed = plan.has_pool or bool(plan.fleet_fault)
+        workflows = [parcel, shipment, errand] if is_placed else [parcel]
+        options: dict[str, Any] = {"make_workflows": lambda *_: workflows}
         self.group: SimCluster
         self._sessions: list[Any] = []
-        """The client and the workers."""
+        """The client and the workers, without those of the second fleet."""
+        self._side: list[Any] = []
         if plan.has_workers:
             timing = LeaseTiming(round(LEASE_S * 1e9), round(HANDOVER_GRACE_S * 1e9))
-            servers = CostlyServers(seed, members, [Settings()] * WORKERS, timing, **options)
-            self.group, self._sessions = servers, [servers.client, *servers.workers]
+            workers = [Settings()] * (WORKERS + SIDE_WORKERS * bool(plan.fleet_fault))
+            servers = self.group = CostlyServers(seed, members, workers, timing, **options)
+            self._sessions = [servers.client, *servers.workers[:WORKERS]]
+            self._side = servers.workers[WORKERS:]
+            for worker in self._side:
+                worker.fleet, worker.registry = "side", Registry([chore])
         else:
             self.group = CostlyGroup(seed, members, **options)
         self._line: list[Any] = list(self.group.machines)
@@ -77,11 +105,17 @@ class ProgressTrial:
             machine.kept_batches = KEPT_BATCHES
         self.world = self.group.world
         self.traffic = Traffic(self.world, self.group.ledger.blame)
+        if is_placed:
+            self.traffic.start = shipment, plan.has_pool, bool(plan.fleet_fault)
         self.first_view = 0
         self.group.begin()
 
     async def play(self) -> None:
         """Live through the plan. What goes wrong is in the ledger."""
+        async with serving((self._sessions or self._line) * self._plan.has_pool, _serve):
+            await self._play()
+
+    async def _play(self) -> None:
         plan, world = self._plan, self.world
         while (primary := self.group.primary) is None or not self.group.is_over():
             await world.sleep(0.1)
@@ -96,6 +130,8 @@ class ProgressTrial:
         self.traffic.callers = [one for one in self._sessions or line if one not in faulty]
         for fault in plan.faults:
             world.outside.call_later(fault.delay_s, self._strike, fault)
+        if plan.fleet_fault:
+            self._strike_fleet(plan.fleet_fault)
         await self.traffic.flow(plan.traffic_s, plan.limit_s)
 
     async def _fall_behind(self, machine: Any) -> None:
@@ -108,6 +144,19 @@ class ProgressTrial:
 
     def _machine_of(self, fault: Fault) -> Any:
         return (self._sessions if fault.place < 0 else self._line)[fault.place]
+
+    def _strike_fleet(self, kind: str) -> None:
+        self.world.marks.hit(f"lasting:{kind}")
+        for machine in self._side:
+            machine.is_away = kind in ("fleet-empty", "fleet-dead")
+            if kind == "fleet-empty":
+                machine.process.close()
+            elif kind == "fleet-dead":
+                machine.crash()
+            elif kind == "fleet-hang":
+                machine.process.pause(FOREVER_US, app=True, node=False)
+        if kind == "fleet-flood":
+            self._flooding = asyncio.ensure_future(self._side[0].call(flood))
 
     def _strike(self, fault: Fault) -> None:
         machine, world = self._machine_of(fault), self.world
@@ -131,10 +180,15 @@ class ProgressTrial:
             case "cut-one-peer":
                 _cut(machine.network, machine, [peers[fault.degree % len(peers)]], fault.direction)
             case "cut-workers":
-                _cut(machine.worker_network, machine, self._sessions, fault.direction)
+                _cut(machine.worker_network, machine, self._sessions + self._side, fault.direction)
             case _:
                 assert fault.kind == "cut-primary", fault
                 _cut(machine.network, machine, self._line[:1], fault.direction)
+
+
+def _serve(process: Process) -> None:
+    process.world.marks.hit("lasting:pool")
+    process.engine.serve(POOL, steps=[pack], slots=2)
 
 
 def _cut(network: Network, machine: Any, others: Iterable[Any], direction: str) -> None:

@@ -39,7 +39,9 @@ class WorkerProcess(NetworkedProcess):
         settings = WorkerConfig(name=f"worker-{self.world.slot}", plain=True)
         url = f"fusee://{','.join(self.world.servers)}"
         self.fleet = self.world.fleet
-        self.engine.config = replace(self.engine.config, dir=url, worker=settings, fleet=self.fleet)
+        self.engine.config = replace(
+            self.engine.config, dir=url, worker=settings, fleet=self.fleet, **self.world.config
+        )
 
     @property
     def backend(self) -> WorkerBackend:
@@ -141,6 +143,8 @@ class WorkerMachine(StoreWorld):
         """The fleet of its next process."""
         self.registry: Registry | None = None
         """The code of its next process, if that differs from the deployment's."""
+        self.config: dict[str, Any] = {}
+        """Further settings of its next process."""
         self.is_away = False
         self.hears_of_death = 0.7
         """How often a server learns at once that a remote worker has crashed."""

@@ -1,0 +1,1 @@
+"""Deliberate bugs in `fusee.step_worker`."""

@@ -1,0 +1,67 @@
+"""The cluster level with pools that all three replicas serve.
+
+In every third seed the only faults are orderly closes and handovers, which must repeat no step.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.checkers.facts import TEST_KEY
+from sim.levels import cluster
+from sim.levels.model_cluster import LEFT_OUT
+from sim.levels.schedules_cluster import Options
+from sim.workloads import pools
+from sim.workloads.interpreter import workflows
+
+if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.world.outcome import SeedOutcome
+    from sim.checkers.ledger import Ledger
+    from sim.workloads.interpreter import Service
+
+NAME: Final = "pools_cluster"
+FAMILIES: Final = tuple(one for one in cluster.FAMILIES if one not in LEFT_OUT)
+MARKS: Final = pools.MARKS
+WORK: Final = {"workflows": 8, "steps": 20, "reigns": 2}
+CALM: Final = frozenset({"close", "handover"})
+
+
+class Seed(cluster.Seed):
+    """One seed of this level. Every fourth one encrypts."""
+
+    def __init__(self, seed: int, options: Options) -> None:
+        self._is_calm = pools.is_calm(seed)
+        left_out = frozenset(cluster.FAMILIES) - CALM if self._is_calm else LEFT_OUT
+        keys = (TEST_KEY,) if seed % 4 == 1 else ()
+        without = options.without | left_out
+        super().__init__(seed, cluster.Options(without, options.events_max, keys=keys))
+        for machine in self.group.machines if self._is_calm else ():
+            machine.settings = replace(machine.settings, drain_s=pools.CALM_DRAIN_S)
+
+    def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+        """Return the workflow that uses pools, beside those that the level expects."""
+        self.workload = pools.PoolWorkload(ledger, is_calm=self._is_calm)
+        return [self.workload.workflow, *workflows(service)]
+
+    def make_clients(self) -> list[Any]:
+        """Return the clients."""
+        return self.workload.clients(self.callers, self.seed)
+
+    async def story(self) -> None:
+        """Let every replica serve during the story of the cluster level."""
+        async with pools.serving(self.group.machines, self.workload.serve):
+            await super().story()
+
+    def check_workload(self) -> None:
+        """Check the steps that have timed out."""
+        self.workload.check(self.world.marks.hit)
+
+
+def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
+    """Run one seed to its verdict."""
+    lived = Seed(seed, options or Options())
+    outcome = lived.run()
+    lived.group.dismantle()
+    return outcome
