@@ -1,7 +1,9 @@
 """A fleet in Python, which the tests of each SDK run beside their own fleets.
 
-Neither workflow calls its parameter `input`, which is the name under which an SDK records one.
+No workflow calls its parameter `input`, which is the name under which an SDK records one.
 """
+
+from datetime import datetime
 
 import fusee
 
@@ -27,4 +29,17 @@ async def catalogue(ctx: fusee.Context, item: str) -> str:
     return repr(await ctx.step(describe, item))
 
 
-WORKFLOWS = [middle, catalogue]
+@fusee.workflow
+async def notify(ctx: fusee.Context, about: dict[str, datetime]) -> None:
+    """Declare a workflow of the SDK's fleet that returns nothing."""
+    raise NotImplementedError
+
+
+@fusee.workflow
+async def remind(ctx: fusee.Context, at: datetime, text: str, note: str = "no note") -> str:
+    """Take several arguments, and values that JSON lacks, from a caller in another language."""
+    await ctx.child(notify, f"notify-{ctx.info.id}", {"at": at})
+    return f"{text} in {at.year}, {note}"
+
+
+WORKFLOWS = [middle, catalogue, remind]

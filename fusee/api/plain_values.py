@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
@@ -20,12 +21,21 @@ T = TypeVar("T")
 _JS_KEY = "$js"
 TAG_KEYS = (KEY, _JS_KEY)
 _UNDEFINED = {_JS_KEY: ["undefined"]}
+_TAG_START = re.compile(rb'\{"\$(?:js|fusee)":\[')
 _INTEGER = re.compile(r"-?(?:0|[1-9][0-9]*)")
 
 
 def without_tags(data: bytes) -> bytes:
     """Return a JSON text in which each tag is replaced by its plain form."""
     return msgspec.json.encode(_plain(parse_with_digits(data)))
+
+
+def plain_if_tagged(data: bytes) -> bytes:
+    """Like `without_tags`, but return any payload as it is if it has no tag or is no JSON."""
+    if _TAG_START.search(data):
+        with suppress(msgspec.DecodeError, RecursionError):  # Its reader reports that.
+            return without_tags(data)
+    return data
 
 
 def read_or_untag(read: Callable[[bytes], T], data: bytes) -> T:

@@ -960,6 +960,8 @@ class MessagesRequest(Request[list[Receipt]], frozen=True, tag="messages"):
     """Whether any of them may have been delivered before."""
     at_us: Annotated[int, Meta(ge=0)] = 0
     """The sender's time (WK-6). Release 0.4.0 neither sends nor reads it."""
+    is_hosted: bool | None = None
+    """Whether the sender's language is not Python, or None if the server has no fleets (FL-11)."""
 
     traits = Traits(
         changes=True,

@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from fusee.base.diagnostics.entry import Finding
 from fusee.base.durations import seconds
 from fusee.base.errors import (
+    DecodeError,
     WorkflowCancelled,
     WorkflowFailed,
     WorkflowTerminated,
 )
 from fusee.engine.control import timed_out
+from fusee.record.codec.js_tags import JS_MARK
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import Status
@@ -52,7 +54,14 @@ async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, work
 def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
     """Return the result of a run that has ended, or raise the error that says how it ended."""
     if closed.status == _COMPLETED:
-        return codec.decode_stored(closed.payload)
+        try:
+            return codec.decode_stored(closed.payload)
+        except DecodeError:
+            if JS_MARK not in closed.payload:
+                raise
+        from fusee.api.plain_values import plain_if_tagged  # A late import (LI-1).
+
+        return codec.decode_stored(plain_if_tagged(closed.payload))  # It is from TypeScript.
     why = f": {closed.reason}" if closed.reason else ""
     match Status(closed.status):
         case Status.FAILED:

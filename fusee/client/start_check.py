@@ -16,7 +16,9 @@ from msgspec.structs import replace
 from fusee.api.requests import NAN_TEXT, CheckedStart, CheckStartRequest
 from fusee.base.errors import DecodeError, PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
+from fusee.base.language import is_host
 from fusee.base.names import check_id
+from fusee.record.codec.js_tags import JS_MARK
 from fusee.sdk.workflow import name_bare_argument
 
 if TYPE_CHECKING:
@@ -81,11 +83,21 @@ async def check_start(
             request, version=checked.version, input=checked.input, retention_s=retention_s
         )
     elif code.others is not None and executor is not None:
-        bound = bind_foreign(code.registry, request.workflow, request.version, request.input)
+        data = _untagged(code.core, request.input)
+        bound = bind_foreign(code.registry, request.workflow, request.version, data)
         request = request if bound is request.input else replace(request, input=bound)
     if executor is not None:
         retention_s = await code.with_runs(partial(_check_on_executor, code, request, executor))
     return replace(request, retention_s=retention_s, is_acknowledged=True)
+
+
+def _untagged(core: Core, data: bytes) -> bytes:
+    """Return the input of a start from TypeScript as plain JSON, in a fleet of Python."""
+    if core.fleets is None or not data.startswith(b'{"input":') or JS_MARK not in data or is_host():
+        return data
+    from fusee.api.plain_values import plain_if_tagged  # A late import (LI-1).
+
+    return plain_if_tagged(data)
 
 
 def bind_foreign(registry: Registry, name: str, version: str, data: bytes) -> bytes:
@@ -123,7 +135,7 @@ def check_own_arguments(core: Core, registry: Registry, request: CheckStartReque
     if request.takes_bare_argument:
         data = name_bare_argument(workflow, data)
     if data.lstrip(b"{ \t\r\n").startswith(b'"input"'):  # An SDK names no parameter (FL-11).
-        data = workflow.signature.bind_foreign(data)
+        data = workflow.signature.bind_foreign(_untagged(core, data))
     payload = call_at_level(core.log.format_level, workflow.signature.check_json, data)
     if request.is_external and NAN_TEXT in data:
         from fusee.client import nan_check  # A late import (LI-1).

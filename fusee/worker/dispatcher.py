@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from fusee.api.requests import CheckStartRequest, CodeTypesRequest, DeleteRequest, MessagesRequest
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
+from fusee.base.language import is_host
 from fusee.base.limits import SHARD_COUNT
 from fusee.client.local import NOT_OWNED
 from fusee.client.start_check import bind_foreign, check_own_arguments
@@ -19,6 +20,7 @@ from fusee.engine.outbox.dispatch import when_sent
 from fusee.engine.outbox.messages import StartChild
 from fusee.engine.outbox.receiver import receive_all
 from fusee.engine.run_index import IndexMiss
+from fusee.worker.foreign_values import plain_message, plain_receipt
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
@@ -94,15 +96,16 @@ class WorkerHandlers:
         log = self._log
         log.advance_time(request.at_us)
         log.now_us()
-        before, messages = log.appended, self._bound(request.messages)
+        before, is_foreign = log.appended, request.is_hosted not in (None, is_host())
+        messages = list(map(plain_message, request.messages)) if is_foreign else request.messages
         receipts = await self._local.call_or_refuse(
-            receive_all, self._core, request.workflow_id, messages, request.is_repeat
+            receive_all, self._core, request.workflow_id, self._bound(messages), request.is_repeat
         )
         ticket = log.appended
         await self._local.committed(ticket)
         if ticket == before:  # No append has shown that this worker still has the lease (SV-13).
             await self._local.confirmed()
-        return receipts
+        return list(map(plain_receipt, receipts)) if is_foreign else receipts
 
     def _bound(self, messages: list[AnyMessage]) -> list[AnyMessage]:
         """Return a child's start with the names of this code's parameters. It comes alone."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.api.requests import MessagesRequest
 from fusee.base.errors import EngineStopped, FuseeError, NotPrimary
+from fusee.base.language import is_host
 from fusee.base.limits import MESSAGE_BYTES_IN_FLIGHT_MAX
 from fusee.base.logging import logger
 from fusee.engine.outbox.messages import size_of
@@ -96,7 +97,10 @@ class MessageSender:
         messages: list[AnyMessage] = await self._with_runs(partial(self._outbox.prepare, channel))
         if not messages:
             return []
-        request = MessagesRequest(channel.receiver, messages, channel.is_repeat, core.log.recent_us)
+        is_hosted = None if core.fleets is None else is_host()
+        request = MessagesRequest(
+            channel.receiver, messages, channel.is_repeat, core.log.recent_us, is_hosted
+        )
         size_bytes = sum(map(size_of, messages))
         self._bytes_in_flight += size_bytes
         try:

@@ -19,16 +19,31 @@ const top = workflow("top", async (ctx, number: number) => {
   ];
 });
 
+type Reminder = { at: Date; text: string; note?: string | undefined };
+const reminder: Reminder = { at: new Date("2031-05-06T07:08:09Z"), text: "tea", note: undefined };
+const remind = remoteWorkflow<Reminder, string>("remind");
+const notify = workflow("notify", async (_, about: { at: string }) => {
+  assert.match(about.at, /^2031-05-06T07:08:09/);
+});
+const planner = workflow("planner", (ctx) => ctx.child(remind, "planned", reminder));
+
 test("fleets call each other by name", async (t) => {
   const data = join(temporaryDirectory(t), "data");
   const dir = `fusee+unix://${data}/server.sock`;
   new Program(t, FUSEE, ["server", "--dir", data]);
   const python = [`FUSEE_DIR=${dir}`, "FUSEE_FLEET=python", FUSEE, "run", "python_fleet:WORKFLOWS"];
   new Program(t, "env", python, fileURLToPath(new URL("conformance", ROOT)));
-  const open = (fleet: string, one: typeof leaf | typeof top) =>
-    Engine.open({ dir, workflows: [one], settings: { fleet, wait: "ready" } });
-  await using _tops = await open("tops", top);
-  await using _leaves = await open("leaves", leaf);
+  const settings = (fleet: string) => ({ fleet, wait: "ready" }) as const;
+  await using _tops = await Engine.open({
+    dir,
+    workflows: [top, planner],
+    settings: settings("tops"),
+  });
+  await using _leaves = await Engine.open({
+    dir,
+    workflows: [leaf, notify],
+    settings: settings("leaves"),
+  });
   await using client = await Engine.open({ dir, settings: { wait: "ready" } });
 
   // Until the fleet in Python has joined, nobody knows its workflows.
@@ -41,6 +56,10 @@ test("fleets call each other by name", async (t) => {
   await direct.signal(factor, 3);
   assert.equal(await direct.result(), 6);
   assert.deepEqual(await client.run(remoteWorkflow<number, number[]>("top"), "a", 4), [50, 5]);
+
+  // Several arguments, a date, an `undefined` field, and a result that is `undefined`.
+  assert.equal(await client.run(remind, "asked", reminder), "tea in 2031, no note");
+  assert.equal(await client.run(planner, "planner"), "tea in 2031, no note");
 
   // Python cannot read `undefined`, so it gets no such field.
   const describe = step("describe", (name: string) => ({ name, colour: undefined }));

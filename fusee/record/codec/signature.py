@@ -280,14 +280,16 @@ class CallSignature:
     def bind_foreign(self, data: bytes) -> bytes:
         """Return the call of a workflow with the `input` of another language as its first argument.
 
-        Any other call is returned as it is (FL-11).
+        If it needs several, `input` is an object of them. Other calls stay as they are (FL-11).
         """
         if b'"input"' not in data[:_FIRST_KEY_BYTES] or not self._positional:
             return data
-        if "input" in self._by_name or self._least > 1:
+        if "input" in self._by_name:
             return data
         with contextlib.suppress(DecodeError):
             if (members := self._members(data)).keys() == {"input"}:
+                if self._least > 1:
+                    return write(self._members(bytes(members["input"])))
                 return write({self._positional[0].key: members["input"]})
         return data
 
