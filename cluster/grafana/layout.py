@@ -715,6 +715,26 @@ WORKERS = Dashboard(
                 {"{{reason}}": rate("fusee_server_sessions_refused_total", GROUP, "reason")},
             ),
         ],
+        "Fleets": [
+            Panel(
+                "Workers by fleet",
+                "A fleet may have none while its backlog is 0. Empty without fleets.",
+                "short",
+                {"{{fleet}}": f"max by (fleet) (fusee_fleet_workers{{{GROUP}}})"},
+            ),
+            Panel(
+                "Backlog by fleet",
+                "Active and due runs, and calls that wait. If it keeps growing, add workers.",
+                "short",
+                {"{{fleet}}": f"max by (fleet) (fusee_fleet_backlog{{{GROUP}}})"},
+            ),
+            Panel(
+                "Open runs by fleet",
+                "These include the runs that only wait, and so need no worker.",
+                "short",
+                {"{{fleet}}": f"max by (fleet) (fusee_fleet_open_runs{{{GROUP}}})"},
+            ),
+        ],
         "Each worker": [
             Panel(
                 "Steps",

@@ -474,6 +474,22 @@ tests:
               summary: 'Runs of c have no worker: see fusee cluster status'
               runbook: docs/monitoring.md#fuseeshardswithoutworker
 
+  - name: a fleet without workers is an alert only while it has a backlog
+    interval: 1m
+    input_series:
+      - {series: 'fusee_fleet_workers{cluster="c", fleet="mail"}', values: 0x20 1x10}
+      - {series: 'fusee_fleet_backlog{cluster="c", fleet="mail"}', values: 0x9 3x21}
+    alert_rule_test:
+      - {alertname: FuseeFleetWithoutWorkers, eval_time: 14m, exp_alerts: []}
+      - alertname: FuseeFleetWithoutWorkers
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c, fleet: mail}
+            exp_annotations:
+              summary: 'Fleet mail of c has work and no worker: see fusee fleet list'
+              runbook: docs/monitoring.md#fuseefleetwithoutworkers
+      - {alertname: FuseeFleetWithoutWorkers, eval_time: 22m, exp_alerts: []}
+
   - name: a refused stored call is an alert for an hour
     interval: 1m
     input_series:

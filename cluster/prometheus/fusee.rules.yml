@@ -319,7 +319,7 @@ groups:
           code!~"replica_(unreachable|blank|set_back|not_normal|repairing|in_other_view|cut_off|behind)",
           code!~"stores_differ|disk_full|store_stuck|runs_held|restore_paused|backup_failing|backup_history_lost",
           code!~"certificate_expiring|certificate_expired|certificate_rejected|schedule_cannot_start",
-          code!~"no_workers|worker_lost|shards_reserved|shards_unowned"}[1m])) == 1
+          code!~"no_workers|worker_lost|shards_reserved|shards_unowned|fleet_without_workers"}[1m])) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -336,6 +336,15 @@ groups:
         annotations:
           summary: 'Runs of {{ $labels.cluster }} have no worker: see fusee cluster status'
           runbook: docs/monitoring.md#fuseeshardswithoutworker
+      - alert: FuseeFleetWithoutWorkers
+        expr: >-
+          max by (cluster, fleet) (fusee_fleet_backlog) > 0
+          and max by (cluster, fleet) (fusee_fleet_workers) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Fleet {{ $labels.fleet }} of {{ $labels.cluster }} has work and no worker: see fusee fleet list'
+          runbook: docs/monitoring.md#fuseefleetwithoutworkers
       - alert: FuseeStoredCallRefused
         expr: sum by (cluster) (increase(fusee_server_stored_calls_refused_total[1h])) > 0
         labels: {severity: warning}

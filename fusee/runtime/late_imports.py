@@ -67,6 +67,7 @@ METRICS_MODULES = _modules("""
     admin.metrics.work admin.metrics.workers admin.plans.init admin.status.group_view
     admin.status.members admin.status.problems admin.status.replies base.replica_settings
     admin.status.certificates admin.status.peer_reports admin.status.applications
+    admin.status.fleets
     vr.clocks vr.messages base.copy_progress
     vr.reconfig.members wire.admin_messages wire.hello wire.member_table
 """)

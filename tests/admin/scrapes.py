@@ -9,6 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from fusee.admin.health.checks import Certificate, Vitals
 from fusee.admin.health.pages import page_of
+from fusee.base.fleets import FleetInfo
 from fusee.base.measurements import (
     ArchiveMeasurements,
     DiskUsage,
@@ -101,7 +102,8 @@ def knowing_everything() -> Vitals:
     }
     worker = WorkerInfo("web/1", "unix:7", "1.0", [("checkout", "1")], {0: 1}, False, 0)
     shards = {"held": 1, "moving": 0, "reserved": 63, "free": 0}
-    measurements.workers = WorkerReport([worker], 0, shards, 5_000, {"silent": 1})
+    fleets = [FleetInfo("mail", 1, ["checkout"], {}, True, [], shards, 2, 1, 0, {})]
+    measurements.workers = WorkerReport([worker], 0, shards, 5_000, {"silent": 1}, fleets=fleets)
     measurements.calibrated_write_s, measurements.disk = 0.001, DiskUsage(3, 2, 1)
     measurements.store = StoreUsage(3, 2, 1)
     return replace(

@@ -206,6 +206,7 @@ def test_every_query_about_workers_has_data_and_workers_are_not_taken_for_replic
     variables = {
         "FUSEE_HEALTH": f"127.0.0.1:{health}",
         "FUSEE_SERVER_LISTEN": f"127.0.0.1:{listen}",
+        "FUSEE_FLEET": "jobs",
     }
     queries = {
         at: query.replace("$__rate_interval", "5m").replace("$cluster", "fusee")

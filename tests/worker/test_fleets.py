@@ -326,11 +326,12 @@ async def test_a_start_says_which_fleet_it_waits_for_or_that_none_has_the_workfl
             await in_time(client.start(mail, "m"))
 
 
+@KEYS
 @with_manual_time
-async def test_the_server_controls_the_runs_of_a_fleet_without_workers(tmp_path):
+async def test_the_server_controls_the_runs_of_a_fleet_without_workers(tmp_path, keys):
     async with deployed(tmp_path) as site:
-        await join(site, "billing", bill)
-        mailing, client = await join(site, "mail", mail), await site.join()
+        await join(site, "billing", bill, keys=keys)
+        mailing, client = await join(site, "mail", mail, keys=keys), await site.join(keys=keys)
         run = await client.start(mail, "m", "signal")
         await in_time(mailing.close())
 

@@ -27,6 +27,11 @@ def _leases(report: WorkerReport) -> Samples:
     return Counter((one.name, one.version) for one in report.workers for _ in one.leases)
 
 
+def _workflow_sets(report: WorkerReport) -> Samples:
+    sets = {(one.fleet, frozenset(one.workflows)) for one in report.workers}
+    return {(): max(Counter(fleet for fleet, _ in sets).values(), default=0)}
+
+
 WORKER_METRICS = (
     Metric(
         "fusee_server_workers",
@@ -52,8 +57,26 @@ WORKER_METRICS = (
     ),
     Metric(
         "fusee_server_workflow_sets",
-        "Different sets of workflow versions among the workers. Above 1 during a deploy.",
-        _of_report(lambda report: {(): len({frozenset(one.workflows) for one in report.workers})}),
+        "Different sets of workflow versions among a fleet's workers. Above 1 during a deploy.",
+        _of_report(_workflow_sets),
+    ),
+    Metric(
+        "fusee_fleet_workers",
+        "Connected workers of each fleet.",
+        _of_report(lambda report: {(one.name,): one.workers for one in report.fleets}),
+        ("fleet",),
+    ),
+    Metric(
+        "fusee_fleet_backlog",
+        "Runs of each fleet that are active or due, and calls that wait for one of its workers.",
+        _of_report(lambda report: {(one.name,): one.backlog for one in report.fleets}),
+        ("fleet",),
+    ),
+    Metric(
+        "fusee_fleet_open_runs",
+        "Open runs of each fleet, including those that only wait.",
+        _of_report(lambda report: {(one.name,): one.open_runs for one in report.fleets}),
+        ("fleet",),
     ),
     Metric(
         "fusee_server_stored_calls",

@@ -13,13 +13,16 @@ if TYPE_CHECKING:
 
 
 def application_problems(workers: Sequence[WorkerInfo]) -> Iterator[Reason]:
-    """Yield a problem unless common workflows or a common name link all the workers.
+    """Yield a problem unless common workflows or a common name link a fleet's workers.
 
     The link may lead through other workers, as it does while three builds are running.
     """
     staying = [one for one in workers if one.workflows and not one.is_leaving]
-    if not staying:
-        return
+    for fleet in sorted({one.fleet for one in staying}):
+        yield from _unlinked([one for one in staying if one.fleet == fleet])
+
+
+def _unlinked(staying: Sequence[WorkerInfo]) -> Iterator[Reason]:
     first, *apart = staying
     known = _traits_of(first)
     while linked := [traits for traits in map(_traits_of, apart) if traits & known]:

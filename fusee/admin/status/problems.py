@@ -20,6 +20,7 @@ from fusee.admin.status.certificates import (
     session_certificate_problems,
     web_certificate_problems,
 )
+from fusee.admin.status.fleets import fleet_problems
 from fusee.admin.status.group_view import Reason, ReasonCode, State
 from fusee.base.certificate_expiry import PortCertificates
 from fusee.base.clock_corrections import AHEAD_US_MAX, lead_text
@@ -61,6 +62,7 @@ ENGINE_CODES = (
     ReasonCode.SHARDS_RESERVED,
     ReasonCode.SHARDS_UNOWNED,
     ReasonCode.SERVERS_UNREACHED,
+    ReasonCode.FLEET_WITHOUT_WORKERS,
     ReasonCode.APPLICATIONS_MIXED,
     ReasonCode.STORED_CALLS_STUCK,
     ReasonCode.BACKUP_FAILING,
@@ -182,9 +184,13 @@ _REMEDIES = {
     ReasonCode.SERVERS_UNREACHED: "A failover or a drain of the primary may cut them off. List"
     " every server in their URL and restart them, or repair the network path to each server.listen."
     " To see the URL on their host: fusee config show",
+    ReasonCode.FLEET_WITHOUT_WORKERS: "Its runs wait, and the other fleets go on. Check its"
+    " autoscaler and its workers' logs, or start a worker with that name in the setting `fleet`. If"
+    " it is no longer needed, use fusee fleet retire. To see its workflows: fusee fleet list",
     ReasonCode.APPLICATIONS_MIXED: "One server serves one application, and runs are held in the"
     " shards of the other's workers. Give each application its own server. If these workers are one"
-    " application, give them the same name in the setting `application`. To see it on their hosts:"
+    " application, give each kind its own name in the setting `fleet`, or if they are builds of one"
+    " kind, give them the same name in `application`. To see both on their hosts:"
     " fusee config show",
     ReasonCode.STORED_CALLS_STUCK: "These calls were acknowledged, and the later calls of their IDs"
     " wait for them. Remove the cause, usually by giving the workers the missing workflow, queue or"
@@ -309,6 +315,7 @@ def _problems(facts: EngineFacts) -> Iterator[Reason]:
     yield from web_certificate_problems(facts.certificates.web)
     if facts.workers is not None:
         yield from _worker_problems(facts.workers)
+        yield from fleet_problems(facts.workers.fleets)
         yield from _unchecked_workers(facts.workers.workers)
         yield from application_problems(facts.workers.workers)
         yield from session_certificate_problems(facts.workers.certificates)

@@ -8,6 +8,8 @@ import click
 
 from fusee.admin.status.group_view import CHECKING_BUILD, FAILED_BUILD
 from fusee.base.deploy_verdict import DeployVerdict, rank_of
+from fusee.base.fleets import DEFAULT_FLEET
+from fusee.cli.cluster.fleet_output import print_fleets
 from fusee.cli.output import duration, print_table, print_tsv, visible
 
 if TYPE_CHECKING:
@@ -32,22 +34,32 @@ def worker_header(report: WorkerReport) -> tuple[str, str, str, str]:
 
 
 def print_workers(report: WorkerReport, *, is_wide: bool, is_tsv: bool = False) -> None:
-    """Print a line for each worker. A wide table has all workflows, and each lease."""
+    """Print a line for each worker and each fleet. A wide table has all workflows and leases."""
     columns = (*COLUMNS, "LEASES") if is_wide else COLUMNS
     rows = [_row(one, report, is_wide or is_tsv)[: len(columns)] for one in report.workers]
     rows += [_lost_row(one)[: len(columns)] for one in report.lost]
+    if report.fleets:
+        at = len(columns) if is_tsv else 1  # Scripts rely on the places of the other columns.
+        fleets = [one.fleet for one in report.workers] + ["?"] * len(report.lost)
+        columns = (*columns[:at], "FLEET", *columns[at:])
+        rows = [(*row[:at], name, *row[at:]) for row, name in zip(rows, fleets, strict=True)]
     if is_tsv:
         print_tsv(columns, rows)
-    elif rows:
+        return
+    if rows:
         click.echo()
         print_table(columns, rows, numbers=("SHARDS", "SEEN"))
+    if report.fleets:
+        click.echo()
+        print_fleets(report.fleets, is_wide=is_wide)
 
 
 def _row(worker: WorkerInfo, report: WorkerReport, shows_all: bool) -> tuple[str, ...]:
     workflows = _workflows_of(worker)
     if not shows_all and len(workflows) > WORKFLOWS_SHOWN:
         # Show first what sets this worker apart.
-        common = set(workflows).intersection(*map(_workflows_of, report.workers))
+        peers = (one for one in report.workers if one.fleet == worker.fleet)
+        common = set(workflows).intersection(*map(_workflows_of, peers))
         workflows.sort(key=common.__contains__)
         workflows[WORKFLOWS_SHOWN:] = [f"and {len(workflows) - WORKFLOWS_SHOWN} more"]
     return (
@@ -71,8 +83,8 @@ def _workflows_of(worker: WorkerInfo) -> list[str]:
 
 
 def worker_builds(report: WorkerReport) -> list[tuple[str, str | None]]:
-    """Return each worker's name and its build."""
-    return [(one.name, one.build) for one in report.workers]
+    """Return each worker's name and its build. With fleets, their table has the builds."""
+    return [] if report.fleets else [(one.name, one.build) for one in report.workers]
 
 
 def checked_workers(report: WorkerReport | None) -> list[tuple[str, DeployVerdict | None]]:
@@ -96,6 +108,7 @@ def workers_document(report: WorkerReport | None) -> dict[str, Any] | None:
             "silent_ms": one.silent_ms,
             "deploy_check": one.deploy_check,
             "build": one.build,
+            "fleet": one.fleet or DEFAULT_FLEET,
         }
         for one in report.workers
     ]
@@ -107,4 +120,5 @@ def workers_document(report: WorkerReport | None) -> dict[str, Any] | None:
         "refused": report.refused,
         "lost": report.lost,
         "missing_code": report.missing_code,
+        "fleets": report.fleets,
     }

@@ -7,6 +7,7 @@ import uuid
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from fusee.admin.status.fleets import notes_on
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.view_history import changes_of
@@ -24,6 +25,9 @@ if TYPE_CHECKING:
     from fusee.io.net.tls import Tls
     from fusee.web.ui.page import PageCall
     from fusee.wire.admin_messages import ViewBegun
+
+_TEXTS = {"remedy_of": remedy_of, "notes_on": notes_on}
+"""The functions that the cluster's page calls."""
 
 
 def _schedules(call: PageCall) -> ScheduleClient:
@@ -91,14 +95,14 @@ async def cluster_page(call: PageCall) -> Page:
     changes = changes_of({one.slot: views for one, views in zip(members, histories, strict=True)})
     names = {one.slot: one.name for one in view.replicas}
     values = {"view": view, "report": view.workers, "changes": changes, "names": names}
-    return Page("cluster.html", values | {"remedy_of": remedy_of})
+    return Page("cluster.html", values | _TEXTS)
 
 
 async def _standalone_page(call: PageCall) -> Page:
     url, status = call.target.server_url(), await engine_status(call.target)
     report = None if status is None else status.info.workers
     values = {"view": None, "server_url": url, "report": report, "status": status}
-    return Page("cluster.html", values | {"remedy_of": remedy_of})
+    return Page("cluster.html", values | _TEXTS)
 
 
 async def _history_of(replica: ReplicaView, tls: Tls | None) -> tuple[ViewBegun, ...]:

@@ -8,6 +8,7 @@ from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.admin.status.group_view import ReasonCode
 from fusee.base.certificate_expiry import CertificateExpiry, PortCertificates
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
+from fusee.base.fleets import FleetInfo
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.base.worker_report import (
     LostWorker,
@@ -123,6 +124,9 @@ EXAMPLES = {
     ReasonCode.SHARDS_UNOWNED: server(is_leaving=True, free=1),
     ReasonCode.SERVERS_UNREACHED: server(
         is_leaving=False, stranded=[StrandedSession("w", True, 1)]
+    ),
+    ReasonCode.FLEET_WITHOUT_WORKERS: server(
+        is_leaving=False, fleets=[FleetInfo("mail", 0, [], {}, False, [], {}, 1, 1, 60_000, {})]
     ),
     ReasonCode.APPLICATIONS_MIXED: server(workflows=("order", "invoice")),
     ReasonCode.STORED_CALLS_STUCK: server(is_leaving=False, stuck_calls=StuckCalls(1, "a", "")),
