@@ -112,6 +112,7 @@ nav:
           - examples/manual/README.md
   - Run:
       - docs/modes.md
+      - docs/placement.md
       - docs/production.md
       - docs/install.md
       - docs/operating.md
@@ -228,6 +229,7 @@ nav:
           - docs/internals/replication.md
           - docs/internals/node.md
           - docs/internals/server.md
+          - docs/internals/fleets.md
           - docs/internals/worker.md
           - docs/internals/archive.md
           - docs/internals/operators.md

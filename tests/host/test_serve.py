@@ -2,11 +2,8 @@
 
 import pytest
 
-import fusee
-from examples.manual.python import pools
 from tests.host.driver import HANG_S, Failure, Program, Stopped
 from tests.host.test_step_worker import DECLINED, declines, echo, remote, resumes, start, stops
-from tests.support.aio import in_loop
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
@@ -93,11 +90,3 @@ def test_a_closing_client_lets_a_function_end_and_gives_back_the_others(open_hos
     assert worker.ask("serve", **serving)[0] == 200
 
     assert [worker.result(run_id) for run_id in ids] == [[True, 1], [False, 1], [False, 1]]
-
-
-@in_loop
-async def test_the_guides_program_in_python_serves_its_pool():
-    async with fusee.Engine.open(":memory:", workflows=[pools.publish]) as engine:
-        pools.take_work(engine)
-
-        assert await (await engine.start(pools.publish, "a", "film")).result() == "film.mp4"

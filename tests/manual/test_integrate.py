@@ -4,8 +4,11 @@ import re
 
 import pytest
 
+import fusee
+from examples.manual.python import pools
 from tests.examples.test_manual import SHOP, joined, run_script, without_sleep
 from tests.manual.reader import page_in, reading
+from tests.support.aio import in_loop
 from tests.support.children import ROOT
 from tests.support.waiting import wait_until
 
@@ -46,3 +49,11 @@ def test_the_commands_print_what_the_page_shows(tmp_path, name):
         reader.follow(setup, tmp_path / "media.py")
         wait_until(lambda: reader.try_command(f"curl -sf {url}/api/v1/runs")[0] == 0)
         reader.follow(calls, tmp_path / "unused.py")
+
+
+@in_loop
+async def test_the_guides_program_in_python_serves_its_pool():
+    async with fusee.Engine.open(":memory:", workflows=[pools.publish]) as engine:
+        pools.take_work(engine)
+
+        assert await (await engine.start(pools.publish, "a", "film")).result() == "film.mp4"

@@ -159,11 +159,11 @@ ENTRIES = (
     Diagnostic(
         "ignored-option",
         "A step has an option that applies only to children, or a child has one that applies only"
-        " to steps.",
+        " to steps. In TypeScript, a step that is a closure has a pool.",
         "Remove the option, or move it to the call that the message names.",
         stops="run",
         per="workflow",
-        languages=PYTHON,
+        languages=("Python", "TypeScript"),
     ),
     Diagnostic(
         "enum-key",
