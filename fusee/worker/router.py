@@ -73,6 +73,14 @@ class _Returned(RequestLost):
         self.retry = retry
 
 
+class PartlySent(RequestLost):
+    """Some outcomes of a shard must be sent again. Other fleets have committed `sent` (FL-6)."""
+
+    def __init__(self, sent: list[StepOutcome]) -> None:
+        super().__init__(may_have_begun=True)
+        self.sent = sent
+
+
 class FleetUnavailable(Exception):
     """The fleet of a message's receiver cannot take it now (FL-7)."""
 
@@ -180,7 +188,11 @@ class WorkerRouter(RetryingCaller):
     async def _forward_all(self, requests: list[OutcomesRequest], until_s: float | None) -> None:
         """Send requests side by side, so that a fleet without workers delays no other."""
         sending = (self._forward(request, until_s) for request in requests)
-        for end in await asyncio.gather(*sending, return_exceptions=True):
+        ends = await asyncio.gather(*sending, return_exceptions=True)
+        for end in ends:
+            if isinstance(end, RequestLost):
+                done = (one for one, its in zip(requests, ends, strict=True) if its is None)
+                raise PartlySent([outcome for one in done for outcome in one.outcomes])
             if isinstance(end, BaseException):
                 raise end
 

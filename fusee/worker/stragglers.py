@@ -38,6 +38,7 @@ from fusee.wire.worker_messages import (
     Stragglers,
     StragglersEnded,
 )
+from fusee.worker.router import PartlySent
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
@@ -169,9 +170,16 @@ class OwnStragglers:
             self._all_sent.set()
 
     async def _send_once(self, outcomes: list[StepOutcome]) -> None:
+        shard = shard_of(outcomes[0].step.workflow_id, SHARD_COUNT)
         if self._core.closing:  # There may be no other worker (SV-21).
-            self._link.send(Borrow(shard_of(outcomes[0].step.workflow_id, SHARD_COUNT)))
-        await self._send(outcomes)
+            self._link.send(Borrow(shard))
+        try:
+            await self._send(outcomes)
+        except PartlySent as error:
+            # The server lends no shard while it has a straggler of another fleet's run (FL-6).
+            sent = set(map(id, error.sent))
+            self._sender.remove([one for one in self.next_batch(shard) if id(one.outcome) in sent])
+            raise
 
     def _pause_after(self, _: Exception) -> float | None:
         """Give up only if a closing worker has no session, because it does not connect again."""
