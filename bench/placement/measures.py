@@ -114,7 +114,7 @@ async def step_cpu_us(site: Site, pool: str | None, steps: int, *, is_async: boo
 
 async def cpu(plan: Plan) -> list[Row]:
     """Compare empty steps in the pool and on their owner, in alternating rounds."""
-    steps, rows = plan.size(1000, 20), list[Row]()
+    steps, rows = plan.size(500, 20), list[Row]()
     async with open_site(plan.directory, 4, program=WORKER) as site:
         await warm_up(site)
         for name, title, is_async, bound in (
@@ -154,8 +154,8 @@ async def fleet_rate(plan: Plan, fleet: str, idle: int) -> float:
             await (await stack.enter_async_context(process)).start()
         if len((await site.server.balanced(1 + idle)).fleets) < idle + bool(fleet):
             raise BenchmarkError("the server does not report all fleets")
-        await runs_per_s(site, plan.size(500, 10))  # Warm-up.
-        return await runs_per_s(site, plan.size(5000, 100))
+        await runs_per_s(site, plan.size(300, 10))  # Warm-up.
+        return await runs_per_s(site, plan.size(3000, 100))
 
 
 async def fleets(plan: Plan) -> list[Row]:

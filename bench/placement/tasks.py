@@ -17,7 +17,7 @@ from bench.stats import p50, p99
 
 SERVED = "fusee-served"
 TRIALS = 3
-SIZES, SIZES_QUICK = (3_000, 300), (200, 20)
+SIZES, SIZES_QUICK = (2_000, 300), (200, 20)
 """The tasks of a trial's burst, and those that it sends at a low rate."""
 
 
