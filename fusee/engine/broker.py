@@ -343,6 +343,8 @@ class Broker:
         for other in list(self._polls) if asked.is_closing else ():
             if other.asked.worker == asked.worker:
                 other.has_news, self._woken[other] = True, None
+                if self._is_orphan(other):
+                    self.end_poll(other)
         self._has_new_ready |= self._passed.note(asked)
         for pool in asked.pools:
             self._note_pool(pool)
@@ -360,6 +362,13 @@ class Broker:
             poll.status = "refused"  # Its token has finished.
         self._advance()
         return poll
+
+    def _is_orphan(self, poll: Poll) -> bool:
+        """Return whether a poll waits with an outcome that no owner has asked for."""
+        report = poll.asked.report
+        if report is None or poll not in self._finishers.get(report.token, ()):
+            return False
+        return not self._attempts[_id_of(report.token)].wanted_by()
 
     def end_poll(self, poll: Poll) -> None:
         """Complete the answer to a poll as it is now. Idempotent."""

@@ -202,9 +202,7 @@ class Runtime:
         if self._pools is None:
             from fusee.runtime.served_pools import ServedPools  # A late import (LI-1).
 
-            self._pools = ServedPools(
-                self._parts, self.backend, self.controller.router, self.cipher
-            )
+            self._pools = ServedPools(self._parts, self.backend, self.controller, self.cipher)
         self._pools.follow(self._servings)
 
     def _forget_served(self) -> None:

@@ -11,9 +11,8 @@ from fusee.step_worker.served import ServedWorker, ServingEngine
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.api.requests import Caller
     from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.backends.interface import Backend
+    from fusee.runtime.backends.interface import Backend, Controller
     from fusee.runtime.parts import EngineParts
     from fusee.step_worker.serving import Serving
 
@@ -22,7 +21,7 @@ class ServedPools:
     """One step worker for each call of `Engine.serve`. Use it on the application's loop."""
 
     def __init__(
-        self, parts: EngineParts, backend: Backend, caller: Caller, cipher: Cipher | None
+        self, parts: EngineParts, backend: Backend, controller: Controller, cipher: Cipher | None
     ) -> None:
         chain, check = parts.registry.interceptors, parts.deploy_check
         self._runner = parts.runner
@@ -30,13 +29,13 @@ class ServedPools:
         self._engine = ServingEngine(
             parts.loop,
             parts.environment,
-            caller,
+            controller.router,
             cipher,
             chain if chain is not None and chain.of_steps else None,
             parts.runner.measure_lag,
             has_processes=parts.config.step_processes != 0,
             records_errors_on_close=parts.config.record_errors_on_close,
-            uses_server=backend.kind.uses_server,
+            has_broker=lambda: controller.local.broker is not None,
             is_drained=None if backend.status() is None else backend.is_drained,
             is_unchecked=lambda: check is not None and bool(rank_of(check.verdict)),
             on_bug=backend.node.stop,

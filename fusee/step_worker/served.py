@@ -61,7 +61,8 @@ class ServingEngine(NamedTuple):
     measure_lag: MeasureLag | None
     has_processes: bool
     records_errors_on_close: bool
-    uses_server: bool
+    has_broker: Callable[[], bool]
+    """Returns whether the broker is in this process, and so ends with it."""
     is_drained: Callable[[], bool] | None
     """None unless the engine is a replica."""
     is_unchecked: Callable[[], bool]
@@ -80,6 +81,8 @@ class ServedWorker:
         self._pools, self._steps = list(dict.fromkeys(serving.pools)), sorted(serving.steps)
         self._free = serving.slots
         """The slots without an attempt, for which no poll asks."""
+        self._spares = serving.slots
+        """How many more outcomes may wait for their answers without a slot."""
         self._jobs: dict[str, ServedJob] = {}
         self._beating: set[ServedJob] = set()
         self._has_room, self._has_jobs, self._is_idle = (asyncio.Event() for _ in range(3))
@@ -113,6 +116,7 @@ class ServedWorker:
             job.announce_closing()
         self._spawn(self._end_polls())
         await asyncio.wait((self._poller,), timeout=UNWIND_S)  # Its answer may have attempts.
+        self._spawn(self._end_finishes())
         if await self._wait_idle(until_s - self._loop.time()):
             return
         for job in list(self._jobs.values()):
@@ -206,6 +210,13 @@ class ServedWorker:
     async def _end_polls(self) -> None:
         await self._ask(StepPoll(self._name, is_closing=True))
 
+    async def _end_finishes(self) -> None:
+        """Have a broker elsewhere say soon which outcomes it only keeps for a later owner."""
+        while self._jobs:
+            if not self._engine.has_broker() and any(job.has_ended for job in self._jobs.values()):
+                await self._end_polls()
+            await asyncio.sleep(RETRY_S)
+
     async def _follow_engine(self) -> None:
         """Replace the waiting poll when the engine is drained, or has passed its deploy check."""
         engine = self._engine
@@ -257,6 +268,7 @@ class ServedWorker:
 
     async def _fill_slot(self, job: ServedJob) -> None:
         while True:
+            calls: list[tuple[str, bytes]] | None
             try:
                 calls = await self._finish(job, await self._outcome_of(job))
             except Interrupted:  # Its lease lapses, so a step that ends each process fails at last.
@@ -269,6 +281,10 @@ class ServedWorker:
             if not calls:
                 break
             job = self._take(*calls[0])
+        if calls is not None:
+            self._free_slot()
+
+    def _free_slot(self) -> None:
         self._free += 1
         self._has_room.set()
 
@@ -280,21 +296,32 @@ class ServedWorker:
         assert isinstance(items, TaskItemSender)
         return with_items(job, outcome) if await items.close() else outcome
 
-    async def _finish(self, job: ServedJob, outcome: bytes) -> list[tuple[str, bytes]]:
-        """Send an outcome until it is decided, and return the next call for this slot, if any."""
-        job.has_ended = True
-        while (reply := await self._report(job, "outcome", outcome)).status == "pending":
-            if self._is_closing and self._engine.uses_server:
-                break  # No worker may be left to record it. The server keeps it (RP-3).
-        return reply.calls
+    async def _finish(self, job: ServedJob, outcome: bytes) -> list[tuple[str, bytes]] | None:
+        """Send an outcome until it is decided. Return the slot's next call, or None if it is freed.
+
+        The answer is "pending" while no owner offers the attempt, as when the last primary has
+        already recorded it. The broker keeps the outcome meanwhile (RP-3). So the slot does not
+        wait for the decision, and neither does a closing engine if the broker outlives it.
+        """
+        job.has_ended, slots, has_broker = True, 1, self._engine.has_broker
+        while True:
+            had_broker = has_broker()
+            reply = await self._report(job, "outcome", outcome, slots)
+            if reply.status != "pending" or (self._is_closing and not (had_broker or has_broker())):
+                break
+            if slots and self._spares:
+                slots, self._spares = 0, self._spares - 1
+                self._free_slot()
+        self._spares += 1 - slots
+        return reply.calls if slots else None
 
     def _report(
-        self, job: ServedJob, kind: Kind, data: bytes
+        self, job: ServedJob, kind: Kind, data: bytes, slots: int = 0
     ) -> Coroutine[Any, Any, StepPollReply]:
         if job.encrypt is not None:
             data = job.encrypt(kind, job.token, data)
         report = StepReport(job.token, kind == "outcome", data, kind == "items")
-        return self._ask(self._asking(int(report.is_outcome), None, report))
+        return self._ask(self._asking(slots, None, report))
 
     async def _write(self, job: ServedJob, document: bytes) -> bool:
         """Send a write until it is decided, and return whether it is recorded."""

@@ -9,6 +9,7 @@ import pytest
 import fusee
 from fusee import Context, current_step, workflow
 from fusee.admin.status.poll import ask
+from fusee.engine.broker import Broker
 from fusee.wire.admin_messages import Drain
 from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, replicas
@@ -117,3 +118,35 @@ async def test_a_rolling_deploy_repeats_no_step_that_ends_within_the_drain(tmp_p
 
         assert len(await group.engines[NAMES[0]].get(spread, "r").result(90)) == 60
     assert set(calls.values()) == {1}
+
+
+@pytest.mark.parametrize("closes", [False, True], ids=["goes on", "closes"])
+@in_loop
+async def test_an_outcome_that_no_owner_wants_blocks_no_slot_and_no_close(
+    tmp_path, monkeypatch, caplog, closes
+):
+    """That is an outcome which the last primary has recorded, and not acknowledged."""
+    take_outcome, is_lost = Broker._finish, asyncio.Event()
+
+    def finish_as_unknown(broker, poll, token, outcome):
+        if not is_lost.is_set():
+            is_lost.token = token
+            is_lost.set()
+        take_outcome(broker, poll, "unknown.1" if token == is_lost.token else token, outcome)
+
+    monkeypatch.setattr(Broker, "_finish", finish_as_unknown)
+    monkeypatch.setattr("fusee.engine.broker.ORPHAN_TICKS", 1_000)
+    async with replicas(tmp_path, spread) as group:
+        await group.until_connected()
+        primary = await group.primary()
+        backup = next(name for name in NAMES if name != primary)
+        serve(group.engines[backup], backup)
+        await group.engines[primary].start(spread, "lost", 1, 0)
+        await is_lost.wait()
+
+        if closes:
+            await group.close(backup, drain=30)
+        else:
+            assert await (await group.engines[primary].start(spread, "next", 1, 0)).result(30)
+
+    assert not (closes and "step-cut-off" in caplog.text)
