@@ -280,7 +280,9 @@ class CallRouter:
         if is_vacant and call.code is not None and self._is_unknown(call.code[0], fleet):
             text = f"no fleet has the workflow {call.code[0][:200]!r}; start a worker that has it"
             return Retry(1, False, text, is_vacant, fleet.name, is_unknown=True)
-        self.on_waiting(fleet, call.workflow_id or "")
+        # The start of a workflow that this fleet lacks waits for a move, and not for this fleet.
+        if call.code is None or any(name == call.code[0] for name, _ in fleet.known_code()):
+            self.on_waiting(fleet, call.workflow_id or "")
         return Retry(1, False, no_worker_in(fleet.name), is_vacant, fleet.name)
 
     def _is_unknown(self, workflow: str, fleet: Fleet) -> bool:
