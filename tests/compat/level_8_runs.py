@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import fusee
+from fusee.api.requests import ListFleetsRequest
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.server import Server
 from tests.support.waiting import until
@@ -73,3 +74,25 @@ async def check_served_build(directory):
         async with worker_of(directory, "next", retyped, takes_a_number) as other:
             await until(lambda: other.runtime.deploy_verdict.state != "checking")
             assert other.runtime.deploy_verdict.state == "passed"
+
+
+def fleet_worker(directory, fleet, *workflows):
+    url = f"fusee+unix://{directory}/server.sock"
+    return fusee.Engine.open(url, workflows=workflows, fleet=fleet)
+
+
+async def record_fleets(directory):
+    """Leave a server with an open run in the fleet "mail", which has no worker."""
+    async with Server.open(directory), fleet_worker(directory, "mail", waits) as worker:
+        await worker.start(waits, "waits")
+
+
+async def check_fleets(directory):
+    async with Server.open(directory), fleet_worker(directory, "other", waits, retyped) as other:
+        await other.run(retyped, "retyped", 1)
+        mail, _ = await other.runtime.client.call(ListFleetsRequest())
+        assert (mail.name, mail.workflows, mail.open_runs) == ("mail", ["waits"], 1)
+
+        async with fleet_worker(directory, "mail", waits):
+            await other.get(waits, "waits").signal("go", "done")
+            assert await other.get(waits, "waits").result() == "done"
