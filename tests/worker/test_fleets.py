@@ -276,6 +276,7 @@ async def test_a_fleet_without_workers_delays_no_other_and_shows_its_backlog(tmp
 
         await join(site, "mail", mail)
         assert await results([*runs, await in_time(starting)]) == {"mail": count + 34}
+        await pass_time(2)  # A closed child counts until it has recorded that its parent knows.
         assert (await fleets_of(client))["mail"].backlog == 0
 
 
