@@ -23,7 +23,15 @@ from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, spl
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_number
 from fusee.record.encryption.turns import TurnCodec, encrypted_in, has_data
-from fusee.record.group import DELETES, ITEMS, decode_records, decode_section, group_head
+from fusee.record.group import (
+    CLOSES,
+    DELETES,
+    ITEMS,
+    OUTBOX,
+    decode_records,
+    decode_section,
+    group_head,
+)
 from fusee.record.items import decode_values
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
@@ -89,7 +97,7 @@ class Entry(NamedTuple):
 class Facts:
     """Durable records. Keys of runs are "id/ordinal", of operations "id/ordinal/position"."""
 
-    def __init__(self) -> None:
+    def __init__(self) -> None:  # noqa: PLR0915
         self.started: dict[str, Started] = {}
         self.scheduled: dict[str, Scheduled] = {}
         """With whole inputs, also where the log has a delta."""
@@ -103,6 +111,8 @@ class Facts:
         self.closed: dict[str, Closed] = {}
         self.parked: set[str] = set()
         self.deleted: set[str] = set()
+        self.sending: set[str] = set()
+        """The closed runs whose last messages are not delivered yet (OB-4)."""
         self.values: dict[str, list[bytes]] = defaultdict(list)
         """Payloads of the results of each run, in log order."""
         self.attributes: dict[str, list[dict[str, Attribute]]] = {}
@@ -160,6 +170,10 @@ class Facts:
                 run = f"{group.workflow_id}/{group.ordinal}"
                 if group.marks & DELETES:
                     self._deletes(run)
+                if group.marks & CLOSES and group.marks & OUTBOX:
+                    self.sending.add(run)
+                elif group.marks == OUTBOX:
+                    self.sending.discard(run)
                 for record in self._decode(run, group):
                     if (type(record) is ItemsWritten) != bool(group.marks & ITEMS):
                         self.contradictions.append(f"{run}: {record!r} has marks {group.marks}")

@@ -198,7 +198,7 @@ class ClusterObserver(WorldWatcher):
             self._ledger.blame(f"the run store of replica {world.slot} is not what the log says")
         if self._ledger.over - self._ledger.facts.deleted:
             world.marks.hit("run:past-retention")
-        for run in overstayed(store, self._ledger.over):
+        for run in overstayed(store, self._ledger.expired):
             self._ledger.blame(f"replica {world.slot} keeps {run} past its retention (RS-9)")
 
     # ------------------------------------------------------------ engines

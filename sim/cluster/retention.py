@@ -26,6 +26,13 @@ def over_at(facts: Facts, expired: Expired) -> Iterator[str]:
             yield run
 
 
+def is_needed(facts: Facts, run: str) -> bool:
+    """Return whether an expired run may stay: it has messages (OB-4), or was reset (RS-11)."""
+    workflow_id, _, ordinal = run.rpartition("/")
+    successor = f"{workflow_id}/{int(ordinal) + 1}"
+    return run in facts.sending or (successor in facts.resets and successor not in facts.closed)
+
+
 def overstayed(store: sqlite3.Connection, over: Set[str]) -> Iterator[str]:
     """Yield those of them that a store still has. One that is continued may stay (RS-11)."""
     for workflow_id, ordinal, status in store.execute("SELECT id, ordinal, status FROM runs"):

@@ -8,7 +8,7 @@ from fusee.sdk.current import current_step
 from fusee.testing.world.device import PowerLost
 from sim.checkers.ledger import Ledger
 from sim.cluster.primary_checker import PrimaryChecker
-from sim.cluster.retention import over_at
+from sim.cluster.retention import is_needed, over_at
 from sim.full.service import LoggingService
 
 if TYPE_CHECKING:
@@ -31,10 +31,14 @@ class GroupLedger(Ledger):
         """Whose step function runs."""
         self.over: set[str] = set()
         """Runs that were past their retention at a mark that is decided."""
+        self.expired: set[str] = set()
+        """Those of them that such a mark had to delete."""
 
     def on_mark(self, expired: Expired) -> None:
         """A mark is decided: from now on old runs may be gone, as if somebody had deleted them."""
-        self.over.update(over_at(self.facts, expired))
+        over = list(over_at(self.facts, expired))
+        self.over.update(over)
+        self.expired.update(run for run in over if not is_needed(self.facts, run))
         self.deletable |= self.over
 
     def on_deleted(self, run: str) -> None:

@@ -8,9 +8,10 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee import Context, workflow
+from fusee import Context, Every, Queue, workflow
+from fusee.base.errors import ScheduleNotFound, UnknownWorkflow
 from sim.server.stored_calls import collect
-from sim.workloads.clients import Client
+from sim.workloads.clients import Client, unchecked
 from sim.workloads.interpreter import Interpreter, Till, interpreting
 from sim.workloads.programs import ProgramGenerator
 
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
+    from sim.levels.cluster import Callers
     from sim.workloads.interpreter import Service
     from sim.workloads.programs import Program
 
@@ -26,6 +28,7 @@ PERFORMERS: Final = ("perform", "mail", "bill")
 NAMES: Final = (*PERFORMERS, collect.name)
 """The workflows that have runs."""
 CHILD_CHANCE: Final = 0.2
+QUEUE: Final = Queue("shared", concurrency=2)
 
 
 @workflow
@@ -45,12 +48,13 @@ class ParentInterpreter(Interpreter):
         self.mix(await self._ctx.child(self._known[name], child_id, program))
 
 
-def workflows(service: Service) -> list[Workflow[Any, Any]]:
-    """Return the workflows of all fleets."""
+def workflows(service: Service, *, has_queue: bool = False) -> list[Workflow[Any, Any]]:
+    """Return the workflows of all fleets. With `has_queue`, `mail` and `bill` share a queue."""
     till = Till(service)
     known: dict[str, Workflow[Any, Any]] = {}
     for name in PERFORMERS:
-        known[name] = interpreting(name, till, partial(ParentInterpreter, known))
+        queue = QUEUE if has_queue and name != "perform" else None
+        known[name] = interpreting(name, till, partial(ParentInterpreter, known), queue=queue)
     return [*known.values(), collect, unused]
 
 
@@ -111,4 +115,29 @@ class FleetClient(Client):
         self, workflow_id: str, make: Callable[[Engine], Awaitable[object]]
     ) -> None:
         """Make a call whose answer is not checked. The ledger checks the records that it causes."""
-        await self._call(workflow_id, make, lambda *_: None, is_repeated=False)
+        await self._call(workflow_id, make, unchecked, is_repeated=False)
+
+
+class ScheduleClient:
+    """Keeps a schedule for a few seconds. It runs in any fleet, and starts runs in another."""
+
+    def __init__(self, callers: Callers, started: Workflow[Any, Any]) -> None:
+        self._callers = callers
+        self._started = started
+
+    async def work(self, calls: int) -> None:
+        """Create the schedule, and delete it when the faults have ended."""
+        program: Program = [["slow", 200], ["effect", 0]]
+        await self._repeat(lambda one: one.schedules.put("s", Every("1s"), self._started, program))
+        while not self._callers.is_peace:
+            await self._callers.sleep(1.0)
+        await self._repeat(lambda one: one.schedules.delete("s"))
+
+    async def _repeat(self, make: Callable[[Engine], Awaitable[object]]) -> None:
+        while True:
+            answer = await self._callers.attempt(make, unchecked)
+            if answer is not None and not isinstance(answer[1], UnknownWorkflow):
+                break
+            await self._callers.sleep(0.1)
+        if answer[1] is not None and not isinstance(answer[1], ScheduleNotFound):
+            raise answer[1]

@@ -18,6 +18,7 @@ from fusee.base.fleets import DEFAULT_FLEET
 from fusee.client.actor import HOSTED_PROGRAM
 from fusee.sdk.registry import Registry
 from sim.fleets.application import NAMES, unused
+from sim.workloads.clients import unchecked
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -141,7 +142,7 @@ class FleetOperator:
     async def _change(self, request: ChangeFleetRequest) -> bool:
         """Send a request, and return whether it has succeeded. If not, pause."""
         answer = await self._callers.attempt(
-            lambda engine: engine.runtime.client.call(request), lambda *_: None
+            lambda engine: engine.runtime.client.call(request), unchecked
         )
         if answer is None or isinstance(answer[1], ConfigError):
             await self._world.sleep(0.2)

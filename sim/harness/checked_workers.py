@@ -49,7 +49,8 @@ class CheckedWorkersHarness(PoolServerHarness):
         """Fail unless a worker's check has ended in this way."""
         assert machine.process is not None
         verdict = machine.process.engine.runtime.deploy_verdict
-        self.expect(verdict.state is state, f"worker {machine.slot} has the verdict {verdict}")
+        is_expected = verdict is not None and verdict.state is state
+        self.expect(is_expected, f"worker {machine.slot} has the verdict {verdict}")
 
     async def place_order(self) -> None:
         """Start the run on which a bad build fails its check."""

@@ -17,6 +17,7 @@ from sim.workloads.pools import CALM_DRAIN_S, PoolWorkload
 if TYPE_CHECKING:
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
+    from fusee.testing.world.world import World
     from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
@@ -37,7 +38,7 @@ class _Pools(ClusterHarness):
 
         await machine.call(begin)
 
-    def render(self, machine: Any, workflow_id: str, *jobs: tuple[bool, int, int]) -> Any:
+    def render(self, machine: World, workflow_id: str, *jobs: tuple[bool, int, int]) -> Any:
         """Run parallel jobs, as in `pools.Plan`. Return the task that gets their results."""
         workflow, plan = self.workload.workflow, [list(jobs)]
         return asyncio.ensure_future(

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from sim.workloads.interpreter import Service
 
 NAME: Final = "fleets_server"
-FAMILIES: Final = (*server.FAMILIES, *operator.FAMILIES)
+SCHEDULE: Final = "schedule"
+FAMILIES: Final = (*server.FAMILIES, *operator.FAMILIES, SCHEDULE)
 MARKS: Final = (
     *(f"change:{kind}" for kind in operator.FAMILIES),
     "fleet:moved", "fleet:retired", "fleet:open-run-moved", "fleet:id-reused", "fleet:calm",
@@ -63,22 +64,24 @@ class Seed(server.Seed):
         return replace(settings, drain_s=CALM_DRAIN_S) if self._is_calm else settings
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
-        """Return the workflows of all fleets."""
-        return application.workflows(service)
+        """Return the workflows of all fleets. In every seventh seed, two of them share a queue."""
+        return application.workflows(service, has_queue=self.seed % 7 == 6)
 
     def make_clients(self) -> list[Any]:
-        """Return a client for each workflow, those that store calls, and the operator."""
+        """Return a client for each workflow, those that some seeds have, and the operator."""
         random, group = self._random, self.group
         ids = [f"order-{number}" for number in range(random.choice([2, 4, 10]))]
         author = application.ParentGenerator(random, ids, has_big=False, long_ms=cluster.LONG_MS)
         callers: Any = self.callers
-        clients = [
+        clients: list[Any] = [
             application.FleetClient(
                 callers, group.ledger, group.registry.newest(name), author,
                 stream(self.seed, f"client {name}"), ids,
             )
             for name in application.PERFORMERS[: self.options.clients_max]
         ]  # fmt: skip
+        if random.random() < 0.3 and SCHEDULE not in self.options.without:
+            clients.append(application.ScheduleClient(callers, group.registry.newest("mail")))
         changes = operator.FleetOperator(
             stream(self.seed, "changes"), group, callers, self._fleets, self.options.without
         )

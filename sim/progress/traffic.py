@@ -98,7 +98,7 @@ class Traffic:
                 return
             await self._world.sleep(EVERY_S)
 
-    async def _call(self, machine: Any, name: str) -> None:
+    async def _call(self, machine: World, name: str) -> None:
         called, *args = self.start
         try:
             await machine.call(lambda one: one.options(request_id=name).run(called, name, *args))

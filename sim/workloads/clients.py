@@ -46,6 +46,10 @@ POLICIES = (("fail", "allow_failed_only"), ("fail", "allow"), ("fail", "reject")
 _OUTCOMES = (WorkflowFailed, WorkflowTerminated)
 
 
+def unchecked(*reply: object) -> None:
+    """Ignore the moment at which a reply leaves its process."""
+
+
 class Client:
     """One caller. It shares a few workflow IDs with the other clients."""
 

@@ -294,11 +294,14 @@ def workflows(service: Service) -> list[Workflow[Any, Any]]:
 
 
 def interpreting(
-    name: str, till: Till, make: Callable[[Context, Till, str, list[str]], Interpreter]
+    name: str,
+    till: Till,
+    make: Callable[[Context, Till, str, list[str]], Interpreter],
+    **options: Any,
 ) -> Workflow[Any, Any]:
     """Return a workflow that has the interpreter of `make` perform its program."""
 
-    @fusee.workflow(name=name)
+    @fusee.workflow(name=name, **options)
     async def perform(
         ctx: Context, program: list[list[Any]], digest: str = "0", seen: list[str] | None = None
     ) -> str:

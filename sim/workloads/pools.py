@@ -17,6 +17,7 @@ import fusee
 from fusee import Context, PoolTimeout, current_step
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import LOGGERS
+from sim.workloads.clients import unchecked
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
@@ -66,7 +67,7 @@ async def serving(
 
     async def follow(machine: World) -> None:
         while True:
-            answer = await machine.attempt(partial(serve_until_the_end, machine), lambda *_: None)
+            answer = await machine.attempt(partial(serve_until_the_end, machine), unchecked)
             if answer is not None:
                 machine.on_error("an engine cannot serve", answer[1])
                 return

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from fusee.testing.world.outcome import SeedVerdict
-from sim.levels import model_server, server
+from sim.levels import fleets_server, model_server, pools_cluster, pools_server, server
 
 TRACES = """
 import gc
@@ -29,6 +29,25 @@ def test_seeds_with_workers_are_clean_and_move_shards(level):
     assert sum(outcome.counters["steps"] for outcome in outcomes) > 20 * len(outcomes)
     marks = {mark for outcome in outcomes for mark in outcome.marks}
     assert {"server:group", "server:standalone", "lease:moved", "lease:reclaimed"} <= marks
+
+
+@pytest.mark.slow
+def test_seeds_with_fleets_are_clean_and_move_open_runs():
+    outcomes = [fleets_server.run_seed(seed) for seed in range(6)]
+
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
+    marks = {mark for outcome in outcomes for mark in outcome.marks}
+    assert {"fleet:open-run-moved", "fleet:id-reused", "fleet:calm"} <= marks
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("level", [pools_server, pools_cluster])
+def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
+    outcomes = [level.run_seed(seed) for seed in range(5)]
+
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
+    marks = {mark for outcome in outcomes for mark in outcome.marks}
+    assert {"pool:private", "pool:private-lost", "pool:calm"} <= marks
 
 
 @pytest.mark.slow
