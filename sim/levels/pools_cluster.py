@@ -1,14 +1,18 @@
 """The cluster level with pools that all three replicas serve.
 
-In every third seed the only faults are orderly closes and handovers, which must repeat no step.
+In every third seed the only faults are handovers and a rolling deploy, which must repeat no step.
+At least one replica is not closing then, because a closing one records no outcome of a served step.
 """
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
+from sim.cluster.fault_plan import FAULTS_S
 from sim.levels import cluster
 from sim.levels.model_cluster import LEFT_OUT
 from sim.levels.schedules_cluster import Options
@@ -25,7 +29,8 @@ NAME: Final = "pools_cluster"
 FAMILIES: Final = tuple(one for one in cluster.FAMILIES if one not in LEFT_OUT)
 MARKS: Final = pools.MARKS
 WORK: Final = {"workflows": 8, "steps": 20, "reigns": 2}
-CALM: Final = frozenset({"close", "handover"})
+CALM: Final = frozenset({"handover"})
+CLOSES: Final = 8
 
 
 class Seed(cluster.Seed):
@@ -37,6 +42,7 @@ class Seed(cluster.Seed):
         keys = (TEST_KEY,) if seed % 4 == 1 else ()
         without = options.without | left_out
         super().__init__(seed, cluster.Options(without, options.events_max, keys=keys))
+        self._rolls = self._is_calm and "close" not in options.without
         for machine in self.group.machines if self._is_calm else ():
             machine.settings = replace(machine.settings, drain_s=pools.CALM_DRAIN_S)
 
@@ -52,7 +58,19 @@ class Seed(cluster.Seed):
     async def story(self) -> None:
         """Let every replica serve during the story of the cluster level."""
         async with pools.serving(self.group.machines, self.workload.serve):
-            await super().story()
+            await asyncio.gather(super().story(), self._roll())
+
+    async def _roll(self) -> None:
+        random = stream(self.seed, "rolling deploy")
+        for _ in range(CLOSES * self._rolls):
+            await self.world.sleep(random.uniform(0, 2 * FAULTS_S / CLOSES))
+            processes = [one.process for one in self.group.machines]
+            staying = [
+                one for one in processes if one and one.is_open and not one.is_asked_to_close
+            ]
+            if len(staying) > 1 and not self.callers.is_peace:
+                self.world.marks.hit("fault:close")
+                random.choice(staying).close()
 
     def check_workload(self) -> None:
         """Check the steps that have timed out."""
