@@ -304,11 +304,15 @@ class ServedWorker:
         wait for the decision, and neither does a closing engine if the broker outlives it.
         """
         job.has_ended, slots, has_broker = True, 1, self._engine.has_broker
+        was_kept = False
         while True:
             had_broker = has_broker()
             reply = await self._report(job, "outcome", outcome, slots)
-            if reply.status != "pending" or (self._is_closing and not (had_broker or has_broker())):
+            is_kept = self._is_closing and not (had_broker or has_broker())
+            # It asks twice, because a primary that has just been elected may not have offered yet.
+            if reply.status != "pending" or (is_kept and was_kept):
                 break
+            was_kept = is_kept
             if slots and self._spares:
                 slots, self._spares = 0, self._spares - 1
                 self._free_slot()

@@ -51,6 +51,11 @@ def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
 
 
 @pytest.mark.slow
+def test_a_closing_replica_gives_a_new_primary_time_to_ask_for_its_outcome():
+    assert pools_cluster.run_seed(8).verdict is SeedVerdict.CLEAN
+
+
+@pytest.mark.slow
 def test_an_upgrade_may_cut_a_worker_off_before_it_logs_its_last_commit():
     seed = model_server.Seed(1740801117, server.Options())
 
