@@ -207,11 +207,13 @@ class FormatLevel(IntEnum):
     """A process that reads this level can compact its run store, at any level of its group."""
     FLEETS = 8
     """A server records its fleets, and leases each shard once for each of them."""
+    CONVERTED_ARGUMENTS = 8
+    """A step's argument that a decorator's wrapper names may be stored without annotation."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
 NEWEST_LEVEL: Final[int] = max(FormatLevel).value
-NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.ORDINARY_VALUES.value
+NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.CONVERTED_ARGUMENTS.value
 """The last level that changed how values are encoded.
 
 Only runs below it need `call_at_level`. A later level that changes an encoding must raise this too.

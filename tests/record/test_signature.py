@@ -8,8 +8,9 @@ import pydantic
 import pytest
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch, PayloadTooLarge
+from fusee.base.format_levels import call_at_level
 from fusee.record.codec.payload import codec_for
-from fusee.record.codec.signature import CallSignature, name_of
+from fusee.record.codec.signature import CallSignature, name_of, step_signature
 
 if TYPE_CHECKING:
     from nowhere import Unknown
@@ -235,3 +236,41 @@ def test_foreign_bytes_give_decode_errors():
     for data in (b"[]", b"{", b'{"order":1}', b"\xff", b"[" * 100_000, b'{"order":{"id":1}}'):
         with pytest.raises(DecodeError):
             WORKFLOW.decode_call(data)
+
+
+def ship(first: Card, order: Order, last: int = 0, *, gift: Order | None = None) -> None: ...
+
+
+@functools.wraps(ship)
+def converts(first, order, *rest, gift=None): ...
+
+
+@functools.wraps(ship)
+def passes_on(*args, **kwargs): ...
+
+
+@pytest.mark.parametrize(
+    ("args", "kwargs"),
+    [
+        ((Card(number="1"), Order(1, [])), {"gift": {"id": 7}}),
+        ((Card(number="1"), {"id": 7}, 3), {"gift": Order(1, [])}),
+        ((Card(number="1"),), {"order": {"id": 7}, "gift": "none"}),
+    ],
+)
+def test_a_wrapper_may_convert_the_arguments_that_it_names_from_level_8_on(args, kwargs):
+    signature = step_signature(converts)
+
+    payload, *copied = signature.snapshot_call(args, kwargs)
+
+    assert copied == [args, kwargs]
+    assert signature.copy_call(args, kwargs) == (args, kwargs)
+    assert signature.decode_step_call(payload, signature.layout(args, kwargs)) == (args, kwargs)
+    with pytest.raises(EncodeError, match="expected"):
+        call_at_level(7, signature.snapshot_call, args, kwargs)
+    with pytest.raises(EncodeError, match="expected"):
+        step_signature(passes_on).snapshot_call(args, kwargs)
+
+
+def test_an_argument_that_no_wrapper_names_is_still_checked():
+    with pytest.raises(EncodeError, match="argument 'last'"):
+        step_signature(converts).snapshot_call((Card(number="1"), Order(1, []), "three"), {})

@@ -32,7 +32,7 @@ import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
+from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.members import edge_members, read_members
@@ -614,6 +614,12 @@ class DecoratedSignature(CallSignature):
         codes = [w.__code__ for w in wrappers if isinstance(w, types.FunctionType)]
         self._renames = any(set(code.co_varnames[: code.co_argcount]) - known for code in codes)
         """Whether a wrapper has positional parameters of its own, whose types may be others."""
+        self._wrapper_names = {
+            name
+            for code in codes
+            for name in code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+        }
+        """The parameters that a wrapper names. `functools.wraps` has replaced their annotations."""
         self._any_args = self._untyped(Parameter("args", Parameter.VAR_POSITIONAL), "*args")
         self._any_kwargs = self._untyped(Parameter("kwargs", Parameter.VAR_KEYWORD), "**kwargs")
         self._by_key = {p.key: p for p in self._params}
@@ -651,6 +657,40 @@ class DecoratedSignature(CallSignature):
         if not shifted or self._renames or any(p.refusal for m in shifted for p, _ in m):
             untyped: _Placed = [(self._any_args, tuple(args)), (self._any_kwargs, dict(kwargs))]
             yield [(param, values) for param, values in untyped if values]
+        if write_level() >= FormatLevel.CONVERTED_ARGUMENTS:
+            yield from (self._with_converted(match, args, kwargs) for match in shifted)
+
+    def _with_converted(
+        self, match: _Placed, args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> _Placed:
+        """Return a match in which the arguments that a wrapper seems to convert have no type."""
+        placed: _Placed = []
+        rest: tuple[Any, ...] = ()
+        keywords: dict[str, Any] = {}
+        for index, (param, value) in enumerate(match):
+            if param is self._any_kwargs:
+                keywords |= value
+            elif param.kind is Parameter.VAR_POSITIONAL or _is_by_position(param, kwargs):
+                if not rest and self._is_converted(param, value):
+                    rest = tuple(args[index:])  # The later ones must keep their positions.
+                if not rest:
+                    placed.append((param, value))
+            elif self._is_converted(param, value):
+                keywords[param.name] = value
+            else:
+                placed.append((param, value))
+        untyped: _Placed = [(self._any_args, rest), (self._any_kwargs, keywords)]
+        return placed + [(param, values) for param, values in untyped if values]
+
+    def _is_converted(self, param: _Param, value: Any) -> bool:
+        """Return whether a wrapper names a parameter, and the function's annotation refuses it."""
+        if param.name not in self._wrapper_names:
+            return False
+        try:
+            self._lower([(param, value)])
+        except EncodeError:
+            return True
+        return False
 
     def _shifted(self, skip: int, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed | None:
         """Match a call as if a decorator supplied its first `skip` arguments, or return None."""

@@ -49,8 +49,14 @@ def check_input(
 
 @on_error(default=None)
 def _annotation_of(handler: Callable[..., object]) -> Any:
-    first = next(iter(inspect.signature(handler).parameters), "")
-    return get_type_hints(handler).get(first)
+    """Return what the parameter that gets the value allows, or None if that is unknown."""
+    first = next(iter(inspect.signature(handler).parameters.values()), None)
+    if first is None or first.kind in (first.KEYWORD_ONLY, first.VAR_KEYWORD):
+        return None  # The handler takes no value.
+    annotation = get_type_hints(handler).get(first.name)
+    # A message without a value arrives as None, and such a parameter asks for no value.
+    is_optional = first.kind is first.VAR_POSITIONAL or first.default is None
+    return annotation | None if is_optional and annotation not in (None, Any) else annotation
 
 
 @on_error(default=True)

@@ -51,6 +51,40 @@ async def test_a_value_that_contradicts_the_annotation_is_logged_once(kind, capl
         assert "[untyped-input]" in caplog.text
 
 
+@fusee.workflow
+async def booting(ctx: Context) -> int:
+    found: list[Any] = []
+
+    @ctx.on_signal("rest")
+    async def on_rest(*ignored: list[object]) -> None:
+        found.append(ignored)
+
+    @ctx.on_signal("default")
+    def on_default(reason: str = None) -> None:  # noqa: RUF013
+        found.append(reason)
+
+    @ctx.on_signal("keyword")
+    def on_keyword(*, count: int = 1) -> None:
+        found.append(count)
+
+    await ctx.condition(lambda: found)
+    return len(found)
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "warns"),
+    [("rest", None, False), ("default", None, False), ("keyword", "a", False), ("rest", 1, True)],
+)
+@in_loop
+async def test_a_handler_that_needs_no_value_takes_a_signal_without_one(name, value, warns, caplog):
+    async with opened(booting) as world:
+        run = await world.engine.start(booting, "a")
+        await run.signal(name, value)
+
+        assert await run.result() == 1
+        assert ("[untyped-input]" in caplog.text) == warns
+
+
 @pytest.mark.parametrize(
     ("annotation", "value", "expected"),
     [
