@@ -57,7 +57,9 @@ def _package_of(function: Callable[..., Any]) -> str:
 def _findings(places: frozenset[tuple[str, str, int]]) -> list[Finding]:
     """Check the functions at these packages, files and first lines. A simulator opens often."""
     files = {Path(file) for _, file, _ in places}
-    project = Project([], files | _imported_files({package for package, _, _ in places}))
+    imported = _imported_files({package for package, _, _ in places})
+    # Earlier releases follow no chains, and a program that they open must still open.
+    project = Project([], files | imported, follows_chains=False)
     entries = [
         (module, node)
         for _, file, line in places

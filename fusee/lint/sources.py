@@ -144,9 +144,16 @@ def _name_of(path: Path) -> str:
 class Project:
     """All files under check. It resolves a name to its definitions, also across files."""
 
-    def __init__(self, modules: list[Module], others: Iterable[Path] = ()) -> None:
-        """`others` are parsed only if a name may lead to them, and skipped if that fails."""
+    def __init__(
+        self, modules: list[Module], others: Iterable[Path] = (), *, follows_chains: bool = True
+    ) -> None:
+        """`others` are parsed only if a name may lead to them, and skipped if that fails.
+
+        `follows_chains` also finds the members of a call's result or of a field, as in
+        `Flow(ctx).run` and `self.part.run`.
+        """
         self.modules = modules
+        self._follows_chains = follows_chains
         self._by_name: defaultdict[str, list[Module]] = defaultdict(list)
         for module in modules:
             self._by_name[module.parts[-1]].append(module)
@@ -248,16 +255,45 @@ class Project:
 
     def members(self, module: Module, node: ast.Attribute) -> list[Definition]:
         """Return the field or method that an attribute names, if its owner's class is known."""
-        if not isinstance(node.value, ast.Name):
+        if not (self._follows_chains or isinstance(node.value, ast.Name)):
             return []
-        if node.value.id in ("self", "cls"):
-            classes = [Definition(module, one) for one in module.ancestors(node)]
-        else:
-            classes = self.definitions(module, node.value)
-            for home, declared in self.declared(module, node.value):
-                named = declared.func if isinstance(declared, ast.Call) else declared
-                classes += self.definitions(home, named)
-        return self._members(classes, node.attr)
+        return self._members(self._classes_of(module, node.value), node.attr)
+
+    def _classes_of(self, module: Module, node: ast.expr) -> list[Definition]:
+        """Return definitions among which are the classes that an expression may be or have."""
+        match node:
+            case ast.Name(id="self" | "cls"):
+                return [Definition(module, one) for one in module.ancestors(node)]
+            case ast.Await(value=inner):
+                return self._classes_of(module, inner)
+            case ast.Call(func=ast.Name(id="super")):
+                owners = (one for one in module.ancestors(node) if isinstance(one, ast.ClassDef))
+                bases = [base for owner in owners for base in owner.bases]
+                return [one for base in bases for one in self.definitions(module, base)]
+            case ast.Call(func=callee):
+                return self._result_classes(module, callee)
+            case _:
+                classes = self.definitions(module, node)
+                for home, declared in self.declared(module, node):
+                    named = declared.func if isinstance(declared, ast.Call) else declared
+                    classes += self.definitions(home, named)
+                return classes
+
+    def _result_classes(self, module: Module, callee: ast.expr) -> list[Definition]:
+        """Return the class that is called, or the one that a function is declared to return."""
+        if isinstance(callee, ast.Subscript):  # as in `Flow[Order](ctx)`
+            callee = callee.value
+        found = self.definitions(module, callee)
+        if not found and isinstance(callee, ast.Attribute):
+            found = self.members(module, callee)
+        for home, defined in list(found):
+            if isinstance(defined, Function) and defined.returns:
+                returned = unquoted(defined.returns)
+                if ast.unparse(returned).rpartition(".")[2] == "Self":
+                    found.append(Definition(home, home.parents[defined]))
+                else:
+                    found += self.definitions(home, returned)
+        return found
 
     def members_of(self, module: Module, owner: ast.expr, name: str) -> list[Definition]:
         """Return a field or method of the class that an expression names or calls."""

@@ -92,6 +92,10 @@ def test_a_program_that_may_be_correct_opens(open_with, caplog, body):
     assert "unsafe-workflow-code" not in caplog.text
 
 
+def test_a_mistake_that_earlier_releases_did_not_find_does_not_refuse_the_opening(open_with):
+    open_with("class Flow:\n    def run(self): return time.time()\nFlow().run()", strict=True)
+
+
 @pytest.mark.parametrize(
     ("strict", "action", "warns"),
     [(False, None, False), (False, "warn", True), (True, "warn", True), (True, "ignore", False)],

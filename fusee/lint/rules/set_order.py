@@ -31,6 +31,14 @@ _SET_METHODS = frozenset({"union", "intersection", "difference", "symmetric_diff
 _SET_OPERATORS = (ast.BitOr, ast.BitAnd, ast.Sub, ast.BitXor)
 _STABLE_ELEMENTS = frozenset({"int", "bool", "float", "Task", "Future", "Op", "Child"})
 """Types whose hashes are the same in every process. Fusee numbers the tasks of a run."""
+_NUMBERS = frozenset(f"builtins.{name}" for name in ("int", "bool", "float", "len"))
+"""The types of numbers, and the functions that return one."""
+_COLLECTIONS = frozenset(
+    {
+        *("list", "List", "tuple", "Tuple", "deque", "Sequence", "Collection", "Iterable"),
+        *("set", "Set", "frozenset", "FrozenSet", "dict", "Dict", "defaultdict", "Mapping"),
+    }
+)
 _KEEP_ORDER = frozenset(
     f"builtins.{name}" for name in ("list", "tuple", "enumerate", "zip", "iter", "map", "filter")
 )
@@ -92,25 +100,67 @@ def _makes_set(function: WorkflowFunction, module: Module, node: ast.expr, depth
     project = function.project
     match node:
         case ast.Set(elts=elements):
-            return len(elements) > 1 and not all(_is_stable(function, one) for one in elements)
+            return len(elements) > 1 and not _are_stable(function, module, elements)
         case ast.SetComp(elt=element):
-            return not _is_stable(function, element)
+            return not _are_stable(function, module, [element])
         case ast.Subscript(value=generic, slice=element):
             is_set_type = project.dotted_name(module, generic) in _SET_TYPES
             return is_set_type and last_name(element) not in _STABLE_ELEMENTS
         case ast.Call(func=ast.Attribute(value=owner, attr=method)) if method in _SET_METHODS:
             return _is_set(function, module, owner, depth)
-        case ast.Call(args=[ast.Call(func=ast.Name(id="range"))]):
-            return False
-        case ast.Call(func=callee):
-            return project.dotted_name(module, callee) in _SET_TYPES
+        case ast.Call(func=callee, args=given):
+            is_set_type = project.dotted_name(module, callee) in _SET_TYPES
+            return is_set_type and not (given and _has_numbers(function, module, given[0], depth))
         case ast.BinOp(left=left, op=operator, right=right) if isinstance(operator, _SET_OPERATORS):
             return any(
-                _is_dict_keys(side) or _is_set(function, module, side, depth)
+                not _has_numbers(function, module, side, depth)
+                if _is_dict_keys(side)
+                else _is_set(function, module, side, depth)
                 for side in (left, right)
             )
         case _:
             return project.dotted_name(module, node) in _SET_TYPES
+
+
+def _has_numbers(function: WorkflowFunction, module: Module, node: ast.expr, depth: int) -> bool:
+    """Return whether a loop over a value evidently yields only numbers or tasks."""
+    found = origins(function, module, node) if depth > 0 else []
+    return bool(found) and all(_yields_numbers(function, *one, depth - 1) for one in found)
+
+
+def _yields_numbers(function: WorkflowFunction, module: Module, node: ast.expr, depth: int) -> bool:
+    match node:
+        case ast.Subscript(slice=ast.Tuple(elts=types)) if last_name(node) in _COLLECTIONS:
+            items = types if last_name(node).lower() == "tuple" else types[:1]
+            return all(ast.unparse(one) in (*_STABLE_ELEMENTS, "...") for one in items)
+        case ast.Subscript(slice=element) if last_name(node) in _COLLECTIONS:
+            return last_name(element) in _STABLE_ELEMENTS
+        case ast.List(elts=elements) | ast.Tuple(elts=elements) | ast.Set(elts=elements):
+            return bool(elements) and _are_stable(function, module, elements)
+        case ast.ListComp(elt=element) | ast.SetComp(elt=element) | ast.GeneratorExp(elt=element):
+            return _are_stable(function, module, [element])
+        case ast.Call(func=ast.Name(id="range")):
+            return True
+        case (
+            ast.Call(func=ast.Attribute(value=inner, attr="keys"), args=[])
+            | ast.Call(
+                func=ast.Name(id="sorted" | "list" | "tuple" | "set" | "frozenset"), args=[inner]
+            )
+        ):
+            return _has_numbers(function, module, inner, depth)
+        case _:
+            return False
+
+
+def _are_stable(function: WorkflowFunction, module: Module, elements: list[ast.expr]) -> bool:
+    """Return whether each element is stable as it is written, or is declared as a number."""
+    return all(_is_stable(function, one) or _is_number(function, module, one) for one in elements)
+
+
+def _is_number(function: WorkflowFunction, module: Module, node: ast.expr) -> bool:
+    found = origins(function, module, node)
+    named = [(home, one.func if isinstance(one, ast.Call) else one) for home, one in found]
+    return bool(named) and all(function.project.dotted_name(*one) in _NUMBERS for one in named)
 
 
 def _is_dict_keys(node: ast.expr) -> bool:
