@@ -209,6 +209,10 @@ class FormatLevel(IntEnum):
     """A server records its fleets, and leases each shard once for each of them."""
     CONVERTED_ARGUMENTS = 8
     """A step's argument that a decorator's wrapper names may be stored without annotation."""
+    ERROR_ARGUMENTS = 8
+    """The arguments of a step may hold exceptions."""
+    PLAIN_OBJECTS = 8
+    """An object of an unknown class in a model's `Any` field is stored as plain data."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -271,6 +271,12 @@ def test_a_wrapper_may_convert_the_arguments_that_it_names_from_level_8_on(args,
         step_signature(passes_on).snapshot_call(args, kwargs)
 
 
+def test_a_step_worker_passes_the_arguments_before_a_converted_one_by_position():
+    signature, args = step_signature(converts), (Card(number="1"), {"id": 7})
+
+    assert signature.decode_step_call(signature.encode_call(args, {}), {}) == (args, {})
+
+
 def test_an_argument_that_no_wrapper_names_is_still_checked():
     with pytest.raises(EncodeError, match="argument 'last'"):
         step_signature(converts).snapshot_call((Card(number="1"), Order(1, []), "three"), {})

@@ -20,13 +20,16 @@ from __future__ import annotations
 
 import dataclasses
 from collections import deque
+from contextlib import suppress
 from datetime import datetime, time
 from decimal import Decimal
-from functools import lru_cache
+from enum import Enum
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from fusee.base.format_levels import FormatLevel, write_level
 from fusee.record.codec import hints
 from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.extra_attributes import (
@@ -101,7 +104,7 @@ class Patcher:
         stored = _stored_fields(original, copy)
         patch = _without_empty(
             fields=self._diff_fields(original, copy, stored),
-            extra=self.diff(_extra(original), _extra(copy)),
+            extra=self._diff_extra(_extra(original), _extra(copy)),
         )
         if original.__pydantic_fields_set__ != copy.__pydantic_fields_set__:
             patch["set"] = sorted(original.__pydantic_fields_set__)
@@ -109,6 +112,14 @@ class Patcher:
             report_undeclared(original, copy, class_of(original).model_fields)
         private = getattr(original, "__pydantic_private__", None)
         return self._with_private(patch, original, copy, stored, private) if private else patch
+
+    def _diff_extra(self, extra: Any, copy: Any) -> Patch:
+        try:
+            return self.diff(extra, copy)
+        except PlanError:
+            if write_level() < FormatLevel.PLAIN_OBJECTS:
+                raise
+        return self.diff(_as_plain_data(extra, copy), copy)
 
     def _diff_dataclass(self, original: Any, copy: Any) -> Patch:
         names = [field.name for field in dataclasses.fields(original)]
@@ -126,10 +137,21 @@ class Patcher:
             try:
                 patch = self.diff(value, _get(copy, name))
             except PlanError as error:
-                patch = self._typed(class_of(copy), name, value, error)
+                patch = self._diff_refused(copy, name, value, error)
             if patch:
                 patches[name] = patch
         return patches
+
+    def _diff_refused(self, owner: Any, name: str, value: Any, error: PlanError) -> Patch:
+        """Return the patch of a field whose value cannot be written without annotation."""
+        copy = _get(owner, name)
+        try:
+            return self._typed(class_of(owner), name, value, error)
+        except PlanError:
+            if write_level() >= FormatLevel.PLAIN_OBJECTS and not error.is_final:
+                with suppress(PlanError):
+                    return self.diff(_as_plain_data(value, copy), copy)
+            raise
 
     def _with_private(
         self, patch: Patch, original: Any, copy: Any, fields: list[str], private: Patch
@@ -309,6 +331,35 @@ def replacement(value: Any) -> Patch:
             "annotate the field with its exact class, use fusee.register_type, or compute it in a "
             "cached_property"
         ) from None
+
+
+def _as_plain_data(value: Any, copy: Any, *, is_field: bool = False) -> Any:
+    """Return a value without the objects of unknown classes that pydantic has read as plain data.
+
+    That happens under `Any`. A dataclass or a model becomes a dict, and an enum in it its value.
+    """
+    cls = class_of(value)
+    if cls in SCALARS or class_of(copy) not in (dict, list, float, *SCALARS):
+        return value
+    with suppress(PlanError):
+        EXACT_ANY.lower(value)
+        return value
+    if isinstance(value, Enum):
+        return value.value if is_field else value
+    convert = partial(
+        _as_plain_data, is_field=is_field or hints.is_pydantic(cls) or hints.is_dataclass(cls)
+    )
+    if hints.is_pydantic(cls):
+        value = dict(value)
+        value = value["root"] if cls.__pydantic_root_model__ else value
+    elif hints.is_dataclass(cls):
+        value = {field.name: field_value(value, field.name) for field in dataclasses.fields(cls)}
+    cls = class_of(value)
+    if issubclass(cls, dict) and class_of(copy) is dict and len(value) == len(copy):
+        return dict(zip(value, map(convert, value.values(), copy.values()), strict=True))
+    if cls in (list, tuple) and class_of(copy) is list and len(value) == len(copy):
+        return cls(map(convert, value, copy))
+    return value
 
 
 def _is_same_leaf(original: Any, copy: Any) -> bool:

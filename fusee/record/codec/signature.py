@@ -34,6 +34,7 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, write_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.record.codec.caught_errors import ERROR_MARK, names_error, with_errors
 from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.members import edge_members, read_members
 from fusee.record.codec.parsed_json import rewrite_wide
@@ -50,6 +51,7 @@ UNVALIDATED_RELEASE = "0.3.0"
 """The release that stored a workflow's simple arguments without running the validators of attrs."""
 _VAR_POSITIONAL = "*"
 _VAR_KEYWORD = "**"
+_UNTYPED_POSITIONAL = "*args"
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 _LAYERS_MAX = 100
@@ -77,6 +79,8 @@ class _Param(msgspec.Struct, frozen=True):
     """The types whose values are written as they are, and need no copy."""
     refusal: str = ""
     """If set, the error for any argument but None: the annotation cannot be stored or resolved."""
+    takes_errors: bool = False
+    """Whether the refused annotation names an exception. From level 8 on it counts as absent."""
 
 
 class _RetriedArguments(tuple[Any, ...]):
@@ -170,13 +174,17 @@ class CallSignature:
         return [(param.key, param.codec, param.default) for param in self._params]
 
     def _param(self, index: int, parameter: Parameter, resolve: _Resolver) -> _Param:
+        annotation = None
         try:
-            return self._typed(index, parameter, resolve(parameter.name, parameter.annotation))
+            annotation = resolve(parameter.name, parameter.annotation)
+            return self._typed(index, parameter, annotation)
         except EncodeError as error:
             if self.kind == "workflow":
                 raise
             untyped = self._typed(index, parameter, Parameter.empty)
-            return msgspec.structs.replace(untyped, plain=NOTHING, refusal=str(error))
+            return msgspec.structs.replace(
+                untyped, plain=NOTHING, refusal=str(error), takes_errors=names_error(annotation)
+            )
 
     def _typed(self, index: int, parameter: Parameter, annotation: Any) -> _Param:
         if isinstance(annotation, (typing.ParamSpecArgs, typing.ParamSpecKwargs)):
@@ -405,12 +413,14 @@ class CallSignature:
                     has_gap = has_gap or layout.get(param.key, False)
                 continue
             # A step worker's input may come from another language, so its validators apply.
-            value = (param.codec.decode if is_input else param.codec.decode_stored)(bytes(raw))
+            decode = param.codec.decode if is_input else param.codec.decode_stored
+            value = with_errors(decode, bytes(raw))
+            precedes_untyped = param.index >= 0 and _UNTYPED_POSITIONAL in members
             if param.kind is Parameter.VAR_POSITIONAL:
                 args.extend(value)
             elif param.kind is Parameter.VAR_KEYWORD:
                 kwargs.update(value)
-            elif needs_position or (layout.get(param.key) and not has_gap):
+            elif needs_position or precedes_untyped or (layout.get(param.key) and not has_gap):
                 args.append(value)
             else:
                 kwargs[param.name] = value
@@ -537,11 +547,18 @@ class CallSignature:
         """Return the lowered arguments by key. Add the copies of the simple ones to `copies`."""
         lowered: dict[str, Any] = {}
         for param, value in placed:
-            if param.refusal and value is not None:
+            if (
+                param.refusal
+                and value is not None
+                and not (param.takes_errors and self._stores_errors())
+            ):
                 raise EncodeError(param.refusal)
             try:
-                if type(value) in param.plain or (taken := _snapshot(param, value)) is None:
+                if type(value) in param.plain:
                     lowered[param.key] = param.codec.plan.lower(value)
+                    continue
+                if (taken := _snapshot(param, value)) is None:
+                    lowered[param.key] = self._lower_one(param, value)
                     continue
                 lowered[param.key] = msgspec.Raw(taken[0])
                 if copies is not None:
@@ -554,6 +571,18 @@ class CallSignature:
                 pass_on_exit(exc)
                 raise encode_error(exc, param.codec.where) from exc
         return lowered
+
+    def _stores_errors(self) -> bool:
+        return self.kind == "step" and write_level() >= FormatLevel.ERROR_ARGUMENTS
+
+    def _lower_one(self, param: _Param, value: Any) -> Any:
+        """Lower an argument. One that holds an exception is returned as its `Raw` JSON."""
+        try:
+            return param.codec.plan.lower(value)
+        except PlanError:
+            if not self._stores_errors():
+                raise
+        return msgspec.Raw(write(with_errors(param.codec.plan.lower, value)))
 
     def _write(self, lowered: dict[str, Any]) -> bytes:
         if not lowered:
@@ -571,7 +600,7 @@ class CallSignature:
         try:
             if taken := _snapshot(param, value):
                 return taken[1]
-            return self._decoded(param, value, param.codec.plan.lower(value))
+            return self._decoded(param, value, self._lower_one(param, value))
         except BaseException as raised:
             pass_on_exit(raised)
             return value  # A default that cannot be stored, and may be compared by identity.
@@ -579,6 +608,9 @@ class CallSignature:
     def _decoded(self, param: _Param, value: Any, lowered: Any) -> Any:
         if type(value) in param.codec.plan.plain:
             return value
+        if type(lowered) is msgspec.Raw and ERROR_MARK in (data := bytes(lowered)):
+            # `deepcopy` would call an exception's constructor, and drop its cause.
+            return with_errors(param.codec.decode_stored, data)
         if not param.annotated:
             try:
                 return copy.deepcopy(value)
@@ -620,7 +652,9 @@ class DecoratedSignature(CallSignature):
             for name in code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
         }
         """The parameters that a wrapper names. `functools.wraps` has replaced their annotations."""
-        self._any_args = self._untyped(Parameter("args", Parameter.VAR_POSITIONAL), "*args")
+        self._any_args = self._untyped(
+            Parameter("args", Parameter.VAR_POSITIONAL), _UNTYPED_POSITIONAL
+        )
         self._any_kwargs = self._untyped(Parameter("kwargs", Parameter.VAR_KEYWORD), "**kwargs")
         self._by_key = {p.key: p for p in self._params}
 
@@ -675,7 +709,7 @@ class DecoratedSignature(CallSignature):
                     rest = tuple(args[index:])  # The later ones must keep their positions.
                 if not rest:
                     placed.append((param, value))
-            elif self._is_converted(param, value):
+            elif self._is_converted(param, value) or (rest and param.index >= 0):
                 keywords[param.name] = value
             else:
                 placed.append((param, value))

@@ -13,6 +13,7 @@ mention it, or `register_type` was called for it. Stored bytes cannot select any
 from __future__ import annotations
 
 import math
+from contextvars import ContextVar
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from operator import is_
@@ -54,7 +55,7 @@ if TYPE_CHECKING:
 
     from fusee.record.codec.exact import Details
 
-__all__ = ["ALL_KINDS", "ANY", "EXACT_ANY", "KEY", "AnyPlan", "register_class"]
+__all__ = ["ALL_KINDS", "ANY", "EXACT_ANY", "KEY", "AnyPlan", "error_plan", "register_class"]
 
 ALL_KINDS: frozenset[str] = frozenset(("null", "bool", "int", "float", "str", "array", "object"))
 _SCALAR_NAMES: dict[type, str] = {
@@ -75,6 +76,8 @@ _ARRAY_NAMES: dict[type, str] = {tuple: "tuple", set: "set", frozenset: "frozens
 _CONTAINERS = frozenset((list, dict))
 
 _known: dict[str, Plan] = {}
+error_plan: ContextVar[Plan | None] = ContextVar("fusee.error_plan", default=None)
+"""The plan of exceptions, where they are allowed; see `caught_errors`."""
 
 
 def register_class(cls: type, plan: Plan) -> None:
@@ -157,6 +160,8 @@ class AnyPlan(Plan):
             if not self._is_exact and (lowered := self._lower_as_base(value)) is not None:
                 report_untyped_subclass(value)
                 return lowered
+            if isinstance(value, Exception) and (errors := error_plan.get()):
+                return {KEY: ("error", errors.lower(value))}
             fix = usual_fix(value)
             raise PlanError(
                 f"it is {fix}"
@@ -211,6 +216,8 @@ class AnyPlan(Plan):
             return self._lift_class(body, tag[2])
         if name == "dict" and class_of(body) is dict:
             return self._lift_plain(body)
+        if name == "error" and (errors := error_plan.get()):
+            return errors.lift(body)
         if name in _SCALARS_BY_NAME:
             return SCALAR_PLANS[_SCALARS_BY_NAME[name]].lift(body)
         if name in _ARRAYS_BY_NAME:

@@ -72,16 +72,29 @@ def encode_failure(exc: BaseException) -> bytes:
         error = _as_error(exc)
         if write_level() < FormatLevel.EXACT_FAILURES:
             return write(_Version1Recorder().record(error, 0))
-        redactor = Redactor()
-        recorded = _ExactRecorder(redactor).record(error)
-        if redactor.secrets:  # They may also occur in texts that the first pass had written.
-            recorded = _ExactRecorder(redactor).record(error)
-        return write(recorded)
+        return _encode_exactly(error, has_frames=True)
     except BaseException as bad:
         text = f"{mask_text(text_of(exc))} (not recorded in full: {type(bad).__name__})"
         return write(
             ExceptionRecord(type=name_of_class(type(exc)), text=cut(text, ERROR_TEXT_BYTES_MAX))
         )
+
+
+def encode_caught(error: Exception) -> bytes:
+    """Return the recorded form of an exception that workflow code passes to a step.
+
+    It keeps a traceback that is already recorded, but has no frames of the workflow. Otherwise
+    every deploy that moves a line would change the step's input.
+    """
+    return _encode_exactly(error, has_frames=False)
+
+
+def _encode_exactly(error: BaseException, *, has_frames: bool) -> bytes:
+    redactor = Redactor()
+    recorded = _ExactRecorder(redactor, has_frames).record(error)
+    if redactor.secrets:  # They may also occur in texts that the first pass had written.
+        recorded = _ExactRecorder(redactor, has_frames).record(error)
+    return write(recorded)
 
 
 def raise_site(data: bytes) -> str:
@@ -126,7 +139,8 @@ class _ExactRecorder:
     It goes breadth first, so the outer exceptions get the room when a failure is too large.
     """
 
-    def __init__(self, redactor: Redactor) -> None:
+    def __init__(self, redactor: Redactor, has_frames: bool) -> None:
+        self._has_frames = has_frames
         self._values = ValueWriter(redactor, self._number_of)
         self._numbers: dict[int, int] = {}
         self._queue: list[tuple[BaseException, int, int]] = []
@@ -185,7 +199,8 @@ class _ExactRecorder:
             node.context = self._reference(exc.__context__, self._chain + 1)
         self._add_state(exc, node)
         node.notes[:0] = [values.text(note) for note in notes if not values.is_full]
-        node.traceback = values.text(_traceback_of(exc, old_traceback))
+        frames = _traceback_of(exc, old_traceback) if self._has_frames else old_traceback
+        node.traceback = values.text(frames)
         return node
 
     def _add_group(self, group: BaseExceptionGroup[BaseException], node: ExceptionRecord) -> None:
