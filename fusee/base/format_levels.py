@@ -213,6 +213,8 @@ class FormatLevel(IntEnum):
     """The arguments of a step may hold exceptions."""
     PLAIN_OBJECTS = 8
     """An object of an unknown class in a model's `Any` field is stored as plain data."""
+    SMALL_PATCHES = 8
+    """The patch of a model does not repeat a large container to correct a part of it."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

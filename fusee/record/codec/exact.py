@@ -26,6 +26,8 @@ MARK = b'"$fusee"'
 """Every payload that holds a tag of any kind contains these bytes."""
 EXACT_MARK = b'{"$fusee":["exact",'
 """Every payload that holds an `exact` tag contains these bytes."""
+SMALL_PATCH_BYTES = 1024
+"""Up to this size, the patch of a model replaces a container instead of correcting its items."""
 _DOLLAR = ord("$")
 _EXACT_LEVEL = int(FormatLevel.EXACT_PAYLOADS)
 
@@ -121,12 +123,22 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """
     if type(recorded) is Unreadable:
         return True
+    if (
+        FormatLevel.EXACT_PAYLOADS <= run_level < FormatLevel.SMALL_PATCHES
+        and _may_have_newer_details(recorded, given)
+    ):
+        return is_same_json(plain_payload(recorded), plain_payload(given))
     if recorded == given or run_level >= FormatLevel.EXACT_PAYLOADS:
         return is_same_json(recorded, given)
     try:
         return _sorted(recorded) == _sorted(plain_payload(given))
     except (ValueError, RecursionError):
         return False
+
+
+def _may_have_newer_details(recorded: bytes, given: bytes) -> bool:
+    """Return whether two payloads may be those of one value, before level 8 and at it."""
+    return len(given) < len(recorded) and len(recorded) > SMALL_PATCH_BYTES
 
 
 def is_same_json(one: bytes, other: bytes) -> bool:

@@ -10,6 +10,8 @@ A patch is a JSON object. Each key is optional:
     value    a replacement, written like a value without annotation
     typed    a replacement, written by the annotation of its field
     items    patches of the items of a list, tuple or dict, by position
+    tuple    true if the list with those items is a tuple
+    keys     the keys of the dict with those items, written like a value without annotation
     fields   patches of the fields of a model or a dataclass, by name
     private  replacements of the attributes that are not fields, by name
     extra    a patch of a model's extra fields
@@ -31,7 +33,7 @@ import msgspec
 
 from fusee.base.format_levels import FormatLevel, write_level
 from fusee.record.codec import hints
-from fusee.record.codec.exact import without_ordinary_values
+from fusee.record.codec.exact import SMALL_PATCH_BYTES, without_ordinary_values
 from fusee.record.codec.extra_attributes import (
     extra_attributes,
     is_equal,
@@ -68,6 +70,9 @@ class Patcher:
         if hints.is_pydantic(cls) and hints.generic_model(cls) is hints.generic_model(type(copy)):
             return self._diff_model(original, copy)
         if type(copy) is not cls:
+            is_tuple = cls is tuple and class_of(copy) is list and len(original) == len(copy)
+            if is_tuple and _is_large(copy):
+                return self._diff_items(range(len(copy)), original, copy) | {"tuple": True}
             return replacement(original)
         if hints.is_dataclass(cls):
             return self._diff_dataclass(original, copy)
@@ -82,6 +87,9 @@ class Patcher:
         if issubclass(cls, dict) and len(original) == len(copy):
             if not any(map(self.diff, original, copy)):
                 return self._diff_items(original, original.values(), copy.values())
+            if cls is dict and _is_large(copy):
+                items = self._diff_items(original, original.values(), copy.values())
+                return items | {"keys": EXACT_ANY.lower(list(original))}
         elif issubclass(cls, (set, frozenset)) and original == copy:
             equals = {item: item for item in copy}
             if not any(self.diff(item, equals[item]) for item in original):
@@ -146,12 +154,18 @@ class Patcher:
         """Return the patch of a field whose value cannot be written without annotation."""
         copy = _get(owner, name)
         try:
-            return self._typed(class_of(owner), name, value, error)
+            typed = self._typed(class_of(owner), name, value, error)
         except PlanError:
             if write_level() >= FormatLevel.PLAIN_OBJECTS and not error.is_final:
                 with suppress(PlanError):
                     return self.diff(_as_plain_data(value, copy), copy)
             raise
+        if _is_large(typed):
+            # The annotation may have made the value storable, as by turning a `StrEnum` into text.
+            with suppress(PlanError):
+                read = self._apply_named(class_of(owner), name, copy, _as_read(typed))
+                return min(self.diff(read, copy), typed, key=lambda patch: len(write(patch)))
+        return typed
 
     def _with_private(
         self, patch: Patch, original: Any, copy: Any, fields: list[str], private: Patch
@@ -195,6 +209,8 @@ class Patcher:
         """
         if "value" in patch:
             return ANY.lift(patch["value"])
+        if "tuple" in patch or "keys" in patch:
+            return _reshaped(self._apply_items(copy, patch.get("items", {})), patch)
         if "items" in patch:
             return self._apply_items(copy, patch["items"])
         cls: Any = type(copy)  # pyright: ignore[reportUnknownVariableType]
@@ -264,6 +280,25 @@ def field_value(instance: Any, name: str) -> Any:
             f"the field has no value ({type(exc).__name__}); set it, or refresh the row before "
             "its session closes"
         ).at(f".{name}") from exc
+
+
+def _is_large(data: Any) -> bool:
+    """Return whether a patch should not repeat this data. Below level 8 it always does."""
+    if write_level() < FormatLevel.SMALL_PATCHES:
+        return False
+    try:
+        return len(write(data)) > SMALL_PATCH_BYTES
+    except (TypeError, ValueError):  # It holds objects, so pydantic has read it by an annotation.
+        return False
+
+
+def _reshaped(copy: Any, patch: Patch) -> Any:
+    """Apply `tuple` or `keys`, unless a newer annotation has read the value in another shape."""
+    if "tuple" in patch:
+        return tuple(copy) if class_of(copy) is list else copy
+    keys = ANY.lift(patch["keys"])
+    fits = class_of(copy) is dict and len(copy) == len(keys)
+    return dict(zip(keys, copy.values(), strict=True)) if fits else copy
 
 
 def _tuple_like(example: Any, items: list[Any]) -> Any:
