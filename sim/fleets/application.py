@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
+    from sim.checkers.history import StateAtCall
     from sim.levels.cluster import Callers
     from sim.workloads.interpreter import Service
     from sim.workloads.programs import Program
@@ -74,6 +75,14 @@ class FleetClient(Client):
 
     def _doings(self) -> tuple[Callable[[str], Awaitable[None]], ...]:
         return (*super()._doings(), self.cancel, self.fork, self.reset, self.free, self.free)
+
+    def _stale(self, workflow_id: str, past: StateAtCall, kind: str, ordinal: int) -> None:
+        """Another fleet's refusal names the newest run that has not been deleted (FL-2)."""
+        ledger, run = self._ledger, f"{workflow_id}/{ordinal}"
+        later = {f"{workflow_id}/{nth}" for nth in range(ordinal + 1, past.newest + 1)}
+        is_newest_kept = kind == "AlreadyFinished" and later <= ledger.deletable
+        if not (is_newest_kept and ledger.facts.started[run].workflow != self._workflow.name):
+            super()._stale(workflow_id, past, kind, ordinal)
 
     async def cancel(self, workflow_id: str) -> None:
         """Cancel the newest run."""
