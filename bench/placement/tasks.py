@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from pathlib import Path
 
 import msgspec
@@ -51,11 +52,15 @@ def engine_row(engine: Contender, trials: Sequence[Trial]) -> Row:
         f"tasks a second: {engine.title}",
         f"{p50(rates):,.0f} ({min(rates):,.0f}-{max(rates):,.0f})",
         {"per_s": p50(rates), "p50_us": p50(waits_us), "p99_us": p99(waits_us), "cpu_us": cpu_us},
-        notes=[
-            f"from enqueue to start: p50 {p50(waits_us) / 1000:.2f} ms, "
-            f"p99 {p99(waits_us) / 1000:.2f} ms; CPU of a task: {cpu_us:,.0f} µs"
-        ],
+        notes=[f"CPU of a task: {cpu_us:,.0f} µs"],
     )
+
+
+def wait_row(rates: Row) -> Row:
+    """Return an engine's time from enqueue to start as a row of its own."""
+    waits = {key: rates.figures[key] for key in ("p50_us", "p99_us")}
+    text = ", ".join(f"{wait_us / 1000:.1f} ms" for wait_us in waits.values())
+    return Row(f"{rates.name}_wait", "  its time from enqueue to start: p50, p99", text, waits)
 
 
 def comparison(rows: Mapping[str, Row]) -> list[Row]:
@@ -98,4 +103,5 @@ def measure(engines: Sequence[Contender], place: Path, cache: Path, *, quick: bo
                 rows[engine.name] = checked(engine_row(engine, trials[engine]))
             except BenchmarkError as error:
                 rows[engine.name] = failed_row(engine.name, str(error))
-    return [*rows.values(), *comparison(rows)]
+    shown = ([row] if row.problem else [row, wait_row(row)] for row in rows.values())
+    return [*chain.from_iterable(shown), *comparison(rows)]

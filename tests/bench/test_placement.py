@@ -46,7 +46,7 @@ def test_a_smoke_test_measures_each_kind_of_row(tmp_path: Path) -> None:
 
     assert done.returncode in (0, 1), done.stderr  # Such short rounds may miss a bound.
     rows = {row["name"]: row for row in json.loads((tmp_path / "out.json").read_text())["rows"]}
-    assert [row["problem"] for row in rows.values()] == [""] * 11
+    assert [row["problem"] for row in rows.values()] == [""] * 12
     for name in ("one_run", "replicas"):  # Without a pool, one run has only its owner's slot.
         assert rows[f"{name}_local"]["figures"]["busy"] <= 1 < rows[name]["figures"]["busy"]
     assert [path.name for path in tmp_path.iterdir()] == ["out.json"]
