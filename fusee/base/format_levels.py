@@ -215,6 +215,8 @@ class FormatLevel(IntEnum):
     """An object of an unknown class in a model's `Any` field is stored as plain data."""
     SMALL_PATCHES = 8
     """The patch of a model does not repeat a large container to correct a part of it."""
+    WHOLE_INSTANCES = 8
+    """An instance with a hook is marked if its record holds all of its state."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import dataclass
+from typing import Any, ClassVar
+
+import pydantic
 
 import fusee
 from fusee.api.requests import ListFleetsRequest
@@ -96,3 +100,46 @@ async def check_fleets(directory):
         async with fleet_worker(directory, "mail", waits):
             await other.get(waits, "waits").signal("go", "done")
             assert await other.get(waits, "waits").result() == "done"
+
+
+@dataclass
+class Upload:
+    size: int
+    is_gone: ClassVar[bool] = False
+
+    def __post_init__(self) -> None:
+        if self.is_gone:
+            raise FileNotFoundError("scan")
+
+
+class Call(pydantic.BaseModel):
+    context: Any
+
+
+CONTEXT = ("x" * 2000, {1: "y" * 2000})
+
+
+async def report(error: Exception) -> Call:
+    return Call(context=(str(error), *CONTEXT))
+
+
+@fusee.workflow
+async def keeps_values(ctx: fusee.Context, upload: Upload) -> bool:
+    call = await ctx.step(report, ValueError("no route"))
+    await ctx.wait_for("go")
+    return (upload.size, call.context) == (5, ("no route", *CONTEXT))
+
+
+async def record_values(directory):
+    """Leave an open run with the detail `whole`, the tag `error`, and a small patch."""
+    async with fusee.Engine.open(directory, workflows=[keeps_values]) as engine:
+        await engine.start(keeps_values, "values", Upload(5))
+        await asyncio.sleep(1)
+
+
+async def check_values(directory, monkeypatch):
+    monkeypatch.setattr(Upload, "is_gone", True)
+    async with fusee.Engine.open(directory, workflows=[keeps_values], strict=True) as engine:
+        run = engine.get(keeps_values, "values")
+        await run.signal("go")
+        assert await run.result()

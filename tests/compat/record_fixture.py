@@ -14,7 +14,7 @@ encrypted one, and in the backup of the latter. From version 5 on, it holds the 
 also holds a server's directory with stored calls. From version 6 on, it holds the runs of
 `level_6_runs`: in a killed directory, and in an encrypted one that was closed. It also holds the
 run of `hosted_runs`. From version 7 on, it holds the runs of `level_7_runs` in the same two ways.
-From version 8 on, it holds the servers of `level_8_runs`.
+From version 8 on, it holds the servers and the run of `level_8_runs`.
 """
 
 from __future__ import annotations
@@ -75,6 +75,7 @@ CLOSED = (
     "encrypted-7",
     "server-8",
     "fleets-8",
+    "values-8",
 )
 KILLED = ("killed", "group", "level-4", "level-5", "level-6", "level-7")
 PARKED_AFTER_S = 12
@@ -166,6 +167,9 @@ async def write(kind, place):
         return
     if kind == "server-8":
         await level_8_runs.record_served_build(place / kind)
+        return
+    if kind == "values-8":
+        await level_8_runs.record_values(place / kind)
         return
     if kind == "fleets-8":
         await level_8_runs.record_fleets(place / kind)

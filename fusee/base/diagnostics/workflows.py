@@ -371,6 +371,15 @@ REPLAYS = (
         languages=("Python", "TypeScript", "Go", "Java"),
     ),
     Diagnostic(
+        "hook-fails-on-read",
+        "A `__post_init__` or `__attrs_post_init__` has raised while a stored value was read. The"
+        " code gets the value as it was stored.",
+        "Move what depends on files, the clock or the network into a step or a class method.",
+        stops="run",
+        per="class",
+        languages=PYTHON,
+    ),
+    Diagnostic(
         "varying-default",
         "A stored value lacks a field whose default differs each time, so each replay gives the"
         " code another value.",

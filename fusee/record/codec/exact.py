@@ -26,6 +26,10 @@ MARK = b'"$fusee"'
 """Every payload that holds a tag of any kind contains these bytes."""
 EXACT_MARK = b'{"$fusee":["exact",'
 """Every payload that holds an `exact` tag contains these bytes."""
+WHOLE = "whole"
+"""The detail of an instance with a hook whose record holds all of its state."""
+WHOLE_MARK = b'"whole":true}]}'
+"""Every payload that holds that detail contains these bytes, because it is written last."""
 SMALL_PATCH_BYTES = 1024
 """Up to this size, the patch of a model replaces a container instead of correcting its items."""
 _DOLLAR = ord("$")
@@ -115,6 +119,28 @@ def plain_payload(payload: bytes) -> bytes:
         return payload
 
 
+def without_whole_marks(payload: bytes) -> bytes:
+    """Return a payload without the detail `WHOLE`. Bytes that are not JSON stay unchanged."""
+    if WHOLE_MARK not in payload:
+        return payload
+    try:
+        return msgspec.json.encode(_unmarked(parse_with_digits(payload)))
+    except (ValueError, RecursionError):
+        return payload
+
+
+def _unmarked(raw: Any) -> Any:
+    plain, details = split_details(raw)
+    if details and WHOLE in details:
+        del details[WHOLE]
+        raw = raw if details else plain
+    if type(raw) is list:
+        return [_unmarked(item) for item in cast("list[Any]", raw)]
+    if type(raw) is dict:
+        return {key: _unmarked(item) for key, item in cast("Details", raw).items()}
+    return raw
+
+
 def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """Return whether a repeated start or signal carries the value that its run has recorded.
 
@@ -123,6 +149,8 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """
     if type(recorded) is Unreadable:
         return True
+    if run_level < FormatLevel.WHOLE_INSTANCES:
+        recorded, given = without_whole_marks(recorded), without_whole_marks(given)
     if (
         FormatLevel.EXACT_PAYLOADS <= run_level < FormatLevel.SMALL_PATCHES
         and _may_have_newer_details(recorded, given)
@@ -138,7 +166,8 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
 
 def _may_have_newer_details(recorded: bytes, given: bytes) -> bool:
     """Return whether two payloads may be those of one value, before level 8 and at it."""
-    return len(given) < len(recorded) and len(recorded) > SMALL_PATCH_BYTES
+    has_large_patch = b'"fields":{' in recorded and len(recorded) > SMALL_PATCH_BYTES
+    return has_large_patch and len(given) < len(recorded)
 
 
 def is_same_json(one: bytes, other: bytes) -> bool:

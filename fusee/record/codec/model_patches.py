@@ -393,7 +393,8 @@ def _as_plain_data(value: Any, copy: Any, *, is_field: bool = False) -> Any:
     if issubclass(cls, dict) and class_of(copy) is dict and len(value) == len(copy):
         return dict(zip(value, map(convert, value.values(), copy.values()), strict=True))
     if cls in (list, tuple) and class_of(copy) is list and len(value) == len(copy):
-        return cls(map(convert, value, copy))
+        items: list[Any] = list(map(convert, value, copy))
+        return items if cls is list else tuple(items)
     return value
 
 

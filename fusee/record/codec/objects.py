@@ -7,23 +7,30 @@ A `__post_init__` runs again when a value is read, because it may create more th
 lock. The reader then restores the stored fields, because the hook may change them a second time,
 for example from euros to cents. `extra_attributes` has the rules for attributes that are not
 fields.
+
+A hook may raise when it runs again, as for a file that a step has deleted. From format level 8 on,
+the writer marks an instance whose record holds all of its state, and the reader then does without
+the hook (PV-6).
 """
 
 from __future__ import annotations
 
 import copy
+from contextvars import ContextVar
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
+from fusee.base.format_levels import FormatLevel, write_level
 from fusee.record.codec.containers import ARRAY, OBJECT, plain_dict
-from fusee.record.codec.exact import split_details, with_details, writes_exactly
+from fusee.record.codec.exact import WHOLE, split_details, with_details, writes_exactly
 from fusee.record.codec.extra_attributes import extra_attributes, is_recreated, read_attribute
 from fusee.record.codec.losses import report_attributes, slot_values, slots_of
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, TypeMismatch, describe, json_source
 from fusee.record.codec.scalars import Choice, as_array, as_object, write
 from fusee.record.codec.tags import ANY, EXACT_ANY
+from fusee.record.codec.varying_defaults import diagnose
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Set
@@ -35,6 +42,8 @@ _UNSET: Any = msgspec.NODEFAULT
 _HOOKS = ("__post_init__", "__attrs_post_init__")
 _HASH_SLOT = "_attrs_cached_hash"
 """With `cache_hash`, only the constructor fills this slot, and `hash()` raises if it is empty."""
+failed_hooks: ContextVar[list[str] | None] = ContextVar("fusee.failed_hooks", default=None)
+"""If set, it collects the classes whose instances a reader has restored although a hook raised."""
 
 
 class ObjectPlan(Plan):
@@ -45,6 +54,7 @@ class ObjectPlan(Plan):
         "cls",
         "fields",
         "get",
+        "is_restorable",
         "is_rewritten",
         "names",
         "plains",
@@ -57,6 +67,9 @@ class ObjectPlan(Plan):
         super().__init__(label, OBJECT)
         self.cls = cls
         self.hooked = any(hasattr(cls, hook) for hook in (*_HOOKS, _HASH_SLOT))
+        has_hook = any(hasattr(cls, hook) for hook in _HOOKS)
+        self.is_restorable = has_hook and not issubclass(cls, (msgspec.Struct, dict))
+        """Whether there is a hook, and an instance can be created without it, unlike a Struct."""
         self.fields: tuple[ClassField, ...] = ()
         self.plans: tuple[Plan, ...] = ()
         self.names: tuple[str, ...] = ()
@@ -125,11 +138,13 @@ class ObjectPlan(Plan):
         lowered = value if types in self.seen else self._lower_new(value, values, types)
         if self.is_rewritten and lowered is value and writes_exactly():
             lowered = self._rewritten(value, values, {})
+        is_whole = self.is_restorable and write_level() >= FormatLevel.WHOLE_INSTANCES
         if self.slots and (filled := slot_values(value, self.slots)):
             self._report_slots(lowered, filled)
+            is_whole = False
         if self.attributes is None or self.attributes.issuperset(value.__dict__):
-            return lowered
-        return self._with_attributes(value, lowered) if writes_exactly() else lowered
+            return with_details(lowered, {WHOLE: True}) if is_whole else lowered
+        return self._with_attributes(value, lowered, is_whole) if writes_exactly() else lowered
 
     def _report_slots(self, lowered: Any, filled: dict[str, Any]) -> None:
         """Report the slots that the class does not fill again when the value is read."""
@@ -139,8 +154,8 @@ class ObjectPlan(Plan):
             return
         report_attributes(restored, filled)
 
-    def _with_attributes(self, value: Any, lowered: Any) -> Any:
-        """Add the attributes that are not fields to a lowered value."""
+    def _with_attributes(self, value: Any, lowered: Any, is_whole: bool) -> Any:
+        """Add the attributes that are not fields, and the mark `WHOLE` if none is left out."""
         stored: dict[str, Any] = {}
         recreated: dict[str, Any] | None = None
         for name, item in extra_attributes(value, self.names).items():
@@ -154,7 +169,10 @@ class ObjectPlan(Plan):
                         f"the attribute {name!r} of {self.label} is not a field and would not come "
                         f"back as it is; make it a field or a cached_property ({error})"
                     ) from None
-        return with_details(lowered, {"attributes": stored}) if stored else lowered
+        details: dict[str, Any] = {"attributes": stored} if stored else {}
+        if is_whole and recreated is None:
+            details[WHOLE] = True
+        return with_details(lowered, details) if details else lowered
 
     def _lower_new(self, value: Any, values: tuple[Any, ...], types: tuple[type, ...]) -> Any:
         for cls, plain in zip(types, self.plains, strict=True):
@@ -189,13 +207,30 @@ class ObjectPlan(Plan):
         return self.mismatch(value)
 
     def lift(self, raw: Any) -> Any:
-        instance = self._instantiate(self._lift_fields(raw))
-        details = split_details(raw)[1]
+        values, (plain, details) = self._lift_fields(raw), split_details(raw)
+        try:
+            instance = self._instantiate(values)
+        except Exception as error:
+            is_own = details and WHOLE in details and json_source.get() is not JsonSource.OPERATOR
+            if not (is_own and self.is_restorable and plain.keys() == self.keys):
+                raise
+            instance = self._allocate(self._lift_fields(raw))  # The hook may have changed `values`.
+            self._report_hook(error)
         if details and self.attributes is not None:
             for name, item in details.get("attributes", {}).items():
                 recreated = instance.__dict__.get(name, _UNSET)
                 instance.__dict__[name] = read_attribute(ANY, item, recreated)
         return instance
+
+    def _report_hook(self, error: Exception) -> None:
+        if (failed := failed_hooks.get()) is not None:
+            failed.append(self.label)
+        diagnose(
+            "hook-fails-on-read",
+            f"the post-init hook of {self.label} raised {type(error).__name__} for a stored value,"
+            " so the code gets that value as it was stored; a hook runs at every read, so move"
+            " what depends on files, the clock or the network into a step or a class method",
+        )
 
     def _instantiate(self, values: dict[str, Any]) -> Any:
         """Return an instance whose fields have these values, whatever its hook does."""
@@ -237,6 +272,13 @@ class ObjectPlan(Plan):
             raise PlanError(f"{self.label} has no field {unknown[0]!r:.80} (its fields: {known})")
 
     def _build(self, values: dict[str, Any]) -> Any:
+        instance = self._allocate(values)
+        for hook in _HOOKS:
+            if hasattr(instance, hook):
+                getattr(instance, hook)()
+        return instance
+
+    def _allocate(self, values: dict[str, Any]) -> Any:
         # Like msgspec, skip the constructor: it is user code and may take other arguments.
         instance = object.__new__(self.cls)
         for field in self.fields:
@@ -249,9 +291,6 @@ class ObjectPlan(Plan):
             object.__setattr__(instance, field.name, item)
         if hasattr(self.cls, _HASH_SLOT):
             object.__setattr__(instance, _HASH_SLOT, None)
-        for hook in _HOOKS:
-            if hasattr(instance, hook):
-                getattr(instance, hook)()
         return instance
 
 

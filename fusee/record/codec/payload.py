@@ -23,10 +23,18 @@ from fusee.record.codec import schema, varying_defaults
 from fusee.record.codec.containers import DictPlan, TuplePlan
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.equivalents import is_converting
-from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
+from fusee.record.codec.exact import (
+    EXACT_MARK,
+    MARK,
+    WHOLE_MARK,
+    may_have_tag,
+    plain_payload,
+    without_whole_marks,
+    writes_exactly,
+)
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.losses import clear_loss_caches
-from fusee.record.codec.objects import ObjectPlan
+from fusee.record.codec.objects import ObjectPlan, failed_hooks
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.pydantic_models import PydanticPlan
 from fusee.record.codec.scalars import SCALAR_PLANS, may_have_non_finite, write
@@ -291,7 +299,7 @@ def _encoder(
             pass_on_exit(exc)
             raise encode_error(exc, where) from exc
         if len(data) > limit:
-            raise too_large(len(data), limit, where)
+            data = within_limit(data, limit, where)
         return data
 
     return encode
@@ -338,7 +346,26 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
             read(plain)
         return lift(data)
 
-    return read, read_tagged
+    def check_marked(view: bytes | memoryview) -> Any:
+        # msgspec must check the payload as if it had no marks, but it cannot do without a hook.
+        data = bytes(view)
+        if WHOLE_MARK not in data:
+            return read_tagged(data)
+        try:
+            plain = without_whole_marks(data)
+            return read_tagged(plain) if may_have_tag(plain) else read(plain)
+        except Exception:
+            failed: list[str] = []
+            token = failed_hooks.set(failed)
+            try:
+                value = lift(data)
+            finally:
+                failed_hooks.reset(token)
+            if not failed:
+                raise
+            return value
+
+    return read, check_marked if is_constrained or _has_only_validators(plan) else read_tagged
 
 
 def _is_untyped_object(data: bytes) -> bool:
@@ -422,7 +449,7 @@ def _roundtripper(
             pass_on_exit(exc)
             raise encode_error(exc, where) from exc
         if len(data) > limit:
-            raise too_large(len(data), limit, where)
+            data = within_limit(data, limit, where)
         if has_copy:
             return data, value
         try:
@@ -469,6 +496,14 @@ def large_payload(what: str, size: int) -> str:
         f"{what} is {size:,} bytes; every replica keeps it for as long as its run, so store large "
         "documents elsewhere and pass their key"
     )
+
+
+def within_limit(data: bytes, limit: int, where: str) -> bytes:
+    """Return an oversized payload without its optional marks, or raise `PayloadTooLarge`."""
+    data = without_whole_marks(data)
+    if len(data) > limit:
+        raise too_large(len(data), limit, where)
+    return data
 
 
 def too_large(size: int, limit: int, where: str) -> PayloadTooLarge:

@@ -38,7 +38,13 @@ from fusee.record.codec.caught_errors import ERROR_MARK, names_error, with_error
 from fusee.record.codec.exact import without_ordinary_values
 from fusee.record.codec.members import edge_members, read_members
 from fusee.record.codec.parsed_json import rewrite_wide
-from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
+from fusee.record.codec.payload import (
+    Codec,
+    codec_for,
+    encode_error,
+    register_classes,
+    within_limit,
+)
 from fusee.record.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.snapshots import Snapshotter
@@ -593,7 +599,7 @@ class CallSignature:
             pass_on_exit(exc)
             raise encode_error(exc, f"arguments of {self.where}") from exc
         if len(data) > self._limit:
-            raise too_large(len(data), self._limit, f"arguments of {self.where}")
+            return within_limit(data, self._limit, f"arguments of {self.where}")
         return data
 
     def _copy(self, param: _Param, value: Any) -> Any:
