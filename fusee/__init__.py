@@ -63,6 +63,7 @@ if TYPE_CHECKING:
         StepCancelled,
         StepError,
         StepFailed,
+        StepInterrupted,
         StepTimeout,
         StepWorkerLost,
         StillRunning,
@@ -108,7 +109,7 @@ if TYPE_CHECKING:
         WorkerConfig,
     )
     from fusee.sdk.context import Context, current_context
-    from fusee.sdk.current import StepContext, current_step
+    from fusee.sdk.current import InterceptedStep, StepContext, current_step
     from fusee.sdk.interceptors import InterceptedRun, InterceptedStart, Interceptor
     from fusee.sdk.limits import Limit, RateLimit
     from fusee.sdk.messages import Query, Signal, Update
@@ -163,6 +164,7 @@ __all__ = [
     "IllegalInWorkflow",
     "InterceptedRun",
     "InterceptedStart",
+    "InterceptedStep",
     "Interceptor",
     "JournalEntry",
     "KeyMissing",
@@ -218,6 +220,7 @@ __all__ = [
     "StepContext",
     "StepError",
     "StepFailed",
+    "StepInterrupted",
     "StepTimeout",
     "StepWorkerLost",
     "StillRunning",
@@ -290,7 +293,7 @@ _HOMES = {
         "WorkerConfig",
     ),
     "fusee.sdk.context": ("Context", "current_context"),
-    "fusee.sdk.current": ("StepContext", "current_step"),
+    "fusee.sdk.current": ("InterceptedStep", "StepContext", "current_step"),
     "fusee.sdk.interceptors": ("InterceptedRun", "InterceptedStart", "Interceptor"),
     "fusee.sdk.messages": ("Query", "Signal", "Update"),
     "fusee.sdk.ops.updates": ("UpdateHandler",),

@@ -143,6 +143,10 @@ const (
 	// the step.
 	ErrPoolTimeout ErrorKind = "PoolTimeout"
 
+	// ErrStepInterrupted: An attempt of an at-most-once step may have begun, and its outcome is
+	// unknown.
+	ErrStepInterrupted ErrorKind = "StepInterrupted"
+
 	// ErrStreamLimitExceeded: A step's items would pass a bound of its run's streams. No retry
 	// policy repeats the step.
 	ErrStreamLimitExceeded ErrorKind = "StreamLimitExceeded"
@@ -259,6 +263,7 @@ var errorBases = map[ErrorKind]ErrorKind{
 	"HeartbeatTimeout":     "StepError",
 	"StepWorkerLost":       "StepError",
 	"PoolTimeout":          "StepError",
+	"StepInterrupted":      "StepError",
 	"StreamLimitExceeded":  "StepError",
 	"CompletionFailed":     "StepError",
 	"StepCancelled":        "StepError",

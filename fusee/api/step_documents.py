@@ -49,6 +49,8 @@ class StepCall(msgspec.Struct, omit_defaults=True):
     """Whether the workflow is in the program of a host, which may know the tags of an SDK."""
     may_hold: bool = False
     """An earlier build may have accepted the input, so the outcome may have `undecodable`."""
+    workflow: str = ""
+    """The name of the workflow that has called the step."""
 
 
 class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):

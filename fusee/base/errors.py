@@ -339,6 +339,10 @@ class PoolTimeout(StepError, TimeoutError):
     """No step worker took an attempt within `pool_timeout`. No retry policy repeats the step."""
 
 
+class StepInterrupted(StepError):
+    """An attempt of an at-most-once step may have begun, and its outcome is unknown."""
+
+
 class StreamLimitExceeded(StepError):
     """A step's items would pass a bound of its run's streams. No retry policy repeats the step."""
 

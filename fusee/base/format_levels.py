@@ -217,6 +217,8 @@ class FormatLevel(IntEnum):
     """The patch of a model does not repeat a large container to correct a part of it."""
     WHOLE_INSTANCES = 8
     """An instance with a hook is marked if its record holds all of its state."""
+    AT_MOST_ONCE = 8
+    """A step may record the begin of each attempt, so that no attempt is called twice."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -221,7 +221,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     detach(core, run)
     run.in_flight = {}  # Late results of these attempts are not recorded here (LD-3).
     run.interrupted = None
-    run.heartbeats = run.completions = None
+    run.heartbeats = run.completions = run.begun = None
     run.queries = ()
     run.updates = None
     core.table.end_hold(run)

@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from fusee.journal.time_reads import TimeHints
     from fusee.record.items import StreamTotals
     from fusee.record.kinds import (
+        AttemptBegun,
         AttemptFailed,
         CompletionStarted,
         Heartbeat,
@@ -310,6 +311,7 @@ class RunState:
         "_continues",
         "_reset",
         "attempts",
+        "begun",
         "blocked_turns",
         "closed_status",
         "codec",
@@ -409,6 +411,8 @@ class RunState:
         """Position and number of the attempts of this reign whose results no other primary may
         get: they were asked to stop (LD-6), or have written to streams."""
         self.attempts: dict[int, AttemptFailed] = NO_ENTRIES
+        self.begun: dict[int, AttemptBegun] | None = None
+        """By position, the last attempt of an at-most-once step that may have been called."""
         self.heartbeats: dict[int, Heartbeat] | None = None
         """By position, the last heartbeat of a step or completion."""
         self.completions: dict[int, CompletionStarted] | None = None

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from contextvars import Context
 
     from fusee.engine.permits import LimitUse
-    from fusee.record.kinds import Started
+    from fusee.record.kinds import AttemptBegun, Started
 
 
 class RetryPolicy(Protocol):
@@ -61,6 +61,8 @@ class StepCall(Protocol):
     """The pool whose step workers call the function, or "" if this engine does."""
     pool_timeout_s: float | None
     """How long an attempt may wait for a step worker."""
+    at_most_once: bool
+    """Whether each attempt records its begin, so that it is never called twice (AO-1)."""
     may_have_committed: bool
     """Whether an earlier call of a transactional step may have committed. A replay sets it, and the
     step keeps it current."""
@@ -117,6 +119,8 @@ class StepTask(msgspec.Struct, eq=False):
     finding: Finding | None = None
     """Set by the executor if a diagnostic of the attempt is an error. The engine then discards the
     attempt's outcome, and holds its run (DG-3)."""
+    begun: AttemptBegun | None = None
+    """The record which says that this attempt's function may have been called (AO-1)."""
 
     @property
     def run_key(self) -> str:

@@ -197,6 +197,7 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
     run.attempts = history.attempts
     run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
     run.completions = history.completions
+    run.begun = history.begun
     run.writers = history.writers
     run.start_meaning = history.start_meaning
     if history.written is not None:

@@ -23,7 +23,7 @@ from fusee.base.errors import (
 from fusee.base.exits import on_error
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import emit, logger
-from fusee.engine.ops.step import has_moved, is_lost
+from fusee.engine.ops.step import has_moved, is_lost, is_superseded
 from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_details
 
 if TYPE_CHECKING:
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.executor.eager_task import CallbackTask
     from fusee.record.encryption.cipher import Cipher
+    from fusee.sdk.current import CancelReason
     from fusee.sdk.step import StepSpec
 
 
@@ -54,6 +55,8 @@ class ObservedStep(RunningStep):
     """
 
     is_stop_requested = False
+    stop_reason: CancelReason = "cancelled"
+    """The reason of the first request to stop."""
     is_closing = False
     saw_stop = False
     on_closing: Callable[[], None] | None = None
@@ -75,14 +78,29 @@ class ObservedStep(RunningStep):
         self.saw_stop = True
         return True
 
+    @property
+    def cancel_reason(self) -> CancelReason | None:
+        """See `StepContext.cancel_reason`."""
+        return self.stop_reason if self.cancelled else None
+
+    @property
+    def draining(self) -> bool:
+        """See `StepContext.draining`."""
+        return self.is_closing
+
     async def wait_closing(self) -> None:
-        """See `StepContext.wait_closing`. A synchronous step may await it on a loop of its own."""
+        """See `StepContext.wait_closing`."""
+        await self.wait_draining()
+        self.saw_stop = True
+
+    async def wait_draining(self) -> None:
+        """See `StepContext.wait_draining`. A synchronous step may await it on a loop of its own."""
         announced = asyncio.Event()
         wake = partial(asyncio.get_running_loop().call_soon_threadsafe, announced.set)
         waiters = self._closing_waiters()
         waiters.append(wake)
         try:
-            while not self.closing:
+            while not self.is_closing:
                 await announced.wait()
         finally:
             waiters.remove(wake)
@@ -149,6 +167,10 @@ class AttemptHost(Protocol):
 
     def restart_timeouts_soon(self, attempt: Attempt) -> None:
         """Start the timeouts of an attempt again, because its doubt has ended."""
+        ...
+
+    def withdraw_begin(self, attempt: Attempt) -> None:
+        """Record that the function of an attempt has not been called. Only on the loop."""
         ...
 
     def open_items(self, attempt: Attempt) -> Items:
@@ -219,6 +241,11 @@ class Attempt(ObservedStep):
         return self.task.name
 
     @property
+    def workflow(self) -> str:
+        """See `StepContext.workflow`."""
+        return self.task.started.workflow
+
+    @property
     def headers(self) -> Mapping[str, str]:
         """See `StepContext.headers`."""
         return read_only_headers(self.task.started.headers)
@@ -274,8 +301,18 @@ class Attempt(ObservedStep):
         """Whether its run has left this process, so that another may report the step (DB-19)."""
         return has_moved(self.task)
 
-    def request_stop(self) -> None:
+    def reason_for_cancel(self) -> CancelReason:
+        """Return the reason of a request to stop that comes from the engine."""
+        return "shutdown" if is_superseded(self.task) else "cancelled"
+
+    def note_not_called(self) -> None:
+        """Note that the function has refused its input, so that the attempt may begin again."""
+        self._host.withdraw_begin(self)
+
+    def request_stop(self, reason: CancelReason) -> None:
         """Ask the function to stop: cancel its task, or set the flag that a thread reads."""
+        if not self.is_stop_requested:
+            self.stop_reason = reason
         self.is_stop_requested = self.task.was_interrupted = True
         if self.asyncio_task is not None:
             self.saw_stop = True

@@ -50,6 +50,7 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.logging import logger
 from fusee.engine.accepted_inputs import unreadable_input, was_step_accepted
+from fusee.engine.begun_attempts import interruption_of, record_begin, withdraw_begin
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.commit_log import Pressure
 from fusee.engine.inbox import record_now
@@ -116,6 +117,9 @@ class _Remote:
     """Ends at its `pool_timeout`."""
     is_overdue: bool = False
     """That time is over, so it fails if the broker says that no step worker has it (RP-19)."""
+    call_version: int = -1
+    """If it runs at most once: the version of the offer that has its call."""
+    is_call_sent: bool = False
 
 
 class RemoteAttempts:
@@ -281,7 +285,7 @@ class RemoteAttempts:
         remote = self._by_task.get(task)
         if remote is None:
             return
-        remote.attempt.request_stop()
+        remote.attempt.request_stop("cancelled")
         if not remote.is_running:
             self._end(remote.attempt)
         elif self._closes_with_run(remote):
@@ -327,6 +331,7 @@ class RemoteAttempts:
         is_remote = permits_of(self._core).is_remote
         for remote in list(self._by_number.values()):
             _end_wait(remote)
+            self._withdraw_unsent_call(remote)
             self._end(remote.attempt, keeps_permits=is_remote and remote.is_running)
         for known in (self._by_task, self._by_number, self._counts, self._backlog):
             known.clear()
@@ -371,7 +376,7 @@ class RemoteAttempts:
             # `pool_timeout` begins then too, because a new broker withholds old attempts (RP-19).
             call = remote.attempt.task.call
             is_timed = call.pool_timeout_s and not self._is_new(remote)
-            must_wait = call.limits or is_timed or remote.is_unserved
+            must_wait = call.limits or is_timed or remote.is_unserved or remote.attempt.task.begun
             self._change(remote, "waiting" if must_wait else "ready", is_gated=call.read_only)
         if not backlog:
             self._backlog.pop(pool, None)  # Private pools come and go without end.
@@ -407,7 +412,7 @@ class RemoteAttempts:
     def _make_ready(self, remote: _Remote) -> None:
         if remote.attempt.task in self._by_task and remote.offer.state == "waiting":
             must_wait = remote.is_running or remote.is_overdue or remote.is_unserved
-            self._change(remote, "waiting" if must_wait else "ready")
+            self._change(remote, "waiting" if must_wait or remote.attempt.task.begun else "ready")
 
     def _change(
         self,
@@ -422,6 +427,7 @@ class RemoteAttempts:
         core, attempt = self._core, remote.attempt
         if state == "ready":
             self._begin_wait(remote)
+        self._withdraw_unsent_call(remote)
         remote.is_early = bool(remote.offer.limits) and self._is_takeover
         # The warning about a queue's slot needs to know when the function ends (LM-8).
         is_watched = state == "closed" and remote.is_running and core.queues is not None
@@ -437,6 +443,7 @@ class RemoteAttempts:
         def send(_: object) -> None:
             if remote.offer is offer and offer.number in self._by_number:
                 self._link.send(replace(offer, call=call) if call else offer)
+                remote.is_call_sent = True
                 if state in ("left", "closed") and not (attempt.has_permits or offer.has_permits):
                     self._forget(remote)
 
@@ -444,6 +451,11 @@ class RemoteAttempts:
             core.gate.when(core.log.appended, send, None)
         else:
             send(None)
+
+    def _withdraw_unsent_call(self, remote: _Remote) -> None:
+        """Take the begin of an attempt back if its call still waits at the gate (AO-3)."""
+        if remote.call_version == remote.offer.version and not remote.is_call_sent:
+            withdraw_begin(self._core, remote.attempt.task, remote.offer.token)
 
     def _offer_again(self) -> None:
         """Tell everything again to a broker that has dropped this owner's session."""
@@ -506,6 +518,9 @@ class RemoteAttempts:
             elif is_current and event.kind == "claim":
                 self._on_claim(remote)
             elif is_current and event.kind == "idle":
+                if event.version == remote.call_version and not event.losses:
+                    # The poll had ended, so the broker has given the call to nobody (AO-3).
+                    withdraw_begin(self._core, remote.attempt.task, remote.offer.token)
                 self._on_idle(remote, event.losses)
             elif is_current and not remote.is_running:
                 self._attach(remote)
@@ -524,6 +539,10 @@ class RemoteAttempts:
         if task.run.writers and not self._reporter.restart(attempt, token):
             self._close(remote)
             return
+        is_once = task.call.at_most_once
+        if is_once and not record_begin(self._core, task, token):
+            self._close(remote)
+            return
         remote.is_running, task.awaits_pool = True, False
         self._begin(attempt)
         call = StepCall(
@@ -540,11 +559,13 @@ class RemoteAttempts:
             dict(attempt.headers),
             self._environment.is_host,
             self._may_hold(remote),
+            task.started.workflow,
         )
         cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None
-        self._change(
-            remote, "waiting", token, encrypted(cipher, "call", token, msgspec.json.encode(call))
-        )
+        document = encrypted(cipher, "call", token, msgspec.json.encode(call))
+        self._change(remote, "waiting", token, document, is_gated=is_once)
+        if is_once:  # Its record is not committed yet, so the call waits at the gate (AO-1).
+            remote.call_version, remote.is_call_sent = remote.offer.version, False
 
     def _may_hold(self, remote: _Remote) -> bool:
         """Return whether the step has a past that could prove its input to be accepted (J-27)."""
@@ -600,6 +621,9 @@ class RemoteAttempts:
         if task.cancel_requested:
             error = StepCancelled(f"step '{task.name}' was cancelled before it ran to its end")
             self._fail(remote, error, is_final=True)
+        elif task.begun is not None:
+            remote.attempt.started_us = task.begun.at_us
+            self._fail(remote, interruption_of(task), is_final=False)
         elif losses >= STEP_LOSSES_MAX:
             text = (
                 f"{losses} step workers of pool '{task.pool}' were lost while they ran step"
@@ -716,6 +740,10 @@ class RemoteAttempts:
         try:
             result = _result_in(document)
             _take_details(attempt, payload_in(result.details))
+            if document == GIVEN_BACK or result.undecodable:
+                withdraw_begin(self._core, task, token)
+            elif result.partial and not task.cancel_requested:
+                self._reporter.log_discarded(attempt, "its step worker says that it may be partial")
             is_void = document == GIVEN_BACK or (result.partial and not task.cancel_requested)
             if not is_void and self._lacks_items(remote, token, result.written):
                 if self._fails_for_items(remote, token):

@@ -28,6 +28,7 @@ from fusee.executor.worker import (
     ENDED,
     MAIN_ALIAS,
     NUMBER_BYTES,
+    REASONS,
     Load,
     WorkerCall,
     WorkerHeartbeat,
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.io.host.thread_pool import OnResult
-    from fusee.sdk.current import FullBuffer
+    from fusee.sdk.current import CancelReason, FullBuffer
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
 
@@ -65,6 +66,7 @@ class ProcessStep(Protocol):
 
     spec: StepSpec
     is_stop_requested: bool
+    stop_reason: CancelReason
     is_closing: bool
     saw_stop: bool
     deadline: float | None
@@ -82,6 +84,11 @@ class ProcessStep(Protocol):
     @property
     def name(self) -> str:
         """See `StepContext.name`."""
+        ...
+
+    @property
+    def workflow(self) -> str:
+        """See `StepContext.workflow`."""
         ...
 
     @property
@@ -145,7 +152,7 @@ class Worker:
             if (full := attempt.write_item(item.stream, item.payload)) is not None:
                 full.wait_sync()
         except StepCancelled:
-            self.ask_to_stop(ENDED)
+            self.ask_to_stop(ENDED | REASONS[attempt.stop_reason])
 
     def _how_it_ended(self) -> str:
         code = self._process.returncode
@@ -154,7 +161,7 @@ class Worker:
         hint = "; the system may be out of memory" if -code == signal.SIGKILL else ""
         return f"was ended by signal {-code} ({signal.strsignal(-code)}){hint}"
 
-    def ask_to_stop(self, flag: int = 0) -> None:
+    def ask_to_stop(self, flag: int) -> None:
         """Let the current call see `current_step().cancelled`, or what `flag` says."""
         with self._lock, suppress(OSError):
             if not self._is_closed:
@@ -249,6 +256,8 @@ class ProcessPool(Generic[S]):
         self._interceptors = interceptors
         self._threads = StepThreads(self._workers_max, wake_loop(loop))
         self._jobs: dict[S, _Job[S]] = {}
+        self.reserved = 0
+        """How many workers have been promised to attempts that are not submitted yet."""
         self._idle: list[Worker] = []
         self._generation = fork.generation
         self._is_closed = False
@@ -256,7 +265,7 @@ class ProcessPool(Generic[S]):
     @property
     def has_room(self) -> bool:
         """Whether another attempt may be submitted."""
-        return len(self._jobs) < self._workers_max
+        return len(self._jobs) + self.reserved < self._workers_max
 
     def submit(self, attempt: S, on_done: OnResult, on_start: Callable[[], None] | None) -> None:
         """Run an attempt. `on_start` is called once a worker has loaded the function."""
@@ -271,7 +280,7 @@ class ProcessPool(Generic[S]):
         if job is None:
             return
         if job.is_called and job.worker is not None:
-            job.worker.ask_to_stop(ENDED if attempt.is_over else 0)
+            job.worker.ask_to_stop(REASONS[attempt.stop_reason] | (ENDED if attempt.is_over else 0))
         if kills and job.kill_timer is None:
             job.kill_timer = self._loop.call_later(KILL_AFTER_S, self._kill, job)
 
@@ -358,10 +367,8 @@ class ProcessPool(Generic[S]):
         assert worker is not None, "it has loaded the function"
         if not self._may_call(attempt):
             raise MayNotAct
-        call = WorkerCall(
-            worker.calls, attempt.key, attempt.attempt, attempt.deadline, *attempt.process_fields()
-        )
-        return worker.request(call, attempt)
+        fields = attempt.key, attempt.attempt, attempt.deadline, attempt.workflow
+        return worker.request(WorkerCall(worker.calls, *fields, *attempt.process_fields()), attempt)
 
 
 def _load_request(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Load:

@@ -12,6 +12,9 @@ attempt has not begun: a cancellation removes it, and closing starts none.
 An attempt with limits first waits in the `Limiter`, and joins its queue once it has their permits.
 It returns them when its function has really ended, which may be long after a timeout (LM-1).
 
+An attempt of an at-most-once step leaves its queue for `BeginningAttempts`, until its begin is
+committed.
+
 An attempt of a pool waits in `RemoteAttempts` instead of a queue, and a step worker calls its
 function. It never counts as running here, so closing and moves do not wait for it.
 """
@@ -53,6 +56,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
+    from fusee.executor.at_most_once import BeginningAttempts
     from fusee.executor.attempt import Items
     from fusee.executor.database_slots import DatabaseSlots, Slots
     from fusee.executor.items import ItemAppender
@@ -62,6 +66,7 @@ if TYPE_CHECKING:
     from fusee.executor.pools import RemoteAttempts
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
+    from fusee.sdk.current import CancelReason
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
 
@@ -78,6 +83,10 @@ class StepRunner:
     """Takes requests to the primary or the server."""
     measure_lag: MeasureLag | None = None
     """In a group, it measures how late the node's thread is."""
+    _beginning: BeginningAttempts | None = None
+    """Made for the first at-most-once step."""
+    _threads_reserved = 0
+    """How many threads its attempts have been promised."""
 
     def __init__(
         self,
@@ -215,7 +224,10 @@ class StepRunner:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self)
         spec = attempt.spec
-        if task.call.pool and self._environment.has_pools:
+        is_once = task.call.at_most_once
+        if (is_once or task.begun is not None) and self._fails_once(attempt):
+            pass
+        elif task.call.pool and self._environment.has_pools:
             self.open_pools().start(attempt)
         elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
@@ -223,11 +235,13 @@ class StepRunner:
             task.is_transactional = True
             attempt.is_in_doubt = task.call.may_have_committed
             if task.cancel_requested:
-                attempt.request_stop()
+                attempt.request_stop("cancelled")
             if not (self._namespace or self._open_namespace()).delays(attempt):
                 self._resume(attempt)
         elif task.call.limits:
             self._limiter.request(attempt)
+        elif is_once:
+            self._queue_permitted(attempt)
         elif spec.is_async:
             if (
                 self._waiting_async
@@ -286,16 +300,17 @@ class StepRunner:
     def cancel(self, task: StepTask) -> None:
         """Ask the function of an attempt to stop. Its result is still reported."""
         if task in self._attempts:
-            self._request_stop(self._attempts[task], kills=True)
+            attempt = self._attempts[task]
+            self._request_stop(attempt, attempt.reason_for_cancel(), kills=True)
             return
         if task.pool and self._remote is not None:
             self._remote.cancel(task)
             return
-        attempt = self._limiter.withdraw(task) or self._take_queued(task)
-        if attempt is not None:
-            attempt.request_stop()
+        queued = self._limiter.withdraw(task) or self._take_queued(task)
+        if queued is not None:
+            queued.request_stop("cancelled")
             self._reporter.fail(
-                attempt, StepCancelled(f"step '{task.name}' was cancelled before it ran")
+                queued, StepCancelled(f"step '{task.name}' was cancelled before it ran")
             )
 
     def _take_queued(self, task: StepTask) -> Attempt | None:
@@ -372,9 +387,11 @@ class StepRunner:
         self._is_start_scheduled = False
         self.start_waiting()
 
-    def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
+    def _request_stop(self, attempt: Attempt, reason: CancelReason, *, kills: bool) -> None:
         """Ask a function to stop. With `kills`, a worker process that does not is killed."""
-        attempt.request_stop()
+        attempt.request_stop(reason)
+        if self._beginning is not None:
+            self._beginning.drop(attempt)
         if self._processes is not None:
             self._processes.stop(attempt, kills=kills)
 
@@ -394,6 +411,9 @@ class StepRunner:
                     continue
                 if not self._admit(attempt, waiting):
                     break
+                if attempt.task.call.at_most_once:
+                    self._record_begin(waiting.popleft())
+                    continue
                 self._begin(waiting.popleft(), waiting)
                 if database is not None and attempt.task in self._attempts:
                     database.began(attempt)
@@ -430,7 +450,7 @@ class StepRunner:
             waiting.clear()
         for attempt in list(self._attempts.values()):
             self._reporter.flush_details(attempt)  # The next call of the step can resume from them.
-            self._request_stop(attempt, kills=False)
+            self._request_stop(attempt, "shutdown", kills=False)
 
     def is_undisturbed(self, task: StepTask) -> bool:
         """Return whether the function of a task is running, and has not been asked to stop."""
@@ -441,7 +461,7 @@ class StepRunner:
         attempts = [self._attempts[task] for task in tasks if task in self._attempts]
         for attempt in attempts:
             self._reporter.flush_details(attempt)
-            self._request_stop(attempt, kills=False)
+            self._request_stop(attempt, "shutdown", kills=False)
         return attempts
 
     def close(self) -> None:
@@ -503,7 +523,59 @@ class StepRunner:
         if error is not None:
             self._reporter.fail(attempt, error, is_final=True)
         if attempt.task in self._attempts and not attempt.is_stop_requested:
-            self._request_stop(attempt, kills=error is not None)
+            reason: CancelReason = "shutdown" if error is None else "cancelled"
+            self._request_stop(attempt, reason, kills=error is not None)
+
+    # ------------------------------------------------------------ at most once
+
+    def _fails_once(self, attempt: Attempt) -> bool:
+        if self._beginning is None:
+            from fusee.executor.at_most_once import BeginningAttempts  # A late import (LI-1).
+
+            self._beginning = BeginningAttempts(
+                self._core, self._loop, self._reporter, self._begin_recorded, self._end_uncalled
+            )
+        is_remote = bool(attempt.task.call.pool) and self._environment.has_pools
+        return self._beginning.fails(attempt, is_remote=is_remote)
+
+    def _record_begin(self, attempt: Attempt) -> None:
+        assert self._beginning is not None, "made when the attempt started"
+        self._attempts[attempt.task] = attempt
+        self._reserve(attempt, 1)
+        self._beginning.add(attempt)
+
+    def _reserve(self, attempt: Attempt, change: int) -> None:
+        """Count an attempt whose function does not run yet against the bound of its kind."""
+        queue = self._queue_of(attempt)
+        if queue is self._waiting_async:
+            self._async_running += change
+        elif queue is self._waiting_process:
+            self._open_processes().reserved += change
+        else:
+            self._threads_reserved += change
+            self._in_threads.add(attempt)
+
+    def _begin_recorded(self, attempt: Attempt) -> None:
+        self._reserve(attempt, -1)
+        if not attempt.spec.is_async:
+            self._begin(attempt, self._queue_of(attempt))
+            return
+        del self._attempts[attempt.task]  # It is added again if its function waits.
+        self._begin_async(attempt)
+        self._start_soon()
+        if self._idle is not None and not self._attempts:
+            self._idle.set_result(None)
+            self._idle = None
+
+    def _end_uncalled(self, attempt: Attempt) -> None:
+        self._reserve(attempt, -1)
+        end = self._thread_done if attempt in self._in_threads else self._done
+        end(attempt, None, StepCancelled(f"step '{attempt.name}' was cancelled before it ran"))
+
+    def withdraw_begin(self, attempt: Attempt) -> None:
+        """Record that the function of an attempt has not been called, if that matters (AO-3)."""
+        if self._beginning is not None:
+            self._beginning.withdraw(attempt)
 
     # ------------------------------------------------------------ attempts of pools
 
@@ -534,6 +606,8 @@ class StepRunner:
 
     def end_session(self) -> None:
         """Leave the attempts of pools to their runs' next owners: this worker has lost its runs."""
+        for attempt in self._beginning or ():  # The gate has forgotten them.
+            self._request_stop(attempt, "shutdown", kills=False)
         if self._remote is not None:
             self._remote.end_session()
 
@@ -556,7 +630,7 @@ class StepRunner:
             return self._async_running < self._async_max
         if queue is self._waiting_process:
             return self._processes is None or self._processes.has_room
-        if self._threads.unfinished >= self._sync_max:
+        if self._threads.unfinished + self._threads_reserved >= self._sync_max:
             return False
         if self._admission is None:
             return True
@@ -654,7 +728,7 @@ class StepRunner:
             on_start,
         )
 
-    def _begin_process(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
+    def _open_processes(self) -> ProcessPool[Attempt]:
         if self._processes is None:
             # Loaded here: most applications never need subprocess and pickle.
             from fusee.executor.process_pool import ProcessPool
@@ -662,9 +736,12 @@ class StepRunner:
             self._processes = ProcessPool(
                 self._loop, self._processes_max, self._may_call, self._interceptors
             )
+        return self._processes
+
+    def _begin_process(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         # The worker gets no context variables, but this call also starts the attempt's span.
         attempt.task.call.variables.copy().run(self._prepare_context, attempt)
-        self._processes.submit(attempt, functools.partial(self._done, attempt), on_start)
+        self._open_processes().submit(attempt, functools.partial(self._done, attempt), on_start)
 
     def _may_call(self, attempt: Attempt) -> bool:
         """Whether a sync function may be called now; asked in its thread."""
@@ -680,6 +757,7 @@ class StepRunner:
         """Put an attempt first in its queue: the right to act expired before its call (E-2)."""
         if attempt.is_lost:
             return
+        self.withdraw_begin(attempt)
         if attempt.task.call.limits:
             self._limiter.request(attempt)  # It has returned its permits.
         else:
@@ -753,6 +831,8 @@ class StepRunner:
         counts = attempt.task.cancel_requested and not isinstance(error, StillInDoubt)
         if counts or isinstance(error, KeyboardInterrupt | SystemExit):
             return False
+        if not (attempt.is_stop_requested or attempt.is_lost):
+            self._reporter.log_discarded(attempt, "its function has seen `closing`")
         self._reporter.abandon(attempt)
         return True
 
@@ -767,6 +847,8 @@ class StepRunner:
             self._on_interrupt(error)
             raise error  # Out of the application's loop, from wherever the step ran.
         elif self._is_due_to_shutdown(attempt, error):
+            why = f"the close may have caused its {type(error).__name__}"
+            self._reporter.log_discarded(attempt, why)
             self._reporter.abandon(attempt)
         else:
             self._reporter.fail(attempt, error)
@@ -775,7 +857,8 @@ class StepRunner:
         """Return whether an error is not the step's outcome, which runs again (DR-3, DR-11)."""
         if not self._core.closing:
             return is_caused_by_shutdown(error) and not self._loop.is_running()
-        may_repeat = not (attempt.task.cancel_requested or self._records_errors_on_close)
+        task = attempt.task
+        may_repeat = not (task.cancel_requested or task.begun or self._records_errors_on_close)
         return is_caused_by_shutdown(error) or (may_repeat and may_be_incidental(error))
 
     def _cancelled(self, attempt: Attempt) -> None:
@@ -814,7 +897,7 @@ class StepRunner:
         self._timeouts.end(attempt)
         attempt.task.is_partial = True
         if not attempt.is_lost or not is_cancelled:  # An abandoned step outlives its run.
-            self._request_stop(attempt, kills=True)
+            self._request_stop(attempt, "timeout", kills=True)
         if not attempt.is_lost:
             self.has_overruns = True
             self._reporter.timed_out(attempt, error)

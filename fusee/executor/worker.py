@@ -39,6 +39,8 @@ from fusee.sdk.current import CURRENT, decode_details, encode_details
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from fusee.sdk.current import CancelReason
+
 MAIN_ALIAS = "__mp_main__"
 """The name of the application's main module in a worker. `multiprocessing` uses the same one."""
 NUMBER_BYTES = 8
@@ -46,6 +48,9 @@ CLOSING = 1 << (8 * NUMBER_BYTES - 1)
 """Added to the number of a request to stop if it only says that the engine is closing."""
 ENDED = CLOSING >> 1
 """Added to it if the attempt has ended, so that the function can write no more items."""
+REASONS: dict[CancelReason, int] = {"timeout": ENDED >> 1, "shutdown": ENDED >> 2, "cancelled": 0}
+"""One of these is added to say why the function should stop."""
+_NUMBER_MASK = (ENDED >> 2) - 1
 SEND_INTERVAL_S_MAX = 0.1
 """A worker sends the heartbeats of a call at this interval, or a shorter one if needed."""
 _PR_SET_PDEATHSIG = 1
@@ -73,6 +78,7 @@ class WorkerCall(NamedTuple):
     key: str
     attempt: int
     deadline: float | None
+    workflow: str
     details: bytes
     heartbeat_s: float | None
     name: str
@@ -116,6 +122,7 @@ class _StopRequests:
     def __init__(self, fd: int) -> None:
         self.number = 0
         """The last call that was asked to stop."""
+        self.reason: CancelReason = "cancelled"
         self.ended_number = 0
         """The last call whose attempt has ended."""
         self._closing_number = 0
@@ -134,14 +141,17 @@ class _StopRequests:
 
     def _read(self, fd: int) -> None:
         while data := os.read(fd, NUMBER_BYTES):
-            number = int.from_bytes(data)
-            if number & CLOSING:
-                self._closing_number = number - CLOSING
+            request = int.from_bytes(data)
+            number = request & _NUMBER_MASK
+            if request & CLOSING:
+                self._closing_number = number
                 self._announce_closing()
-            elif number & ENDED:
-                self.number = self.ended_number = number - ENDED
-            else:
-                self.number = number
+                continue
+            if number != self.number:
+                self.reason = next(one for one, flag in REASONS.items() if request & flag == flag)
+            if request & ENDED:
+                self.ended_number = number
+            self.number = number
         os._exit(0)
 
 
@@ -228,6 +238,11 @@ class _WorkerStep(ObservedStep):
         return self._call.name
 
     @property
+    def workflow(self) -> str:
+        """See `StepContext.workflow`."""
+        return self._call.workflow
+
+    @property
     def headers(self) -> Mapping[str, str]:
         """See `StepContext.headers`."""
         return read_only_headers(self._call.headers)
@@ -251,6 +266,11 @@ class _WorkerStep(ObservedStep):
     def is_stop_requested(self) -> bool:  # type: ignore[override]
         """Whether the engine has asked this call to stop."""
         return self._stop_requests.number == self._call.number
+
+    @property
+    def stop_reason(self) -> CancelReason:  # type: ignore[override]
+        """The reason of the first request to stop."""
+        return self._stop_requests.reason
 
 
 class _Loader(pickle.Unpickler):

@@ -186,7 +186,11 @@ class Attempts:
         """Send news of an attempt, unless it has ended. Any thread may call this."""
 
         def send() -> None:
-            if message.token in self._running:
+            if (running := self._running.get(message.token)) is None:
+                return
+            if news is outgoing.Stop:
+                self._pipe.send(outgoing.Stop(message.token, running.attempt.stop_reason))
+            else:
                 self._pipe.send(news(message.token))
 
         if threading.get_ident() == self._thread:

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.children import Child
     from fusee.sdk.workflow import Workflow
 
-_NOT_GIVEN = (None,) * 7
+_NOT_GIVEN = (None,) * 8
 _step_name = lru_cache(maxsize=1024)(partial(check_name, what="step name"))
 
 
@@ -134,6 +134,7 @@ class Operations:
             step.heartbeat,
             step.limits,
             step.pool_timeout,
+            step.at_most_once,
         )
         if given != _NOT_GIVEN:
             limits = msgspec.convert(step.limits or [], list[terms.LimitFields])
@@ -144,6 +145,7 @@ class Operations:
                 heartbeat=step.heartbeat,
                 limit=[limit_of(one) for one in limits],
                 pool_timeout=step.pool_timeout,
+                at_most_once=step.at_most_once,
             )
         value = sent = self.delivered if step.passes_result else step.input
         if self._rounds or not step.readable:

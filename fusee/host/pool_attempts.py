@@ -64,4 +64,5 @@ def _message_of(job: Job, codecs: Codecs) -> outgoing.Attempt:
         trace=call.trace,
         pool=call.pool,
         hosted=call.hosted,
+        workflow=call.workflow,
     )

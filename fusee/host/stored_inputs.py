@@ -77,6 +77,7 @@ class StoredInputs:
             build, given = program.machine.facts.build, task.call.given
             if finding := self._of_step(task.run, task.position, task.name, given, build, why):
                 attempt.take_finding(finding)
+                attempt.note_not_called()
 
     def check_steps(
         self, activation: Activation, pending: Mapping[int, Op[Any]], exchange: Exchange

@@ -24,6 +24,7 @@ from fusee.record.kinds import (
     SCHEDULED_HANDLED,
     Action,
     AnyRecord,
+    AttemptBegun,
     AttemptFailed,
     AuditPage,
     BuildChanged,
@@ -139,6 +140,8 @@ class History(msgspec.Struct):
     """Whether the run has children or waiters, or has sent a message through its outbox."""
     heartbeats: dict[int, Heartbeat] = {}
     """By position, the last heartbeat."""
+    begun: dict[int, AttemptBegun] | None = None
+    """By position, the last such record."""
     completions: dict[int, CompletionStarted] = {}
     has_update_requests: bool = False
     """Whether an update was recorded before its validation, so that it may still wait for it."""
@@ -326,6 +329,9 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.builds.append(BuildSpan(record.build or None, *place))
         case AttemptFailed():
             history.attempts[record.position] = record
+        case AttemptBegun():
+            history.begun = history.begun or {}
+            history.begun[record.position] = record
         case StepDropped():
             history.attempts.pop(record.position, None)
         case Heartbeat():

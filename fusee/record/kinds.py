@@ -730,6 +730,19 @@ class Heartbeat(Record, frozen=True, tag=28):
     details: bytes = b""
 
 
+class AttemptBegun(Record, frozen=True, tag=100):
+    """The function of an at-most-once step is about to be called. From format level 8 on (K-4).
+
+    An `attempt` of 0 takes the last such record back, because that call did not happen. `token` is
+    that of a step worker's call. The record is no operation.
+    """
+
+    position: int
+    attempt: int
+    at_us: int
+    token: str = ""
+
+
 class CompletionStarted(Record, frozen=True, tag=29):
     """The start function of a completion has returned. From format level 4 on (K-4).
 
@@ -1150,6 +1163,7 @@ AnyRecord = (
     | MessageScheduled
     | LinkRecord
     | Heartbeat
+    | AttemptBegun
     | CompletionStarted
     | LimitsChanged
     | RatesUsed

@@ -53,6 +53,7 @@ LATE_MODULES = _modules("""
     store.search.held store.search.hold_counts store.search.overview store.search.sql wire.body
     wire.frame base.store_usage runtime.store_sync.compactor runtime.store_sync.upkeep
     store.compaction
+    engine.begun_attempts executor.at_most_once
     engine.passed_pools executor.broker_link host.pool_attempts runtime.served_pools
     step_worker.calling step_worker.hung step_worker.items step_worker.job step_worker.served
     step_worker.served_functions step_worker.serving step_worker.shared_loop

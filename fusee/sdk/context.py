@@ -183,6 +183,7 @@ class Context:
         debounce_max: Duration | None = None,
         pool: str | None = None,
         pool_timeout: Duration | None = None,
+        at_most_once: bool | None = None,
     ) -> Context:
         """Return a context whose steps and children use these options, which override `@step`.
 
@@ -212,6 +213,7 @@ class Context:
             pool: The pool that runs its steps; see `Engine.serve`.
             pool_timeout: How long an attempt may wait for a step worker of its pool. The step then
                 fails with `PoolTimeout`. The default is no limit.
+            at_most_once: Whether no attempt of its steps may be called twice; see `fusee.step`.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
@@ -226,6 +228,7 @@ class Context:
             limit=limit,
             pool=pool,
             pool_timeout=pool_timeout,
+            at_most_once=at_most_once,
         ).over(self._options)
         context = Context(self._activation, self.info, options)
         context._child_options = self._child_options.updated(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import inspect
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from fusee.base.errors import IllegalInWorkflow, StepCancelled
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX
@@ -11,11 +12,13 @@ from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.codec.payload import codec_for
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
 _DETAILS = codec_for(Any, where="the details of a heartbeat", limit=HEARTBEAT_DETAILS_BYTES_MAX)
 encode_details = _DETAILS.encode
 decode_details = _DETAILS.decode
+
+CancelReason = Literal["cancelled", "timeout", "shutdown"]
 
 
 class FullBuffer(Protocol):
@@ -46,6 +49,26 @@ class StepContext:
     The function may save its progress with `heartbeat(details)` and stop. Once it has seen True
     here, neither its value nor its error is recorded: the step is called again by the next engine,
     with the same key and attempt number."""
+
+    @property
+    def draining(self) -> bool:
+        """Like `closing`, but the function's outcome still counts after it has read this."""
+        raise NotImplementedError
+
+    @property
+    def cancel_reason(self) -> CancelReason | None:
+        """Why this attempt was asked to stop, or None if `cancelled` is false.
+
+        "cancelled" means that its run no longer wants the step, and "timeout" that the attempt has
+        timed out. With "shutdown", this process closes or has lost the run, and another one goes
+        on. A step in a pool gets "cancelled" for a timeout too.
+        """
+        raise NotImplementedError
+
+    @property
+    def workflow(self) -> str:
+        """The name of the workflow that has called the step."""
+        raise NotImplementedError
 
     @property
     def key(self) -> str:
@@ -87,13 +110,36 @@ class StepContext:
         """Wait until `closing` is true. The function has then seen it."""
         raise NotImplementedError
 
+    async def wait_draining(self) -> None:
+        """Wait until `draining` is true."""
+        raise NotImplementedError
+
     def raise_if_cancelled(self) -> None:
         """Raise `StepCancelled` if this attempt was asked to stop."""
         if self.cancelled:
             raise StepCancelled(f"step {self.key} was asked to stop")
 
 
-class RunningStep(StepContext):
+class InterceptedStep(StepContext):
+    """The argument of `Interceptor.step`: the attempt, with the arguments of its function."""
+
+    _function_call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
+
+    @property
+    def arguments(self) -> Mapping[str, Any]:
+        """The arguments that the workflow has passed, by the names of the parameters.
+
+        They are the objects that the function gets, so an interceptor must not change them.
+        Positional arguments that fit no signature, as those of some built-ins, are under "args".
+        """
+        function, args, kwargs = self._function_call
+        try:
+            return inspect.signature(function).bind(*args, **kwargs).arguments
+        except (TypeError, ValueError):
+            return {"args": args, **kwargs} if args else dict(kwargs)
+
+
+class RunningStep(InterceptedStep):
     """A step context with what only Fusee itself calls."""
 
     def write_item(self, name: str, payload: bytes) -> FullBuffer | None:

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
-    from fusee.sdk.current import StepContext
+    from fusee.sdk.current import InterceptedStep
 
 T = TypeVar("T")
 _Method = Literal["start", "run", "step"]
@@ -101,7 +101,7 @@ class Interceptor:
         """
         return None
 
-    def step(self, step: StepContext, /) -> AbstractContextManager[object] | None:
+    def step(self, step: InterceptedStep, /) -> AbstractContextManager[object] | None:
         """Surround one attempt of a step, in the task, thread or process that calls its function.
 
         For an async step it runs on the event loop, and must not block.
@@ -251,10 +251,15 @@ class InterceptorChain:
 def _call(
     interceptors: Sequence[Interceptor], function: Callable[..., Any], /, *args: Any, **kwargs: Any
 ) -> Any:
-    with _Block(interceptors, "step", CURRENT.get()):
+    with _step_block(interceptors, function, args, kwargs):
         result = function(*args, **kwargs)
     # An awaitable runs in another thread and context, so it needs blocks of its own.
-    return _call_async(interceptors, lambda: result) if inspect.isawaitable(result) else result
+    return _await(interceptors, result) if inspect.isawaitable(result) else result
+
+
+async def _await(interceptors: Sequence[Interceptor], awaitable: Awaitable[Any]) -> Any:
+    with _Block(interceptors, "step", CURRENT.get()):
+        return await awaitable
 
 
 async def _call_async(
@@ -264,8 +269,19 @@ async def _call_async(
     *args: Any,
     **kwargs: Any,
 ) -> Any:
-    with _Block(interceptors, "step", CURRENT.get()):
+    with _step_block(interceptors, function, args, kwargs):
         return await function(*args, **kwargs)
+
+
+def _step_block(
+    interceptors: Sequence[Interceptor],
+    function: Callable[..., Any],
+    args: tuple[Any, ...],
+    kwargs: dict[str, Any],
+) -> _Block[InterceptedStep]:
+    step = CURRENT.get()
+    step._function_call = (function, args, kwargs)
+    return _Block(interceptors, "step", step)
 
 
 def _overrides(interceptor: Interceptor, method: str) -> bool:

@@ -299,6 +299,7 @@ class StepOp(Op[T]):
 
     __slots__ = (
         "args",
+        "at_most_once",
         "heartbeat_s",
         "kwargs",
         "limits",
@@ -349,6 +350,7 @@ class StepOp(Op[T]):
         self.heartbeat_s: float | None = spec.heartbeat_s
         self.limits = spec.limits
         self.pool = spec.pool
+        self.at_most_once = spec.at_most_once
         self.read_only = spec.read_only
         self.on_cancel: OnCancel = spec.on_cancel
         self.due_us = 0
@@ -366,6 +368,8 @@ class StepOp(Op[T]):
             self.pool = options.pool
         if options.pool_timeout_s is not None:
             self.pool_timeout_s = options.pool_timeout_s
+        if options.at_most_once is not None:
+            self.at_most_once = options.at_most_once
 
     def take_recorded(self, recorded: bytes | None, given: bytes) -> None:
         """Use the recorded arguments, so that one idempotency key always has one input (ST-2).

@@ -61,6 +61,7 @@ class StepOptions(msgspec.Struct, frozen=True):
     limits: tuple[LimitUse, ...] | None = None
     pool: str | None = None
     pool_timeout_s: float | None = None
+    at_most_once: bool | None = None
 
     def over(self, below: StepOptions) -> StepOptions:
         """Return these options, with the unset ones taken from `below`."""
@@ -74,6 +75,7 @@ class StepOptions(msgspec.Struct, frozen=True):
             below.limits if self.limits is None else self.limits,
             self.pool or below.pool,
             self.pool_timeout_s or below.pool_timeout_s,
+            below.at_most_once if self.at_most_once is None else self.at_most_once,
         )
 
 
@@ -100,6 +102,7 @@ def make_options(
     limit: LimitOption | None = None,
     pool: str | None = None,
     pool_timeout: Duration | None = None,
+    at_most_once: bool | None = None,
 ) -> StepOptions:
     """Validate the options that a user has given, and convert durations to seconds."""
     if name is not None:
@@ -116,8 +119,19 @@ def make_options(
     pool_timeout_s = (
         None if pool_timeout is None else positive_seconds("pool_timeout", pool_timeout)
     )
+    if at_most_once is not None and type(at_most_once) is not bool:
+        raise TypeError(f"at_most_once={at_most_once!r}: give True or False")
     return StepOptions(
-        name, retry, timeout_s, read_only, on_cancel, heartbeat_s, limits, pool, pool_timeout_s
+        name,
+        retry,
+        timeout_s,
+        read_only,
+        on_cancel,
+        heartbeat_s,
+        limits,
+        pool,
+        pool_timeout_s,
+        at_most_once,
     )
 
 
@@ -143,6 +157,7 @@ def step(
     heartbeat: Duration | None = None,
     limit: LimitOption | None = None,
     pool: str | None = None,
+    at_most_once: bool | None = None,
 ) -> Callable[[F], F]: ...
 def step(
     fn: F | None = None,
@@ -157,6 +172,7 @@ def step(
     heartbeat: Duration | None = None,
     limit: LimitOption | None = None,
     pool: str | None = None,
+    at_most_once: bool | None = None,
 ) -> F | Callable[[F], F]:
     """Set the options of a step function, as `@fusee.step(retry=fusee.Retry(5))`.
 
@@ -181,6 +197,8 @@ def step(
         limit: A `Limit` or `RateLimit`, or a list of them. Each attempt waits for their permits.
         pool: The name of a pool. A process that serves that pool then calls the function; see
             `Engine.serve` and `fusee work`.
+        at_most_once: Whether an attempt that may have begun is never called again, as after a
+            crash. It fails with `StepInterrupted` instead, and `retry` decides what follows.
 
     Returns:
         The function itself. For a callable that cannot hold attributes, such as a bound method or a
@@ -196,7 +214,15 @@ def step(
             f"process={process!r}: give True or False; Engine.open(step_processes=) sets how many"
         )
     options = make_options(
-        name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit, pool=pool
+        name,
+        retry,
+        timeout,
+        read_only,
+        on_cancel,
+        heartbeat=heartbeat,
+        limit=limit,
+        pool=pool,
+        at_most_once=at_most_once,
     )
 
     def decorate(target: F) -> F:
@@ -236,6 +262,7 @@ class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step
         on_cancel: What a cancellation does to a running attempt; see `fusee.step`.
         heartbeat: The longest time for which an attempt may go without a heartbeat.
         limit: A `Limit` or `RateLimit`, or a list of them.
+        at_most_once: Whether no attempt may be called twice; see `fusee.step`.
 
     Raises:
         TypeError: If an option has the wrong type.
@@ -252,12 +279,21 @@ class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step
         on_cancel: OnCancel | None = None,
         heartbeat: Duration | None = None,
         limit: LimitOption | None = None,
+        at_most_once: bool | None = None,
     ) -> None:
         check_name(name, what="step name")
         check_name(pool, what="pool name")
         declaration = _Declaration(
             make_options(
-                name, retry, timeout, None, on_cancel, heartbeat=heartbeat, limit=limit, pool=pool
+                name,
+                retry,
+                timeout,
+                None,
+                on_cancel,
+                heartbeat=heartbeat,
+                limit=limit,
+                pool=pool,
+                at_most_once=at_most_once,
             )
         )
         # The simulator tells steps apart by their modules and names.
@@ -379,6 +415,7 @@ class StepSpec:
 
     __slots__ = (
         "_legacy",
+        "at_most_once",
         "database",
         "fn",
         "heartbeat_s",
@@ -426,6 +463,7 @@ class StepSpec:
         self.timeout_s = options.timeout_s
         self.heartbeat_s = declared.options.heartbeat_s
         self.limits = declared.options.limits or ()
+        self.at_most_once = bool(declared.options.at_most_once)
         self.read_only = bool(options.read_only)
         self.on_cancel: OnCancel = options.on_cancel or "wait"
         self.signature = LegacySignature(fn) if is_legacy else _signature_of(fn)

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from fusee.api.step_documents import Kind
     from fusee.executor.item_buffer import ItemBuffer
     from fusee.record.encryption.cipher import Cipher
+    from fusee.sdk.current import CancelReason
     from fusee.step_worker.items import Items
 
     _Encrypt = Callable[[Kind, str, bytes], bytes]
@@ -110,6 +111,11 @@ class Job(ObservedStep):
         return self.call.step
 
     @property
+    def workflow(self) -> str:
+        """See `StepContext.workflow`."""
+        return self.call.workflow
+
+    @property
     def headers(self) -> Mapping[str, str]:
         """See `StepContext.headers`."""
         return MappingProxyType(self.call.headers)
@@ -153,9 +159,10 @@ class Job(ObservedStep):
             raise refused_write(self, name)
         return buffer if buffer.is_full else None
 
-    def request_stop(self) -> None:
+    def request_stop(self, reason: CancelReason) -> None:
         """Ask the function to stop, once: a second cancellation would interrupt its cleanup."""
         if not self.is_stop_requested:
+            self.stop_reason = reason
             self.is_stop_requested = True
             if self.interrupt is not None:
                 self.interrupt()

@@ -122,7 +122,7 @@ class ServedWorker:
         for job in list(self._jobs.values()):
             how = "has no answer to its outcome" if job.has_ended else "was cut off by closing"
             LOGGER.diagnose("step-cut-off", "step %s %s; it may run again", job.key, how)
-            job.request_stop()
+            job.request_stop("shutdown")
         if not await self._wait_idle(min(UNWIND_S, drain_s / 4)):
             running = [job for job in self._jobs.values() if not job.has_ended]
             if giving := [self._spawn(self._give_back(job)) for job in running]:
@@ -146,7 +146,7 @@ class ServedWorker:
             return
         self._is_closing = self._is_closed = True
         for job in list(self._jobs.values()):
-            job.request_stop()
+            job.request_stop("shutdown")
             job.items.buffer.discard()  # A thread may be waiting for room.
         for task in list(self._tasks):
             task.cancel()
@@ -354,7 +354,7 @@ class ServedWorker:
     def _stop(self, job: ServedJob) -> None:
         """Ask a function to stop. One that does not keeps its slot (RP-16)."""
         if not job.is_stop_requested:
-            job.request_stop()
+            job.request_stop("cancelled")
             self._loop.call_later(WARN_AFTER_S, self._warn_if_running, job.token)
 
     def _warn_if_running(self, token: str) -> None:

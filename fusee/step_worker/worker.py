@@ -150,7 +150,7 @@ class StepWorker:
             for job in self._live_jobs():
                 how = "has no answer to its outcome" if job.has_ended else "was cut off by closing"
                 LOGGER.diagnose("step-cut-off", "step %s %s; it may run again", job.key, how)
-                job.request_stop()
+                job.request_stop("shutdown")
             if not self._wait_idle(UNWIND_S):
                 self._give_back()
         with self._lock:
@@ -321,7 +321,7 @@ class StepWorker:
     def _stop(self, job: Job, *, is_refused: bool = False, is_harmless: bool = False) -> None:
         """Ask a function to stop, and watch it. With `is_refused`, its outcome cannot count."""
         with self._lock:
-            job.request_stop()
+            job.request_stop("cancelled")
             self._expect_end(job, is_refused=is_refused, is_harmless=is_harmless)
 
     def _expect_end(self, job: Watched, *, is_refused: bool, is_harmless: bool = False) -> None:

@@ -97,6 +97,7 @@ TEXTS = {
     "pause_on_failure": "A run that fails or times out pauses the schedule.",
     "per": "The period of the rate.",
     "pool": "Sends a {@link RemoteStep} to this pool instead of its own.",
+    "at_most_once": "Whether an attempt that may have begun fails instead of being called again.",
     "pool_timeout": "How long an attempt may wait for a step worker of its pool.",
     "priority": "From -1000 to 1000. Higher ones leave the queue first.",
     "queue": "The name of a queue.",

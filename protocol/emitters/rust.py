@@ -121,6 +121,7 @@ _OPTION_DOCS = {
     "paused": "Lets a new schedule begin paused.",
     "per": "Sets the period of a rate.",
     "pool": "Sends a [`RemoteStep`](crate::RemoteStep) to this pool instead of its own.",
+    "at_most_once": "Fails an attempt that may have begun, instead of calling it again.",
     "pool_timeout": "Limits how long an attempt may wait for a step worker of its pool.",
     "priority": "Sets the priority in the queue, from -1000 to 1000. Higher ones go first.",
     "queue": "Names the queue. The default is the queue of the workflow.",

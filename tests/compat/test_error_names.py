@@ -31,7 +31,7 @@ BASE_ERRORS = """
     WorkflowCancelled WorkflowError WorkflowFailed WorkflowFinished WorkflowTerminated
     WorkflowTimedOut
     ScheduleNotFound CompletionFailed CompletionNotFound UnknownLimit UnknownQueue StepWorkerLost
-    StreamLimitExceeded PoolTimeout
+    StreamLimitExceeded PoolTimeout StepInterrupted
 """
 PINNED = {
     **{f"fusee.base.errors:{name}": getattr(fusee, name) for name in BASE_ERRORS.split()},

@@ -40,6 +40,13 @@ ENTRIES = (
         languages=ALL,
     ),
     Diagnostic(
+        "outcome-discarded",
+        "A step's function has ended while its engine closed, and its outcome does not count: it"
+        " has seen `closing`, or the close may have caused its error. The line has the level INFO.",
+        "None if the step has stopped early on purpose. If it has finished its work, let it read"
+        " `draining` instead of `closing`.",
+    ),
+    Diagnostic(
         "step-cut-off",
         "A step's function was still running when its engine closed, its run ended or its worker"
         " lost its server.",

@@ -124,6 +124,8 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
         attempt.attempt, attempt.first_started_us = failed.attempt + 1, failed.first_started_us
     if run.heartbeats and position in run.heartbeats:
         attempt.details = run.heartbeats[position].details
+    if run.begun and position in run.begun and run.begun[position].attempt == attempt.attempt:
+        attempt.begun = run.begun[position]
     if run.writers and position in run.writers:
         attempt.is_restart = True
     if op.cancel_requested:
@@ -164,6 +166,16 @@ def is_lost(task: StepTask) -> bool:
     """Return whether an attempt no longer counts: it timed out, or its run or the reign ended."""
     assert type(task) is AttemptState
     return task.run.in_flight.get(task.position) is not task
+
+
+def is_superseded(task: StepTask) -> bool:
+    """Return whether an attempt's run goes on without it, although nothing has cancelled the step.
+
+    The call of an earlier primary has ended first, or this call's items were lost on their way.
+    """
+    assert type(task) is AttemptState
+    is_replaced = is_lost(task) and task.run.is_open and task.call.finish is None
+    return is_replaced or not task.cancel_requested
 
 
 def has_moved(task: StepTask) -> bool:

@@ -53,6 +53,8 @@ class Step(Operation, tag="step"):
     """The step's own schema refuses the input."""
     pool_timeout: Duration | None = None
     """With the feature `serve`: how long an attempt may wait for a step worker of `pool`."""
+    at_most_once: bool | None = None
+    """With the feature `at_most_once`: no attempt is called twice."""
 
 
 class Sleep(Operation, tag="sleep"):

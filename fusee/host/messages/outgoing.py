@@ -99,12 +99,15 @@ class Attempt(Message, tag="attempt"):
     """With the feature `kept_values`: `input` is left out, because it is that of the command."""
     hosted: bool = False
     """With the feature `serve`, if `run` is 0: the step's workflow is not in Python."""
+    workflow: str = ""
+    """If `run` is 0: the name of the step's workflow."""
 
 
 class Stop(Message, tag="stop"):
     """Asks the function of an attempt to stop."""
 
     token: int
+    reason: Literal["cancelled", "timeout", "shutdown"] = "cancelled"
 
 
 class Closing(Message, tag="closing"):

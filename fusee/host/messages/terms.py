@@ -12,6 +12,7 @@ from fusee.engine.step_task import OnCancel
 
 PROTOCOL = 1
 FEATURES = (
+    "at_most_once",
     "batches",
     "busy_poll",
     "diagnostics",

@@ -182,7 +182,7 @@ class Steps:
                 self.unsent.pop(token, None)
             elif not step.is_stopped:
                 step.is_stopped = True
-                self.wake(token, outgoing.Stop(token))
+                self.wake(token, outgoing.Stop(token, "shutdown"))
             for _ in range(step.unanswered_writes):
                 self._pipe.release(outgoing.Written(token))
             step.unanswered_writes = 0

@@ -44,6 +44,8 @@ type HostMessage struct {
 	Pool           string            `json:"pool,omitzero"`
 	Kept           bool              `json:"kept,omitzero"`
 	Hosted         bool              `json:"hosted,omitzero"`
+	Workflow       string            `json:"workflow,omitzero"`
+	Reason         string            `json:"reason,omitzero"`
 	Status         json.RawMessage   `json:"status,omitzero"`
 	Body           json.RawMessage   `json:"body,omitzero"`
 	More           bool              `json:"more,omitzero"`
@@ -565,6 +567,7 @@ type StepCommand struct {
 	PassesResult bool             `json:"passes_result,omitzero"`
 	Unchecked    bool             `json:"unchecked,omitzero"`
 	PoolTimeout  string           `json:"pool_timeout,omitzero"`
+	AtMostOnce   bool             `json:"at_most_once,omitzero"`
 	Site         string           `json:"site,omitzero"`
 	ID           int              `json:"id"`
 }

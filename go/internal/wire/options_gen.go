@@ -17,6 +17,7 @@ type StepOptions struct {
 	OnCancel    string  `json:"on_cancel,omitzero"`
 	Pool        string  `json:"pool,omitzero"`
 	PoolTimeout string  `json:"pool_timeout,omitzero"`
+	AtMostOnce  bool    `json:"at_most_once,omitzero"`
 }
 
 // Hands out a token, and waits for its value.

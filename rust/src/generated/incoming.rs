@@ -39,6 +39,8 @@ pub struct HostMessage {
     pub pool: String,
     pub kept: bool,
     pub hosted: bool,
+    pub workflow: String,
+    pub reason: String,
     pub status: Json,
     pub body: Json,
     pub more: bool,

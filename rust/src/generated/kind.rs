@@ -125,6 +125,9 @@ pub const STEP_WORKER_LOST: &str = "StepWorkerLost";
 /// No step worker took an attempt within `pool_timeout`. No retry policy repeats the step.
 pub const POOL_TIMEOUT: &str = "PoolTimeout";
 
+/// An attempt of an at-most-once step may have begun, and its outcome is unknown.
+pub const STEP_INTERRUPTED: &str = "StepInterrupted";
+
 /// A step's items would pass a bound of its run's streams. No retry policy repeats the step.
 pub const STREAM_LIMIT_EXCEEDED: &str = "StreamLimitExceeded";
 
@@ -246,6 +249,7 @@ pub(crate) fn base_of(kind: &str) -> Option<&str> {
         "HeartbeatTimeout" => Some("StepError"),
         "StepWorkerLost" => Some("StepError"),
         "PoolTimeout" => Some("StepError"),
+        "StepInterrupted" => Some("StepError"),
         "StreamLimitExceeded" => Some("StepError"),
         "CompletionFailed" => Some("StepError"),
         "StepCancelled" => Some("StepError"),

@@ -45,6 +45,11 @@ impl<T> crate::operation::StepCall<T> {
     pub fn pool_timeout(self, value: Duration) -> Self {
         self.option("pool_timeout", value)
     }
+
+    /// Fails an attempt that may have begun, instead of calling it again.
+    pub fn at_most_once(self, value: bool) -> Self {
+        self.option("at_most_once", value)
+    }
 }
 
 impl<T> crate::operation::Completion<T> {

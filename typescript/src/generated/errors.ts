@@ -47,6 +47,7 @@ export const ERROR_BASES = {
   HeartbeatTimeout: "StepError",
   StepWorkerLost: "StepError",
   PoolTimeout: "StepError",
+  StepInterrupted: "StepError",
   StreamLimitExceeded: "StepError",
   CompletionFailed: "StepError",
   StepCancelled: "StepError",

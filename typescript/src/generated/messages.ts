@@ -143,12 +143,15 @@ export interface AttemptMessage {
   kept?: boolean;
   /** With the feature `serve`, if `run` is 0: the step's workflow is not in Python. */
   hosted?: boolean;
+  /** If `run` is 0: the name of the step's workflow. */
+  workflow?: string;
 }
 
 /** Asks the function of an attempt to stop. */
 export interface StopMessage {
   type: "stop";
   token: number;
+  reason?: "cancelled" | "shutdown" | "timeout";
 }
 
 /** Tells an attempt that the engine is closing or handing over, and waits for it. */
@@ -687,6 +690,8 @@ export interface StepCommand {
   unchecked?: boolean;
   /** With the feature `serve`: how long an attempt may wait for a step worker of `pool`. */
   pool_timeout?: string | number;
+  /** With the feature `at_most_once`: no attempt is called twice. */
+  at_most_once?: boolean;
   site?: string;
   id: number;
 }

@@ -12,6 +12,8 @@ export interface StepOptions {
   pool?: string;
   /** With the feature `serve`: how long an attempt may wait for a step worker of `pool`. */
   poolTimeout?: string;
+  /** With the feature `at_most_once`: no attempt is called twice. */
+  atMostOnce?: boolean;
 }
 
 /** Hands out a token, and waits for its value. */
@@ -208,7 +210,7 @@ export interface TimeValue {
 
 /** The fields of each interface in this file. */
 export const OPTION_NAMES = {
-  StepOptions: ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool", "poolTimeout"],
+  StepOptions: ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool", "poolTimeout", "atMostOnce"],
   CompletionOptions: ["timeout", "heartbeat", "retry"],
   ChildOptions: ["version", "closePolicy", "onCancel", "onConflict", "reuse", "timeout", "delay", "memo", "search", "queue", "queueKey", "priority", "queueTimeout", "debounce", "debounceMax"],
   WorkflowOptions: ["version", "retention", "queue"],

@@ -59,4 +59,9 @@ public final class StepOptions extends Options implements StepOption {
     public StepOptions withPoolTimeout(Duration value) {
         return new StepOptions(with("pool_timeout", value));
     }
+
+    /** Whether an attempt that may have begun fails instead of being called again. */
+    public StepOptions withAtMostOnce(boolean value) {
+        return new StepOptions(with("at_most_once", value));
+    }
 }

@@ -47,6 +47,8 @@ final class Wire {
         @JsonProperty("pool") String pool;
         @JsonProperty("kept") boolean kept;
         @JsonProperty("hosted") boolean hosted;
+        @JsonProperty("workflow") String workflow;
+        @JsonProperty("reason") String reason;
         @JsonProperty("status") String status;
         @JsonProperty("body") Json body;
         @JsonProperty("more") boolean more;
@@ -381,6 +383,7 @@ final class Wire {
         StepCommand passesResult(boolean value) { put("passes_result", value); return this; }
         StepCommand unchecked(boolean value) { put("unchecked", value); return this; }
         StepCommand poolTimeout(Duration value) { put("pool_timeout", value); return this; }
+        StepCommand atMostOnce(boolean value) { put("at_most_once", value); return this; }
         StepCommand site(String value) { put("site", value); return this; }
         StepCommand id(long value) { put("id", value); return this; }
     }
@@ -674,6 +677,7 @@ final class Wire {
             case "HeartbeatTimeout" -> new fusee.errors.HeartbeatTimeoutException(message, cause);
             case "StepWorkerLost" -> new fusee.errors.StepWorkerLostException(message, cause);
             case "PoolTimeout" -> new fusee.errors.PoolTimeoutException(message, cause);
+            case "StepInterrupted" -> new fusee.errors.StepInterruptedException(message, cause);
             case "StreamLimitExceeded" -> new fusee.errors.StreamLimitExceededException(message, cause);
             case "CompletionFailed" -> new fusee.errors.CompletionFailedException(message, cause);
             case "StepCancelled" -> new fusee.errors.StepCancelledException(message, cause);
