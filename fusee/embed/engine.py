@@ -156,6 +156,8 @@ class Engine(OpenableEngine):
         sync_threads: int | UnsetType = UNSET,
         async_steps: int | UnsetType = UNSET,
         step_processes: int | UnsetType | None = UNSET,
+        step_process_calls: int | UnsetType | None = UNSET,
+        step_process_setup: Callable[[], object] | str | UnsetType | None = UNSET,
         memory_bytes: int | UnsetType = UNSET,
         journal_operations: int | UnsetType = UNSET,
         journal_bytes: int | UnsetType = UNSET,
@@ -214,6 +216,10 @@ class Engine(OpenableEngine):
             async_steps: How many async step functions run at a time. The default is 1,000.
             step_processes: How many step processes run steps with `process=True`. The default is
                 one for each CPU that this process may use.
+            step_process_calls: Replace a step process after this many calls, which frees the
+                memory that they have leaked. By default it is never replaced.
+            step_process_setup: A function that each new step process calls before it imports a
+                step, or its name as "MODULE:ATTR". It takes no arguments.
             memory_bytes: The estimated memory that runs may use. Above it, waiting runs leave
                 memory and are replayed when they are needed. The default is 512 MiB.
             journal_operations: A run with more operations is held. The default is 100,000.
@@ -298,6 +304,8 @@ class Engine(OpenableEngine):
             sync_threads=sync_threads,
             async_steps=async_steps,
             step_processes=step_processes,
+            step_process_calls=step_process_calls,
+            step_process_setup=step_process_setup,
             memory_bytes=memory_bytes,
             journal_operations=journal_operations,
             journal_bytes=journal_bytes,

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import pkgutil
 import signal
 import subprocess
 import sys
@@ -17,9 +18,12 @@ import threading
 from contextlib import suppress
 from contextvars import Context
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Any, BinaryIO, Generic, Protocol, TypeVar
 
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
+from fusee.base.exceptions import add_note
+from fusee.base.logging import logger
 from fusee.executor import worker as step_worker
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.unstorable import unstorable_text
@@ -51,6 +55,9 @@ if TYPE_CHECKING:
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
 
+LOGGER = logger("fusee")
+FRAMEWORKS: dict[str, Callable[[], Callable[[], object]]] = {}
+"""By a framework's name, what returns the picklable function that sets it up in a new worker."""
 KILL_AFTER_S = 2.0
 """How long a function that timed out or was cancelled has to return before its worker is killed."""
 REAP_S = 1.0
@@ -113,6 +120,20 @@ class ProcessStep(Protocol):
         ...
 
 
+class ProcessSettings(Protocol):
+    """The fields of `EngineConfig` that apply to every step process of an engine."""
+
+    @property
+    def step_process_calls(self) -> int | None:
+        """After how many calls a worker is replaced."""
+        ...
+
+    @property
+    def step_process_setup(self) -> str | Callable[[], object] | None:
+        """The function that a new worker calls first, or its name."""
+        ...
+
+
 S = TypeVar("S", bound=ProcessStep)
 
 
@@ -130,6 +151,8 @@ class Worker:
         self._is_closed = False
         self.is_alive = True
         """False once the process was killed or found dead: it must not get another request."""
+        self.lacks_framework = False
+        """True if it replaces a worker in which a framework could not be set up."""
 
     def request(self, message: Load | WorkerCall, attempt: ProcessStep) -> WorkerReply:
         """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
@@ -242,7 +265,8 @@ class ProcessPool(Generic[S]):
         loop: asyncio.AbstractEventLoop,
         workers_max: int | None,
         may_call: Callable[[S], bool],
-        interceptors: InterceptorChain | None = None,
+        interceptors: InterceptorChain | None,
+        settings: ProcessSettings,
     ) -> None:
         """`workers_max` of None is one worker for each CPU that this process may use.
 
@@ -254,6 +278,8 @@ class ProcessPool(Generic[S]):
         self._workers_max = workers_max or usable_cpus()
         self._may_call = may_call
         self._interceptors = interceptors
+        self._calls_max = settings.step_process_calls or inf
+        self._setup = settings.step_process_setup
         self._threads = StepThreads(self._workers_max, wake_loop(loop))
         self._jobs: dict[S, _Job[S]] = {}
         self.reserved = 0
@@ -356,11 +382,58 @@ class ProcessPool(Generic[S]):
         load = job.attempt.apply(partial(_load_request, function))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
-                return job.worker.request(load, job.attempt)
+                return self._request(job, load)
+        self._start_worker(job)
+        self._set_up_frameworks(job)
+        self._set_up_application(job)
+        return self._request(job, load)
+
+    def _start_worker(self, job: _Job[S]) -> Worker:
+        if job.worker is not None:
+            job.worker.close()
         worker = job.worker = Worker()
         if self._is_closed or job.was_killed:
             worker.close()
-        return worker.request(load, job.attempt)
+        return worker
+
+    def _set_up_frameworks(self, job: _Job[S]) -> None:
+        """If a framework fails, take a clean worker, because the step may not need it (ST-15)."""
+        for name, prepare in FRAMEWORKS.items():
+            try:
+                self._set_up(job, _load_request(prepare())._replace(setup="framework"))
+            except BaseException as error:
+                if self._is_closed or job.was_killed:
+                    raise
+                text = "a step process runs without %s, whose setup has failed there: %s"
+                LOGGER.error(text, name, repr_of(error))
+                self._start_worker(job).lacks_framework = True
+                return
+
+    def _set_up_application(self, job: _Job[S]) -> None:
+        if (setup := self._setup) is None:
+            return
+        try:
+            function = partial(_call_by_name, setup) if isinstance(setup, str) else setup
+            self._set_up(job, _load_request(function)._replace(setup="application"))
+        except BaseException as error:
+            assert job.worker is not None, "it was started for this job"
+            job.worker.close()  # The next attempt tries the setup again.
+            add_note(error, f"raised by step_process_setup={setup!r} in a new step process")
+            raise
+
+    def _set_up(self, job: _Job[S], load: Load) -> None:
+        if failure := self._request(job, load).failure:
+            raise decode_failure(failure)
+
+    def _request(self, job: _Job[S], message: Load | WorkerCall) -> WorkerReply:
+        """Send a request, and end the worker if it must not take another attempt (ST-16)."""
+        worker = job.worker
+        assert worker is not None, "the job has taken or started one"
+        reply = worker.request(message, job.attempt)
+        is_used_up = isinstance(message, WorkerCall) and worker.calls >= self._calls_max
+        if is_used_up or (reply.failure and worker.lacks_framework):
+            worker.close()  # In this thread, because a large process takes a while to end.
+        return reply
 
     def _call(self, job: _Job[S]) -> WorkerReply:
         attempt, worker = job.attempt, job.worker
@@ -368,7 +441,12 @@ class ProcessPool(Generic[S]):
         if not self._may_call(attempt):
             raise MayNotAct
         fields = attempt.key, attempt.attempt, attempt.deadline, attempt.workflow
-        return worker.request(WorkerCall(worker.calls, *fields, *attempt.process_fields()), attempt)
+        return self._request(job, WorkerCall(worker.calls, *fields, *attempt.process_fields()))
+
+
+def _call_by_name(name: str) -> None:
+    """Import and call the function "MODULE:ATTR"; in a worker."""
+    pkgutil.resolve_name(name)()
 
 
 def _load_request(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Load:

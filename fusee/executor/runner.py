@@ -64,7 +64,7 @@ if TYPE_CHECKING:
     from fusee.executor.limiter import T, TableFactory
     from fusee.executor.namespace import NamespaceWait
     from fusee.executor.pools import RemoteAttempts
-    from fusee.executor.process_pool import ProcessPool
+    from fusee.executor.process_pool import ProcessPool, ProcessSettings
     from fusee.io.host.environment import Environment, Threads
     from fusee.sdk.current import CancelReason
     from fusee.sdk.interceptors import InterceptorChain
@@ -97,6 +97,7 @@ class StepRunner:
         async_steps: int,
         sync_steps: int,
         process_steps: int | None,
+        process_settings: ProcessSettings,
         records_errors_on_close: bool,
         on_interrupt: Callable[[BaseException], None],
         on_bug: Callable[[BaseException], None],
@@ -127,7 +128,7 @@ class StepRunner:
         self._admission: LagAdmission | None = None
         self._processes: ProcessPool[Attempt] | None = None
         """Made for the first step that needs it."""
-        self._processes_max = process_steps
+        self._processes_max, self._process_settings = process_steps, process_settings
         self._remote: RemoteAttempts | None = None
         """Made for the first step of a pool."""
         self._attempts: dict[StepTask, Attempt] = {}  # In the order in which they began.
@@ -734,7 +735,11 @@ class StepRunner:
             from fusee.executor.process_pool import ProcessPool
 
             self._processes = ProcessPool(
-                self._loop, self._processes_max, self._may_call, self._interceptors
+                self._loop,
+                self._processes_max,
+                self._may_call,
+                self._interceptors,
+                self._process_settings,
             )
         return self._processes
 

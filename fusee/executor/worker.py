@@ -1,8 +1,9 @@
 """The program of a step process, and the messages that it exchanges with its engine.
 
     engine                              worker
-    Load(pickled function and input) ─> imports what it needs ─> Reply
-    Call(key, attempt, deadline)     ─> calls the function    ─> Heartbeats and items, Reply
+    Load(pickled setup function)     ─> calls it, if it is new ─> Reply
+    Load(pickled function and input) ─> imports what it needs  ─> Reply
+    Call(key, attempt, deadline)     ─> calls the function     ─> Heartbeats and items, Reply
 
 Loading is separate so that the step's timeout and the check of the right to act (E-2) come after
 the imports. A second pipe carries requests to stop, and its end tells the worker that the engine's
@@ -12,6 +13,7 @@ so they may use pickle; nothing here is stored or sent to another machine.
 
 from __future__ import annotations
 
+import fcntl
 import io
 import os
 import pickle
@@ -22,7 +24,7 @@ import time
 from contextlib import suppress
 from threading import Lock, Thread, Timer
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
+from typing import TYPE_CHECKING, Any, BinaryIO, Literal, NamedTuple
 
 from fusee.api.run_options import read_only_headers
 from fusee.base.errors import EncodeError
@@ -56,7 +58,7 @@ SEND_INTERVAL_S_MAX = 0.1
 _PR_SET_PDEATHSIG = 1
 
 is_importing_main = False
-"""True in a worker while it imports the application's main module."""
+"""True in a worker while it imports the application's main module, or sets a framework up."""
 
 
 class Load(NamedTuple):
@@ -68,6 +70,8 @@ class Load(NamedTuple):
     main_module: str | None
     """The name under which `python -m` ran the main module."""
     main_file: str | None
+    setup: Literal["", "framework", "application"] = ""
+    """Whose function it is, if it sets a new worker up. The worker calls such a one at once."""
 
 
 class WorkerCall(NamedTuple):
@@ -152,7 +156,7 @@ class _StopRequests:
             if request & ENDED:
                 self.ended_number = number
             self.number = number
-        os._exit(0)
+        _end_group()
 
 
 class _Sender:
@@ -309,6 +313,17 @@ def _import_main(load: Load) -> None:
     main.__dict__.update(names)
 
 
+def _set_up(load: Load) -> None:
+    """Call a setup function. A framework imports the application, which may open an engine."""
+    global is_importing_main  # noqa: PLW0603
+    function = _Loader(load).load()
+    is_importing_main = load.setup == "framework"
+    try:
+        function()
+    finally:
+        is_importing_main = False
+
+
 def _call(function: Callable[[], Any], step: _WorkerStep) -> WorkerReply:
     token = CURRENT.set(step)
     try:
@@ -339,6 +354,28 @@ def _die_with_parent() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
+def _kill_group_at_death() -> None:
+    """Have Linux kill the programs that this process starts, however this process ends (ST-11).
+
+    A killed process cannot clean up, but the kernel closes its descriptors. When it closes one end
+    of this pipe, it sends the chosen signal to the owner of the other end: the process group.
+    """
+    if sys.platform == "linux":
+        for fd in os.pipe():
+            keep_from_children(fd)
+            with suppress(OSError):  # A sandbox may lack these calls.
+                fcntl.fcntl(fd, fcntl.F_SETSIG, signal.SIGKILL)
+                fcntl.fcntl(fd, fcntl.F_SETOWN, -os.getpid())
+                fcntl.fcntl(fd, fcntl.F_SETFL, os.O_ASYNC)
+
+
+def _end_group() -> None:
+    """End this process and the programs that it has started, because the engine is gone."""
+    with suppress(OSError):
+        os.killpg(os.getpid(), signal.SIGKILL)
+    os._exit(0)
+
+
 def _ignore_signal(number: int, frame: object) -> None:
     """Do nothing. Unlike `SIG_IGN`, a handler is not inherited by programs that a step starts."""
 
@@ -346,6 +383,7 @@ def _ignore_signal(number: int, frame: object) -> None:
 def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
     """Answer requests until the engine closes the pipes."""
     _die_with_parent()
+    _kill_group_at_death()
     reset_stop_signals_in_children()
     for number in STOP_SIGNALS:
         # A service manager signals every process. The engine drains first, then ends its workers.
@@ -369,7 +407,12 @@ def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
             else:
                 sys.argv = request.argv
                 try:
-                    reply, function = WorkerReply(), _Loader(request).load()
+                    if request.setup:
+                        _set_up(request)
+                    else:
+                        function = _Loader(request).load()
+                    reply = WorkerReply()
                 except BaseException as error:
                     reply = WorkerReply(failure=encode_failure(error))
             send(replies, reply)
+    _end_group()

@@ -7,7 +7,7 @@ To add a setting, add a field here and a row to docs/configuration.md. The file,
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Literal
@@ -351,6 +351,16 @@ class EngineConfig(_Table):
         types.whole_number(1),
         "How many step processes run steps with process=True; by default one for each CPU, within"
         " the container's CPU quota.",
+        None,
+    )
+    step_process_calls: int | None = _setting(
+        types.whole_number(1),
+        "A step process is replaced after this many calls; by default never.",
+        None,
+    )
+    step_process_setup: str | Callable[[], object] | None = _setting(
+        types.FUNCTION,
+        "The function, as MODULE:ATTR, that each new step process calls first.",
         None,
     )
     memory_bytes: int = _setting(

@@ -232,6 +232,7 @@ class Runtime:
             async_steps=self.config.async_steps,
             sync_steps=self.config.sync_threads,
             process_steps=self.config.step_processes,
+            process_settings=self.config,
             records_errors_on_close=self.config.record_errors_on_close,
             on_interrupt=self._interrupted,
             on_bug=backend.node.stop,

@@ -162,6 +162,25 @@ def _check_name(example: str, value: object) -> None:
     )
 
 
+def _check_function(value: object) -> None:
+    if isinstance(value, str):
+        is_name = re.fullmatch(r"\w+(\.\w+)*:\w+(\.\w+)*", value) is not None
+        _require(is_name, 'the name of a function as MODULE:ATTR, such as "shop.boot:set_up"')
+        return
+    import inspect  # Few engines have such a setting.
+
+    _require(
+        inspect.isfunction(value) and "<" not in value.__qualname__,
+        "a function at the top level of a module, or its name as MODULE:ATTR",
+    )
+    function = cast("Callable[..., object]", value)
+    _require(not inspect.iscoroutinefunction(function), "a plain `def`, not an `async def`")
+    try:
+        inspect.signature(function).bind()
+    except TypeError:
+        raise ValueError("a function that needs no arguments") from None
+
+
 def _check_path(value: object) -> None:
     _require(isinstance(value, str | os.PathLike), "a path")
     _require(value != "", "the path is empty")
@@ -250,6 +269,7 @@ BUILD = SettingType(
 )
 APPLICATION = SettingType("text", {"type": "string"}, lambda value: _check_name('"shop"', value))
 FLEET = SettingType("text", {"type": "string"}, lambda value: _check_name('"mail"', value))
+FUNCTION = SettingType("text", {"type": "string"}, _check_function)
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
 STORE_URL = SettingType("URL or path", {"type": "string"}, _check_store_url, is_path=True)
 HTTP_URL = SettingType("URL", {"type": "string"}, _check_http_url)

@@ -82,14 +82,14 @@ NOT_COMPARED = {
         web.client_ca_file web.proxy_header web.trusted_proxies web.trust_application web.hosts
         web.roles server.socket server.share_socket server.cert_file server.key_file
         server.ca_file server.plain deploy_check deploy_check_timeout cluster.hang_timeout
-        record_errors_on_close
+        record_errors_on_close step_process_setup
     """,
     "A rolling restart changes it, and no replay depends on it.": "strict diagnostics",
     "It names the code of a deploy, which the replicas get one at a time.": """
         build accept_inputs_for
     """,
     "It fits the engine to its machine, and changes only the speed.": """
-        sync_threads async_steps step_processes memory_bytes
+        sync_threads async_steps step_processes step_process_calls memory_bytes
     """,
     "Replicas that disagree cannot connect, which the status reports.": """
         cluster.name cluster.certificates cluster.cert_file cluster.key_file cluster.ca_file
@@ -107,7 +107,7 @@ NOT_COMPARED = {
     """,
     "No replica reads it.": """
         worker.name worker.certificates worker.cert_file worker.key_file worker.ca_file worker.plain
-        worker.exit_after
+        worker.exit_after fleet
     """,
 }
 """The settings that may differ, by the reason."""

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.api.step_documents import Kind
     from fusee.executor.lag_admission import MeasureLag
+    from fusee.executor.process_pool import ProcessSettings
     from fusee.io.host.environment import Environment
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.interceptors import InterceptorChain
@@ -59,7 +60,8 @@ class ServingEngine(NamedTuple):
     cipher: Cipher | None
     interceptors: InterceptorChain | None
     measure_lag: MeasureLag | None
-    has_processes: bool
+    process_settings: ProcessSettings | None
+    """None if steps with `process=True` run in threads, as in a simulation."""
     records_errors_on_close: bool
     has_broker: Callable[[], bool]
     """Returns whether the broker is in this process, and so ends with it."""
@@ -96,7 +98,7 @@ class ServedWorker:
             engine.environment,
             interceptors=engine.interceptors,
             measure_lag=engine.measure_lag,
-            has_processes=engine.has_processes,
+            process_settings=engine.process_settings,
             on_room=self._has_room.set,
         )
         self._context = Context()

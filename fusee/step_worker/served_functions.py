@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.executor.lag_admission import MeasureLag
+    from fusee.executor.process_pool import ProcessSettings
     from fusee.io.host.environment import Environment
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.step_worker.serving import Serving
@@ -70,7 +71,7 @@ class ServedFunctions:
         *,
         interceptors: InterceptorChain | None,
         measure_lag: MeasureLag | None,
-        has_processes: bool,
+        process_settings: ProcessSettings | None,
         on_room: Callable[[], None],
     ) -> None:
         """`on_room` is called when `is_delaying` has ended."""
@@ -78,7 +79,7 @@ class ServedFunctions:
         self._slots = serving.slots
         self._loop = loop
         self._interceptors = interceptors
-        self._has_processes = has_processes
+        self._process_settings = process_settings
         self._on_room = on_room
         self._is_traced = has_provider()
         self._threads = environment.make_threads(serving.slots, wake_loop(loop))
@@ -107,8 +108,8 @@ class ServedFunctions:
             return step(job)
         if step.is_async:
             return self._run_async(job, step, None)
-        if step.in_process and self._has_processes:
-            return self._run_in_process(job, step)
+        if step.in_process and self._process_settings is not None:
+            return self._run_in_process(job, step, self._process_settings)
         return self._run_in_thread(job, step)
 
     def close(self) -> None:
@@ -188,9 +189,13 @@ class ServedFunctions:
 
     # ------------------------------------------------------------ step processes
 
-    async def _run_in_process(self, job: ServedJob, spec: StepSpec) -> bytes:
+    async def _run_in_process(
+        self, job: ServedJob, spec: StepSpec, settings: ProcessSettings
+    ) -> bytes:
         if self._processes is None:
-            self._processes = ProcessPool(self._loop, self._slots, bool, self._interceptors)
+            self._processes = ProcessPool(
+                self._loop, self._slots, bool, self._interceptors, settings
+            )
         processes, job.spec = self._processes, spec
         job.interrupt = partial(processes.stop, job, kills=True)
         job.on_closing = partial(processes.announce_closing, job)
