@@ -31,7 +31,9 @@ OPTIONS = """
 """
 # A child's position identifies its start, and it inherits its headers.
 NOT_FOR_CHILDREN = "request_id headers wait_for_worker timeout_grace"
-NOT_FOR_SCHEDULES = f"{NOT_FOR_CHILDREN} on_conflict reuse delay memo debounce debounce_max"
+NOT_FOR_SCHEDULES = """
+    request_id wait_for_worker timeout_grace on_conflict reuse delay memo debounce debounce_max
+"""
 OF_CHILDREN = "close_policy on_cancel"
 OF_SCHEDULES = "overlap catchup jitter pause_on_failure skip starts ends paused"
 

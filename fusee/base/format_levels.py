@@ -219,6 +219,12 @@ class FormatLevel(IntEnum):
     """An instance with a hook is marked if its record holds all of its state."""
     AT_MOST_ONCE = 8
     """A step may record the begin of each attempt, so that no attempt is called twice."""
+    SCHEDULE_HEADERS = 8
+    """A schedule has headers, which it gives to its runs."""
+    REPEATED_BACKFILLS = 8
+    """A backfill can start runs for times that have had one."""
+    CHILD_CHAINS = 8
+    """An abandoned child begins a new count of depth, and a long default ID is shortened."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -20,7 +20,7 @@ from fusee.api.requests import (
     StartRequest,
     UpdateRequest,
 )
-from fusee.api.run_options import RunOptions
+from fusee.api.run_options import RunOptions, encode_headers
 from fusee.base.checksum import hash128
 from fusee.base.durations import instant_us, to_us
 from fusee.base.errors import (
@@ -33,8 +33,10 @@ from fusee.base.errors import (
     ScheduleNotFound,
     UnknownWorkflow,
     UpdateRejected,
+    UpgradeRequired,
     WorkflowFinished,
 )
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import (
     ATTRIBUTES_MAX,
     PAGE_RUNS_MAX,
@@ -59,7 +61,7 @@ from fusee.sdk.schedules.workflow_v1 import schedule
 from fusee.wire.calls import StartMessage
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Mapping
     from datetime import datetime
 
     from fusee.api.requests import Caller
@@ -78,6 +80,7 @@ _PUT_ATTEMPTS = 3
 _ERRORS: dict[str, Callable[[str], Exception]] = {
     messages.BadValue.__name__: ValueError,
     messages.ScheduleExists.__name__: ValueError,
+    messages.NeedsUpgrade.__name__: UpgradeRequired,
     messages.NoWorkflow.__name__: UnknownWorkflow,
     messages.BadInput.__name__: PayloadMismatch,
 }
@@ -107,6 +110,7 @@ class ScheduleClient:
     async def _put(self, name: str, put: messages.Put) -> bool:
         workflow_id = id_of(name)
         _check_definition(put)
+        await self._check_level(name, put)
         if (queue := put.definition.queue) is not None:
             queues = await self._caller.call(ListQueuesRequest(skips_store=True))
             known = [info.name for info in queues]
@@ -143,6 +147,17 @@ class ScheduleClient:
                     raise
         raise AssertionError("the last attempt returns or raises")
 
+    async def _check_level(self, name: str, update: messages.Put | messages.Backfill) -> None:
+        """Refuse an option that the schedule of an earlier release would record and ignore."""
+        if not messages.missing_level(update, INITIAL_LEVEL):
+            return
+        if messages.missing_level(update, self._caller.format_level):
+            # A process that has just started learns the group's level from the primary.
+            with suppress(ScheduleNotFound, KeyMissing, RunHeld):
+                await self.describe(name)
+            if problem := messages.missing_level(update, self._caller.format_level):
+                raise UpgradeRequired(problem)
+
     async def pause(self, name: str, note: str) -> bool:
         """Pause a schedule, and return whether it was active."""
         _, reason = ACTOR.get() or ("", "")
@@ -164,13 +179,16 @@ class ScheduleClient:
         return await self._update(name, messages.TRIGGER, policy)
 
     async def backfill(
-        self, name: str, start: datetime, end: datetime, overlap: Overlap
+        self, name: str, start: datetime, end: datetime, overlap: Overlap, *, repeat: bool = False
     ) -> messages.BackfillResult:
         """Start the runs of the times from `start` to `end`, both inclusive."""
         if instant_us(end) < instant_us(start):
             raise ValueError("the backfill ends before it starts")
+        if not isinstance(repeat, bool):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(f"repeat={repeat!r}: pass True or False")
         period = seconds_up(start), instant_us(end) // US_PER_S
-        backfill = messages.Backfill(*period, check_overlap(overlap))
+        backfill = messages.Backfill(*period, check_overlap(overlap), repeat)
+        await self._check_level(name, backfill)
         return await self._update(name, messages.BACKFILL, backfill)
 
     async def delete(self, name: str) -> None:
@@ -252,6 +270,7 @@ def with_options(
     queue_key: str | int | None = None,
     priority: int | None = None,
     queue_timeout: Duration | None = None,
+    headers: Mapping[str, str] | None = None,
 ) -> messages.Put:
     """Return a copy with the options of `Schedules.options` that are not None."""
     before = put.definition
@@ -274,6 +293,7 @@ def with_options(
         queue=with_queue(
             RunOptions(queue=before.queue), queue, priority, queue_timeout, queue_key
         ).queue,
+        headers=None if headers is None else encode_headers(headers),
     )
     is_paused = put.is_paused if paused is None else bool(paused)
     return messages.Put(definition, is_paused)

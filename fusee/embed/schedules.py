@@ -14,7 +14,7 @@ from fusee.sdk.schedules.calendar import rules_of
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
     from datetime import datetime
 
     from fusee.api.requests import Caller
@@ -72,6 +72,7 @@ class Schedules:
         priority: int | None = None,
         queue_timeout: Duration | None = None,
         debounce: None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> Schedules:
         """Return a view whose `put` uses these options. An option that is left out keeps its value.
 
@@ -94,6 +95,8 @@ class Schedules:
             priority: The priority of each run in its queue.
             queue_timeout: How long each run may wait in its queue.
             debounce: Is refused, because each run has its own ID. Use `overlap="buffer_one"`.
+            headers: Strings that each run passes on to its steps and children, such as a tenant.
+                Interceptors add none.
 
         Raises:
             ValueError: An option has an invalid value.
@@ -121,6 +124,7 @@ class Schedules:
             queue=queue,
             priority=priority,
             queue_timeout=queue_timeout,
+            headers=headers,
         )
         return Schedules(self._engine, options)
 
@@ -156,7 +160,7 @@ class Schedules:
             UnknownWorkflow: The workflow or its version is not registered; in server mode, with
                 any connected worker.
             PayloadMismatch: The arguments do not match the workflow's signature.
-            UpgradeRequired: The group has not committed format level 4.
+            UpgradeRequired: The group has not committed format level 4, or level 8 for headers.
         """
         if not isinstance(workflow, Workflow):  # pyright: ignore[reportUnnecessaryIsInstance]
             raise TypeError(
@@ -208,7 +212,13 @@ class Schedules:
         return await self._client().trigger(name, overlap)
 
     async def backfill(
-        self, name: str, start: datetime, end: datetime, *, overlap: Overlap = "buffer_all"
+        self,
+        name: str,
+        start: datetime,
+        end: datetime,
+        *,
+        overlap: Overlap = "buffer_all",
+        repeat: bool = False,
     ) -> int:
         """Start a run for each past time of the schedule that has not had one.
 
@@ -219,14 +229,17 @@ class Schedules:
             start: The beginning of the period, inclusive.
             end: The end of the period, inclusive. It must not be in the future.
             overlap: The overlap policy among backfills. By default they run one after another.
+            repeat: Start a run for every time, even if it has had one. The runs get new IDs, such
+                as `nightly@2026-03-29T01:30:00Z-repeat-1`, and therefore new idempotency keys.
 
         Returns:
             The number of runs that have started or wait for their start.
 
         Raises:
             ValueError: The period is invalid, or more than 1,000 backfills would be waiting.
+            UpgradeRequired: `repeat` is set, and the group has not committed format level 8.
         """
-        return (await self._client().backfill(name, start, end, overlap)).accepted
+        return (await self._client().backfill(name, start, end, overlap, repeat=repeat)).accepted
 
     async def delete(self, name: str) -> None:
         """Delete a schedule with its history. Open runs go on, and waiting runs never start."""
@@ -272,6 +285,7 @@ class SyncSchedules:
         priority: int | None = None,
         queue_timeout: Duration | None = None,
         debounce: None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> SyncSchedules:
         """Return a view whose `put` uses these options; see `Schedules.options`."""
         view = self._schedules.options(
@@ -290,6 +304,7 @@ class SyncSchedules:
             priority=priority,
             queue_timeout=queue_timeout,
             debounce=debounce,
+            headers=headers,
         )
         return SyncSchedules(view, self._bridge)
 
@@ -318,11 +333,17 @@ class SyncSchedules:
         return self._bridge.call(lambda: self._schedules.trigger(name, overlap=overlap))
 
     def backfill(
-        self, name: str, start: datetime, end: datetime, *, overlap: Overlap = "buffer_all"
+        self,
+        name: str,
+        start: datetime,
+        end: datetime,
+        *,
+        overlap: Overlap = "buffer_all",
+        repeat: bool = False,
     ) -> int:
         """Start the runs of past times; see `Schedules.backfill`."""
         backfill = self._schedules.backfill
-        return self._bridge.call(lambda: backfill(name, start, end, overlap=overlap))
+        return self._bridge.call(lambda: backfill(name, start, end, overlap=overlap, repeat=repeat))
 
     def delete(self, name: str) -> None:
         """Delete a schedule; see `Schedules.delete`."""

@@ -13,6 +13,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.host.messages.events import Begin, Recorded
 from fusee.host.messages.outgoing import Evict, Turn
 from fusee.host.messages.terms import NO_VALUE
+from fusee.host.recorded import search_values
 from fusee.record.codec.members import read_members
 from fusee.record.group import ONE_RECORD
 
@@ -64,6 +65,8 @@ class FirstTurns:
             *(started.format_level, decode_headers(started.headers), Recorded()),
             input=read_members(given)["input"] if given else NO_VALUE,
         )
+        if started.attributes:
+            begin.search = search_values(started.attributes)
         number, now_us = next(self._numbers), max(core.log.now_us(), started.at_us)
         self._sent[run] = FirstTurn(number, now_us, self._pipe.ask(Turn(number, begin, now_us)))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from datetime import timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from fusee.base.durations import instant_us
@@ -16,10 +16,14 @@ from fusee.base.format_levels import FormatLevel
 from fusee.host.messages.commands import Random
 from fusee.host.messages.events import Recorded, ScheduledStart
 from fusee.journal.time_reads import positions_around
-from fusee.record.kinds import SCHEDULED_BUFFERED, Drawn, OpKind, Scheduled
+from fusee.record.attributes import Attribute, AttributeKind
+from fusee.record.kinds import SCHEDULED_BUFFERED, Described, Drawn, OpKind, Scheduled
+from fusee.record.schedules import SCHEDULE
 from fusee.sdk.ops.patches import is_past_journal
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from fusee.host.messages.commands import Uuid
     from fusee.journal.history import History
     from fusee.sdk.activation import Activation
@@ -42,7 +46,18 @@ def recorded_draws(history: History | None) -> Recorded:
                 draws.random.append((number >> _UNUSED_BITS) / 2**_RANDOM_BITS)
             else:
                 draws.uuid.append(str(UUID(int=number, version=4)))
+        elif isinstance(record, Described):
+            draws.search.append(search_values(record.changes))
     return draws
+
+
+def search_values(attributes: Mapping[str, Attribute | None]) -> dict[str, Any]:
+    """Return the application's attributes in the form of the command `search`."""
+    return {
+        name: one and ({"time": one.shown} if one.kind == AttributeKind.TIME else one.value)
+        for name, one in attributes.items()
+        if name != SCHEDULE
+    }
 
 
 def scheduled_start(context: Context) -> ScheduledStart | None:

@@ -785,7 +785,7 @@ class ChildScheduled(Scheduled, frozen=True, tag=18):
     deadline_us: int = 0
     grace_us: int = 0
     memo: bytes = b""
-    """These four become the child's `Configured` record."""
+    """These four become the child's `Configured` record. See also `with_child_headers`."""
     queue: QueueOptions | None = None
     debounce_us: int = 0
     debounce_max_us: int = 0
@@ -1225,6 +1225,21 @@ SCHEDULED_UNCHECKED = 128
 """Flag of a step or a child: the code that gets the input has not accepted it at the call (J-27).
 From format level 8 on."""
 _UNCHECKED = b" "
+
+
+def with_child_headers(memo: bytes, headers: bytes) -> bytes:
+    """Return the `memo` of a `ChildScheduled` whose child gets these headers, not its parent's.
+
+    They follow the memo's JSON after a zero byte, so that the call of any other child does not
+    grow. From format level 8 on (SC-15).
+    """
+    return b"%b\0%b" % (memo, headers) if headers else memo
+
+
+def split_child_headers(memo: bytes) -> tuple[bytes, bytes]:
+    """Invert `with_child_headers`."""
+    own, _, headers = memo.partition(b"\0")
+    return own, headers
 
 
 def as_unchecked(headers: bytes) -> bytes:

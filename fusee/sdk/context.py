@@ -44,7 +44,7 @@ from fusee.sdk.ops.children import (
 )
 from fusee.sdk.ops.completion import Completion, call_completion
 from fusee.sdk.ops.map_items import map_items
-from fusee.sdk.ops.search import SearchChange, collect
+from fusee.sdk.ops.search import SearchChange, SearchKey, collect
 from fusee.sdk.ops.signal_handlers import SignalDecorator
 from fusee.sdk.ops.updates import UpdateDecorator
 from fusee.sdk.retry import Duration, Retry
@@ -63,6 +63,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 D = TypeVar("D")
+V = TypeVar("V", str, list[str], int, float, bool, datetime)
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output
 
@@ -680,6 +681,23 @@ class Context:
             ValueError: If the run would have more than 64 attributes.
         """
         self._activation.search.change(collect(changes))
+
+    def get_search(self, key: SearchKey[V], /) -> V | None:
+        """Return one of the run's search attributes: `ctx.get_search(customer)`.
+
+        The call takes no position in the journal, and a replay reads the same value.
+
+        Args:
+            key: The attribute's key.
+
+        Returns:
+            The value that the start or the last `set_search` has given, or None if there is none.
+            A datetime is in UTC.
+
+        Raises:
+            TypeError: If the attribute has another type than the key.
+        """
+        return self._activation.search.read(key)
 
     def set_status_text(self, text: str) -> None:
         """Tell operators what the run is doing. `describe()` and `fusee runs show` display it.

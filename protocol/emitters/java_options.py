@@ -58,8 +58,9 @@ EXTRA_FIELDS = {
         _NAMED_ARGUMENTS,
     ),
     "ScheduleOptions": (_NAMED_ARGUMENTS,),
+    "TriggerOptions": (Field("repeat", Scalar.BOOLEAN, True, "", None),),
 }
-"""The options that are not in the body of a request."""
+"""The options that are not in the body of a request, or only in that of a backfill."""
 TEXTS = {
     "ChildOptions.on_cancel": "By default, the parent stays open until a cancelled child ends.",
     "CompletionOptions.retry": "Retries the function that hands out the token.",
@@ -105,6 +106,7 @@ TEXTS = {
     "queue_timeout": "How long the run may wait in its queue.",
     "rate": "How many runs the queue admits in each period.",
     "read_only": "The step has no effect, so it may begin before its call is durable.",
+    "repeat": "A backfill also runs the times that have had a run. A trigger refuses this.",
     "request_id": "A start with the ID and the request ID of an earlier one returns that run.",
     "retention": "How long the engine keeps a run after its end.",
     "retry": "Repeats a failed attempt.",

@@ -132,6 +132,7 @@ _OPTION_DOCS = {
     "read_only": "Declares that the step has no effect, so it may begin before it is durable.",
     "reapply": "Chooses the messages that the new run gets again.",
     "reason": "Gives a reason, which the engine records or logs.",
+    "repeat": "Also runs the times that have had a run, under new IDs and idempotency keys.",
     "repeat_effects": "Confirms that steps with effects may run again.",
     "retention": "Sets how long a run is kept after its end. `None` keeps it for ever.",
     "retry": "Sets the retry policy. Without one, the function has one attempt.",

@@ -9,6 +9,7 @@ import pytest
 
 from fusee import Context, Engine, Every, workflow
 from tests.support.owners import live
+from tests.support.waiting import wait_until
 
 
 @workflow
@@ -57,6 +58,26 @@ def test_a_schedule_is_created_controlled_and_deleted(fusee, tmp_path):
     assert deleted.stdout == "deleted eu (durable)\n"
     assert " deleted it at " in gone[0].stderr
     assert [(one.exit_code, "no schedule 'eu'" in one.stderr) for one in gone] == [(9, True)] * 2
+
+
+@workflow
+async def tenant(ctx: Context) -> str:
+    return ctx.headers["tenant"]
+
+
+def test_a_schedule_has_headers_and_repeats_a_period(fusee, tmp_path):
+    def run(*words):
+        return fusee("schedule", *words, "--dir", tmp_path)
+
+    create = ("create", "eu", "--workflow", "tenant", "--every", "1d", "--paused", "--replace")
+    backfill = ("backfill", "eu", "--from", "2024-03-30", "--to", "2024-03-30")
+    with live(tmp_path, [tenant]):
+        assert run(*create, "--header", "tenant=acme").exit_code == 0
+        assert "NAME=VALUE" in run(*create, "--header", "tenant").stderr
+        run(*backfill)
+        assert run(*backfill, "--repeat").stdout == "1 times: 1 started or waiting\n"
+        show = ("runs", "show", "eu@2024-03-30T00:00:00Z-repeat-1", "--dir", tmp_path)
+        wait_until(lambda: '"acme"' in fusee(*show).stdout)
 
 
 @pytest.mark.parametrize(

@@ -26,6 +26,7 @@ STORED = {
     "child-input", "child-memo", "child-result", "child-signal", "completion", "completion-error",
     "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
     "pause-reason", "reset-input", "reapplied-signal", "limited-input", "schedule-input",
+    "schedule-header",
     "schedule-note", "reset-reason", "signal-reason", "debounced-input", "next-start",
     "next-memo", "remote-input", "remote-details", "remote-error", "remote-traceback",
     "remote-result", "header", "debounced-header", "next-header", "remote-header",
@@ -271,7 +272,8 @@ async def exercise(engine) -> None:
     assert call["headers"] == {"h": canary("remote-header")}
     assert await run.result() == canary("remote-result")
 
-    await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
+    schedules = engine.schedules.options(headers={"tenant": canary("schedule-header")})
+    await schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
     run_id = await engine.schedules.trigger("daily")
     await engine.get(repeated, run_id).signal(go, "")
     assert await engine.get(repeated, run_id).result() == canary("schedule-input")

@@ -252,6 +252,50 @@ def test_a_scheduled_run_learns_the_time_that_it_is_for(open_host):
     assert wait_until(lambda: seen) == [{"name": "books", "scheduled_at": at_us, "offset": 19_800}]
 
 
+def test_a_scheduled_run_gets_the_headers_and_a_repeated_request_repeats_once(open_host):
+    seen = []
+
+    async def nightly(ctx):
+        seen.append((ctx.begin["id"], ctx.begin["headers"], ctx.begin.get("search")))
+
+    host = open_host([nightly], dir=":memory:")
+    spec = {"workflow": "nightly", "when": {"cron": "0 0 29 2 *"}, "headers": {"tenant": "acme"}}
+    host.call("PUT", "/schedules/books", spec)
+    span = {"start": "2024-02-28T00:00:00Z", "end": "2024-03-01T00:00:00Z"}
+    host.call("POST", "/schedules/books/backfill", span)
+    for _ in range(2):
+        request = {"body": span | {"repeat": True}, "headers": {"Idempotency-Key": "k"}}
+        host.ask("call", method="POST", path="/schedules/books/backfill", **request)
+
+    wait_until(lambda: len(seen) == 2)
+    ids = ["books@2024-02-29T00:00:00Z", "books@2024-02-29T00:00:00Z-repeat-1"]
+    assert seen == [(one, {"tenant": "acme"}, None) for one in ids]
+    info = host.call("GET", "/schedules/books")
+    assert (info["started"], info["waiting"]) == (2, 0)
+
+
+def test_begin_has_the_first_search_attributes_and_on_replay_their_changes(open_host, tmp_path):
+    first = {"Due": {"time": "2026-06-01T07:00:00.000007Z"}, "Tags": ["a"], "Paid": False}
+    begins = []
+
+    async def marks(ctx):
+        begins.append((ctx.begin["search"], ctx.begin["recorded"].get("search")))
+        ctx.do("search", attributes={"Total": len(begins), "Due": None})
+        await ctx.op("wait", name="go")
+
+    for count in (1, 2):
+        host = open_host([marks], dir=str(tmp_path))
+        if count == 1:
+            host.start(marks, "r", search=first)
+            wait_until(lambda host=host: "Total" in host.call("GET", "/runs/r")["search"])
+        else:
+            host.call("POST", "/runs/r/signals/go", 1)
+            host.result("r")
+        assert host.close() == 0
+
+    assert begins == [(first, None), (first, [{"Total": 1, "Due": None}])]
+
+
 def test_handlers_of_signals_queries_and_updates(host):
     async def cart(ctx):
         items = []

@@ -199,6 +199,8 @@ def test_a_schedule_is_paused_triggered_backfilled_and_resumed(served, caplog):
     assert (page.count("<td>trigger </td>"), page.count(">INC-2</td>")) == (1, 1)
 
     wait_until(lambda: engine.sync.count("schedule = 'n'") == 4)
+    assert "accepted 3 runs." in followed(browser, form("backfill")(**period, repeat="1"))
+    wait_until(lambda: engine.sync.count("schedule = 'n'") == 7)
     assert not schedules.describe("n").is_paused
     assert "to schedule 'n', with the reason 'fixed'" in caplog.text
 

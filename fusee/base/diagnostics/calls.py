@@ -153,7 +153,7 @@ ENTRIES = (
         "inexact-backfill",
         "A backfill has skipped old times, because the schedule no longer knows whether they had"
         " a run.",
-        "Check those times, and backfill the missing ones with a new, paused schedule.",
+        "Check those times, and backfill the missing ones with the option `repeat`.",
         is_strict=True,
     ),
     Diagnostic(

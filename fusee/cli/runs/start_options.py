@@ -136,7 +136,7 @@ def run_options(command: F) -> F:
             raise click.UsageError(str(error)) from None
         if memo is not None:
             options = _with_memo(options, memo)
-        options = _with_headers(options, headers)
+        options = with_headers(options, headers)
         return command(*args, options=None if options.is_empty else options, **kwargs)
 
     decorated: Any = queue_options(run)
@@ -145,7 +145,8 @@ def run_options(command: F) -> F:
     return cast("F", decorated)
 
 
-def _with_headers(options: RunOptions, texts: tuple[str, ...]) -> RunOptions:
+def with_headers(options: RunOptions, texts: tuple[str, ...]) -> RunOptions:
+    """Return the options with the values of `--header`."""
     parts = [text.partition("=") for text in texts]
     headers = {name: value for name, _, value in parts}
     if not all(name and equals for name, equals, _ in parts) or len(headers) < len(parts):

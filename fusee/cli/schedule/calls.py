@@ -6,9 +6,14 @@ import uuid
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from fusee.admin.messages import RefusalKind
-from fusee.base.errors import PayloadError, PayloadMismatch, RunNotFound, WorkflowFinished
+from fusee.base.errors import (
+    PayloadError,
+    PayloadMismatch,
+    RunNotFound,
+    UpgradeRequired,
+    WorkflowFinished,
+)
 from fusee.base.escapes import escape_message
-from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.client.schedules import ScheduleClient
 
@@ -31,13 +36,18 @@ _ERRORS: dict[str, type[Exception]] = {
 class _TargetCaller:
     """Implements `Caller` with the blocking calls of a `Target`, so `call` never suspends."""
 
-    format_level = NEWEST_LEVEL
-
     def __init__(self, target: Target, no_engine: str) -> None:
         self._no_engine = no_engine
         self._target = target
         target.translates = False  # Engines that need translation have no schedules.
         self._has_changed = False
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`. It asks the engine."""
+        info = self._target.info(no_engine=self._no_engine)
+        assert info is not None, "only a call that needs an engine depends on its level"
+        return info.format_level
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request. Raises `CommandFailed`, or an error that `ScheduleClient` handles."""
@@ -73,6 +83,6 @@ def call(
         if isinstance(error.__cause__, CommandFailed):  # The client has not handled it.
             raise error.__cause__ from None
         raise
-    except (ValueError, PayloadError, PayloadMismatch) as error:
+    except (ValueError, PayloadError, PayloadMismatch, UpgradeRequired) as error:
         raise CommandFailed(ExitCode.REFUSED, escape_message(str(error))) from error
     raise AssertionError("the calls of a target block instead of suspending")

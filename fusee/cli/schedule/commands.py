@@ -136,18 +136,31 @@ def trigger(name: str, overlap: Overlap | None, target: Target, output: str) -> 
     show_default=True,
     help="The policy for these runs.",
 )
+@click.option(
+    "--repeat",
+    is_flag=True,
+    help="Also run the times that have had a run, under new IDs and idempotency keys.",
+)
 @reason_option
 @target_options
 @output_option
 def backfill(
-    name: str, first: str, last: str, tz: str, overlap: Overlap, target: Target, output: str
+    name: str,
+    first: str,
+    last: str,
+    tz: str,
+    overlap: Overlap,
+    repeat: bool,
+    target: Target,
+    output: str,
 ) -> None:
     """Start a run for each past time of a schedule that has not had one."""
     start, end = moment_of(first, tz, "--from"), moment_of(last, tz, "--to", ends_day=True)
-    result = call(target, lambda client: client.backfill(name, start, end, overlap))
+    result = call(target, lambda client: client.backfill(name, start, end, overlap, repeat=repeat))
     accepted, already_run, skipped = result.accepted, result.already_run, result.skipped
+    before = "" if repeat else f"{already_run} already ran, "
     text = (
-        f"{accepted + already_run + skipped} times: {already_run} already ran, {accepted} started"
+        f"{accepted + already_run + skipped} times: {before}{accepted} started"
         f" or waiting{f', {skipped} skipped' if skipped else ''}"
     )
     _report(output, text, name=name, accepted=accepted, already_run=already_run, skipped=skipped)

@@ -10,7 +10,7 @@ from fusee.api.run_options import RunOptions
 from fusee.base.durations import LATEST_US, instant_us, to_us
 from fusee.cli.options import NAME, TEXT, Seconds, output_option, reason_option
 from fusee.cli.output import TABLE, visible
-from fusee.cli.runs.start_options import queue_options
+from fusee.cli.runs.start_options import queue_options, with_headers
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info
@@ -96,6 +96,14 @@ def _cron(text: str, tz: str, gap: Gap | None = None, fold: Fold | None = None) 
     metavar="DURATION",
     help="The time limit of each run. [default: none]",
 )
+@click.option(
+    "--header",
+    "headers",
+    type=TEXT,
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="A header for each run's steps and children. Repeatable.",
+)
 @click.option("--pause-on-failure", is_flag=True, help="Pause when a run fails or times out.")
 @click.option("--paused", is_flag=True, help="Create the schedule paused.")
 @click.option("--replace", is_flag=True, help="Replace the definition if the schedule exists.")
@@ -122,6 +130,7 @@ def create(
     catchup: float,
     jitter: float,
     run_timeout: float | None,
+    headers: tuple[str, ...],
     pause_on_failure: bool,
     paused: bool,
     replace: bool,
@@ -161,6 +170,7 @@ def create(
         pause_on_failure,
         to_us(run_timeout or 0),
         queue=queued.queue,
+        headers=with_headers(RunOptions(), headers).headers,
     )
     put = Put(definition, paused, must_be_new=not replace, is_plain_json=True)
     is_new = call(target, lambda client: client.put(name, put))

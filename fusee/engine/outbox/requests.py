@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.errors import AlreadyRunning, ChildLimitExceeded, StepCancelled, UnknownWorkflow
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import open_option, worded
@@ -36,6 +38,7 @@ from fusee.record.kinds import (
     OpKind,
     OpRef,
     Outcome,
+    split_child_headers,
 )
 
 if TYPE_CHECKING:
@@ -154,7 +157,12 @@ def message_for(
         is_old = started.format_level < FormatLevel.AWAITED_CHILDREN <= core.log.format_level
         if slots and is_old:
             slots = (*slots, OLD_ANCESTOR)
-        return StartChild(parent, call, started.trace_context, slots, started.headers)
+        headers = started.headers
+        if call.memo:
+            memo, given = split_child_headers(call.memo)
+            if given:
+                call, headers = replace(call, memo=memo), given
+        return StartChild(parent, call, started.trace_context, slots, headers)
     links, sender = links_of(run), OpRef(run.workflow_id, call.origin, call.position)
     is_stop = call.op == OpKind.CANCEL
     if call.child in links.refusals and not is_stop:

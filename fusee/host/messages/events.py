@@ -1,5 +1,7 @@
 """The events of turns. The host leaves out each field that has its default."""
 
+from typing import Any
+
 import msgspec
 from msgspec import Raw
 
@@ -14,6 +16,8 @@ class Recorded(msgspec.Struct, omit_defaults=True):
     uuid: list[str] = []
     map_limits: dict[str, int] = {}
     """The `size` of each command `map_limit`, by its `key`."""
+    search: list[dict[str, Any]] = []
+    """The `attributes` of each command `search`."""
 
 
 class ScheduledStart(msgspec.Struct, omit_defaults=True):
@@ -52,6 +56,8 @@ class Begin(Delivery, tag="begin"):
     recorded: Recorded
     input: Raw = NO_VALUE
     schedule: ScheduledStart | None = None
+    search: dict[str, Any] = {}
+    """The search attributes with which the run has started."""
 
 
 class Result(Delivery, tag="result"):

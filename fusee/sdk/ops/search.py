@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Generic, Protocol, TypeVar, get_args
+from typing import Any, Generic, Protocol, TypeVar, cast, get_args
 
 from fusee.base.durations import instant_us
 from fusee.base.limits import ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX
@@ -138,11 +138,14 @@ class AttributeOwner(Protocol):
 class RunAttributes:
     """The search attributes of one run, at the point that its code has reached."""
 
-    __slots__ = ("_run", "attributes")
+    __slots__ = ("_run", "attributes", "recorded")
 
     def __init__(self, run: AttributeOwner, attributes: Attributes) -> None:
         self._run: AttributeOwner | None = run
         self.attributes = attributes
+        """What today's code has set. A run that continues this one starts with them."""
+        self.recorded = attributes
+        """What the journal has. The code reads these, so that a replay reads the same (J-2)."""
 
     def close(self) -> None:
         """Drop the reference to the activation, which has left memory."""
@@ -156,9 +159,32 @@ class RunAttributes:
         attributes = check_count(changed(self.attributes, changes))
         machine = self._run.machine
         record = kinds.Described(machine.next_call, machine.now_us, changes)
-        if machine.record_immediate(record) is None:
+        if (stored := machine.record_immediate(record)) is None:
             raise Evicted
+        is_same = self.recorded is self.attributes and stored is record
+        self.recorded = attributes if is_same else changed(self.recorded, stored.changes)
         self.attributes = attributes
+
+    def read(self, key: SearchKey[T]) -> T | None:
+        """Return the value of a key, or None. Raises `TypeError` if it has another type."""
+        if not isinstance(key, SearchKey):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(f'get_search takes a key, such as SearchKey[str]("Name"), not {key!r}')
+        convert = key._read  # pyright: ignore[reportPrivateUsage]
+        if (attribute := self.recorded.get(key.name)) is None:
+            return None
+        value: Any = (
+            list(attribute.value) if isinstance(attribute.value, tuple) else attribute.shown
+        )
+        if convert is _whole and type(value) is float and value.is_integer():
+            value = int(value)  # Whole numbers and floats are one kind of attribute.
+        try:
+            typed = convert(value)
+        except (TypeError, ValueError):
+            raise TypeError(
+                f"the search attribute '{key.name}' is {value!r:.60}, which does not have the type"
+                " of its key; read it with a key of the type that it was set with"
+            ) from None
+        return cast("T", typed.value if convert is _float else value)
 
 
 # ---------------------------------------------------------------- values

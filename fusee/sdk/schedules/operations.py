@@ -24,7 +24,7 @@ from fusee.loop.evict import Evicted
 from fusee.record.attributes import Attribute, AttributeKind, changed
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import text_of
-from fusee.record.kinds import Drawn, OpKind, Outcome
+from fusee.record.kinds import Drawn, OpKind, Outcome, with_child_headers
 from fusee.record.schedules import SCHEDULE
 from fusee.sdk.ops.children import Child, ChildOptions, record_child, send_message
 from fusee.sdk.schedules.messages import BadInput, NoWorkflow, UncheckedInput
@@ -161,6 +161,7 @@ def start_run(
 ) -> ScheduledRun:
     """Start a run of the schedule `name`. The run outlives the schedule."""
     attributes = changed(definition.attributes, {SCHEDULE: Attribute(AttributeKind.TEXT, name)})
+    memo = with_child_headers(memo, definition.headers)
     options = ChildOptions(
         close_policy="abandon",
         reuse="reject",

@@ -75,6 +75,8 @@ class Definition(msgspec.Struct, frozen=True):
     passed_version: str | None = None
     """The version of the function given to `put`. It decides among versions that have no order."""
     queue: QueueOptions | None = None
+    headers: bytes = b""
+    """The encoded headers of each run. From format level 8 on (SC-15)."""
 
 
 class Waiting(msgspec.Struct):
@@ -87,6 +89,8 @@ class Waiting(msgspec.Struct):
     is_paused: bool = False
     """It was waiting when the schedule was paused, and goes on waiting until it is resumed."""
     is_backfill: bool = False
+    is_repeat: bool = False
+    """Its time may have had a run already (SC-16)."""
 
 
 class OpenRun(msgspec.Struct):
@@ -148,6 +152,8 @@ class State(Results):
     backfills: Results = msgspec.field(default_factory=Results)
     is_backfill_last: bool = False
     """Whether the last run that completed or failed was in the lane of backfills."""
+    repeats: int = 0
+    """How many backfills have repeated a period (SC-16)."""
 
     @property
     def carried_s(self) -> int | None:

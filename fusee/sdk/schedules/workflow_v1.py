@@ -21,8 +21,9 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec.structs import replace
 
+from fusee.api.run_options import checked_headers
 from fusee.base.durations import LATEST_US, instant, instant_us
-from fusee.base.errors import AlreadyFinished, AlreadyRunning
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, PayloadError
 from fusee.base.format_levels import FormatLevel
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.record.schedules import (
@@ -287,6 +288,28 @@ class _Scheduler:
         accepted = self._offer(new)
         return BackfillResult(accepted, len(entries) - len(new), len(new) - accepted)
 
+    def _offer_again(self, times_s: list[int], overlap: Overlap) -> BackfillResult:
+        """Apply an overlap policy to all these times, under IDs that no run has had (SC-16)."""
+        self.state.repeats += 1
+        suffix = f"repeat-{self._number(self.state.repeats)}"
+        entries = [
+            Waiting(
+                f"{self._name}@{time_text(at_s)}-{suffix}",
+                at_s,
+                overlap,
+                is_backfill=True,
+                is_repeat=True,
+            )
+            for at_s in times_s
+        ]
+        accepted = self._offer(entries)
+        return BackfillResult(accepted, 0, len(entries) - accepted)
+
+    def _number(self, count: int) -> str:
+        """Return a count for a run's ID. A deleted schedule may have used the plain numbers."""
+        generation = self.state.generation
+        return f"{generation}.{count}" if generation > 1 else str(count)
+
     def _offer(self, entries: list[Waiting]) -> int:
         """Let runs of one lane wait, as far as their policy allows; return how many (SC-5)."""
         state = self.state
@@ -372,7 +395,8 @@ class _Scheduler:
                 return
             self._miss("id_in_use", 1)
         state.failed_starts, state.start_error = 0, ""
-        if not entry.is_manual:
+        is_known = entry.is_repeat and started.contains(state.started, entry.at_s)
+        if not (entry.is_manual or is_known):
             started.add(state.started, entry.at_s)
 
     def _memo_for(self, entry: Waiting) -> bytes:
@@ -464,16 +488,23 @@ class _Scheduler:
         if self.state.definition is None:
             raise messages.NoSchedule
 
+    def _check_level(self, update: Put | Backfill) -> None:
+        if problem := messages.missing_level(update, self._activation.services.group_level()):
+            raise messages.NeedsUpgrade(problem)
+
     def _check_put(self, put: Put) -> None:
         is_new, timing = self.state.definition is None, put.definition.timing
         if self._is_deleted:
             raise messages.NoSchedule
         if put.must_be_new and not is_new:
             raise messages.ScheduleExists(f"the schedule {self._name!r} exists already")
+        self._check_level(put)
         operations.checked_input(self._activation, put.definition, is_plain_json=put.is_plain_json)
         try:
             planner.check_timing(timing)
-        except ValueError as error:
+            if checked_headers(put.definition.headers) != put.definition.headers:
+                raise ValueError("the headers of a schedule must be a compact JSON object")
+        except (ValueError, PayloadError) as error:
             raise BadValue(str(error)) from None
         if is_new and planner.never_fires(timing, self._real_us() // US_PER_S):
             raise BadValue(
@@ -483,6 +514,7 @@ class _Scheduler:
 
     def _check_backfill(self, backfill: Backfill) -> None:
         self._check_exists()
+        self._check_level(backfill)
         if backfill.last_s > self._real_us() // US_PER_S:
             raise BadValue("a backfill must not end in the future; use trigger to start a run now")
         try:
@@ -564,8 +596,7 @@ class _Scheduler:
     async def _trigger(self, overlap: Overlap | None) -> str | None:
         state = self.state
         state.triggers += 1
-        # A deleted schedule of the same name may have used the plain numbers.
-        number = f"{state.generation}.{state.triggers}" if state.generation > 1 else state.triggers
+        number = self._number(state.triggers)
         run_id, policy = f"{self._name}@manual-{number}", overlap or self._definition.overlap
         if not self._offer([Waiting(run_id, self._now_s(), policy, is_manual=True)]):
             return None
@@ -578,12 +609,14 @@ class _Scheduler:
 
     def _backfill(self, backfill: Backfill) -> BackfillResult:
         times_s = recorded(self._activation, list[int], lambda: self._times_of(backfill))
+        if backfill.repeat:
+            return self._offer_again(times_s, backfill.overlap)
         if doubtful := started.doubtful(self.state.started, times_s):
             self._ctx.log.diagnose(
                 "inexact-backfill",
                 "has skipped %d times of a backfill, from %s to %s, which may never have had a run:"
                 " its history of such old times is inexact. Check them, and backfill the missing"
-                " ones with a new, paused schedule",
+                " ones with the option repeat",
                 len(doubtful),
                 time_text(doubtful[0]),
                 time_text(doubtful[-1]),

@@ -75,7 +75,8 @@ async def change_schedule(call: PageCall, form: Form) -> Page | str:
             started = int(await client.trigger(name, overlap) is not None)
         else:
             period = _time_in(form, "from"), _time_in(form, "to")
-            started = (await client.backfill(name, *period, overlap or "buffer_all")).accepted
+            policy, repeat = overlap or "buffer_all", "repeat" in form
+            started = (await client.backfill(name, *period, policy, repeat=repeat)).accepted
     except Exception as error:
         return _schedule_page(action, form, error)
     return link("schedule", name=name, done=action.name, started=started)

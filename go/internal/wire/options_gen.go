@@ -121,22 +121,23 @@ type RetryRunOptions struct {
 
 // The whole definition of a schedule. An option that is left out has its default.
 type ScheduleOptions struct {
-	Queue          string         `json:"queue,omitzero"`
-	QueueKey       any            `json:"queue_key,omitzero"`
-	Priority       int            `json:"priority,omitzero"`
-	QueueTimeout   string         `json:"queue_timeout,omitzero"`
-	Overlap        string         `json:"overlap,omitzero"`
-	Catchup        string         `json:"catchup,omitzero"`
-	Jitter         string         `json:"jitter,omitzero"`
-	PauseOnFailure bool           `json:"pause_on_failure,omitzero"`
-	Skip           any            `json:"skip,omitzero"`
-	Starts         time.Time      `json:"starts,omitzero"`
-	Ends           time.Time      `json:"ends,omitzero"`
-	Paused         bool           `json:"paused,omitzero"`
-	Version        string         `json:"version,omitzero"`
-	Timeout        string         `json:"timeout,omitzero"`
-	Search         map[string]any `json:"search,omitzero"`
-	Reason         string         `json:"reason,omitzero"`
+	Queue          string            `json:"queue,omitzero"`
+	QueueKey       any               `json:"queue_key,omitzero"`
+	Priority       int               `json:"priority,omitzero"`
+	QueueTimeout   string            `json:"queue_timeout,omitzero"`
+	Overlap        string            `json:"overlap,omitzero"`
+	Catchup        string            `json:"catchup,omitzero"`
+	Jitter         string            `json:"jitter,omitzero"`
+	PauseOnFailure bool              `json:"pause_on_failure,omitzero"`
+	Skip           any               `json:"skip,omitzero"`
+	Starts         time.Time         `json:"starts,omitzero"`
+	Ends           time.Time         `json:"ends,omitzero"`
+	Paused         bool              `json:"paused,omitzero"`
+	Version        string            `json:"version,omitzero"`
+	Timeout        string            `json:"timeout,omitzero"`
+	Search         map[string]any    `json:"search,omitzero"`
+	Reason         string            `json:"reason,omitzero"`
+	Headers        map[string]string `json:"headers,omitzero"`
 }
 
 // One of: Cron with TZ, Gap and Fold; Every with Offset; or At.
@@ -162,6 +163,7 @@ type BackfillOptions struct {
 	Start   time.Time `json:"start"`
 	End     time.Time `json:"end"`
 	Overlap string    `json:"overlap,omitzero"`
+	Repeat  bool      `json:"repeat,omitzero"`
 }
 
 // The new bounds of a queue. One that is left out keeps its value.

@@ -86,6 +86,7 @@ pub struct Event {
     pub recorded: Recorded,
     pub input: Json,
     pub schedule: Option<Box<ScheduledStart>>,
+    pub search: BTreeMap<String, Json>,
     pub effect: String,
     pub value: Json,
     pub error: Option<Box<Error>>,
@@ -133,6 +134,7 @@ pub struct Recorded {
     pub random: Vec<f64>,
     pub uuid: Vec<String>,
     pub map_limits: BTreeMap<String, u64>,
+    pub search: Vec<BTreeMap<String, Json>>,
 }
 
 #[derive(Default, serde::Deserialize)]

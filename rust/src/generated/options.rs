@@ -467,6 +467,11 @@ impl crate::client::PutSchedule {
     pub fn reason(self, value: impl Into<String>) -> Self {
         self.option("reason", value.into())
     }
+
+    /// Adds a header, which the run's steps and children get.
+    pub fn header(self, name: &str, value: impl Into<String>) -> Self {
+        self.option("headers", Fields::default().with(name.to_owned(), value.into()))
+    }
 }
 
 impl crate::client::Trigger {
@@ -490,6 +495,11 @@ impl crate::client::Backfill {
     /// Says what happens while the schedule's last run is open. The default is `BufferAll`.
     pub fn overlap(self, value: Overlap) -> Self {
         self.option("overlap", value)
+    }
+
+    /// Also runs the times that have had a run, under new IDs and idempotency keys.
+    pub fn repeat(self, value: bool) -> Self {
+        self.option("repeat", value)
     }
 }
 

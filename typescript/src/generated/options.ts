@@ -153,6 +153,8 @@ export interface ScheduleOptions {
   search?: Record<string, TimeValue | readonly string[] | boolean | number | string>;
   /** It is recorded or logged. */
   reason?: string;
+  /** The headers of each run. */
+  headers?: Record<string, string>;
 }
 
 /** One of: `cron` with `tz`, `gap` and `fold`; `every` with `offset`; or `at`. */
@@ -180,6 +182,8 @@ export interface BackfillOptions {
   start: Date;
   end: Date;
   overlap?: "allow_all" | "buffer_all" | "buffer_one" | "cancel_other" | "skip" | "terminate_other";
+  /** Also run the times that have had a run. */
+  repeat?: boolean;
 }
 
 /** The new bounds of a queue. One that is left out keeps its value. */
@@ -220,10 +224,10 @@ export const OPTION_NAMES = {
   StartOptions: ["queue", "queueKey", "priority", "queueTimeout", "version", "onConflict", "reuse", "delay", "timeout", "timeoutGrace", "memo", "headers", "debounce", "debounceMax", "search"],
   ResetOptions: ["reason", "to", "newId", "reapply", "version", "repeatEffects", "dryRun"],
   RetryRunOptions: ["reason", "acceptInputs"],
-  ScheduleOptions: ["queue", "queueKey", "priority", "queueTimeout", "overlap", "catchup", "jitter", "pauseOnFailure", "skip", "starts", "ends", "paused", "version", "timeout", "search", "reason"],
+  ScheduleOptions: ["queue", "queueKey", "priority", "queueTimeout", "overlap", "catchup", "jitter", "pauseOnFailure", "skip", "starts", "ends", "paused", "version", "timeout", "search", "reason", "headers"],
   Calendar: ["cron", "tz", "gap", "fold", "every", "offset", "at"],
   TriggerOptions: ["reason", "overlap"],
-  BackfillOptions: ["reason", "start", "end", "overlap"],
+  BackfillOptions: ["reason", "start", "end", "overlap", "repeat"],
   QueueSettings: ["reason", "concurrency", "concurrencyPerKey", "rate", "per", "burst", "maxWaiting"],
   LimitSettings: ["reason", "size", "per", "burst"],
   TimeValue: ["time"],

@@ -79,6 +79,7 @@ class ScheduleBody(QueueFields, frozen=True, kw_only=True):
     timeout: Duration | None = None
     search: Search | None = None
     reason: Reason = ""
+    headers: Annotated[dict[str, str], Meta(description="The headers of each run.")] | None = None
 
 
 class TriggerBody(ReasonBody, frozen=True):
@@ -93,6 +94,7 @@ class BackfillBody(ReasonBody, frozen=True, kw_only=True):
     start: Time
     end: Time
     overlap: Overlap = "buffer_all"
+    repeat: Annotated[bool, Meta(description="Also run the times that have had a run.")] = False
 
 
 class ReasonParameters(Input, frozen=True):
@@ -172,6 +174,7 @@ async def put_schedule(call: ApiCall[NoParameters, ScheduleBody]) -> PutResponse
         queue_key=body.queue_key,
         priority=body.priority,
         queue_timeout=body.queue_timeout,
+        headers=body.headers,
     )
     definition = replace(
         put.definition,
@@ -199,9 +202,9 @@ async def trigger_schedule(call: ApiCall[NoParameters, TriggerBody]) -> TriggerR
 
 
 async def backfill_schedule(call: ApiCall[NoParameters, BackfillBody]) -> BackfillResult:
-    """Start a run for each past time of a period that has not had one."""
-    body = call.body
-    return await _client(call, "backfill").backfill(call.name, body.start, body.end, body.overlap)
+    """Start a run for each time of a past period that has not had one, or with `repeat` for all."""
+    body, client = call.body, _client(call, "backfill")
+    return await client.backfill(call.name, body.start, body.end, body.overlap, repeat=body.repeat)
 
 
 async def delete_schedule(call: ApiCall[ReasonParameters, None]) -> EmptyResponse:

@@ -98,6 +98,11 @@ public final class ScheduleOptions extends Options {
         return new ScheduleOptions(with("reason", value));
     }
 
+    /** The headers of each run. */
+    public ScheduleOptions withHeaders(Map<String, String> value) {
+        return new ScheduleOptions(with("headers", value));
+    }
+
     /** The workflow is in Python, and the input's fields are its arguments. */
     public ScheduleOptions withNamedArguments(boolean value) {
         return new ScheduleOptions(with("named_arguments", value));

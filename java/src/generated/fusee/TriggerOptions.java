@@ -24,4 +24,9 @@ public final class TriggerOptions extends Options {
     public TriggerOptions withOverlap(Overlap value) {
         return new TriggerOptions(with("overlap", value));
     }
+
+    /** A backfill also runs the times that have had a run. A trigger refuses this. */
+    public TriggerOptions withRepeat(boolean value) {
+        return new TriggerOptions(with("repeat", value));
+    }
 }
