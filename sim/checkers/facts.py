@@ -35,6 +35,7 @@ from fusee.record.group import (
 from fusee.record.items import decode_values
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
+    AttemptBegun,
     AttemptFailed,
     BuildChanged,
     ChildScheduled,
@@ -107,6 +108,8 @@ class Facts:
         self._results: dict[str, dict[int, Completed]] = defaultdict(dict)
         self.completed: dict[str, Completed] = {}
         self.attempts_failed: dict[str, int] = {}
+        self.begun: set[tuple[str, int]] = set()
+        """The operation and the attempt of each begin that is not withdrawn."""
         self.signals: dict[tuple[str, str], bytes] = {}
         self.closed: dict[str, Closed] = {}
         self.parked: set[str] = set()
@@ -234,6 +237,8 @@ class Facts:
                 if record.attempt != self.attempts_failed.get(key, 0) + 1:
                     self.contradictions.append(f"{key}: attempt {record.attempt} is out of order")
                 self.attempts_failed[key] = record.attempt
+            case AttemptBegun():
+                self._begins_attempt(f"{run}/{record.position}", record.attempt)
             case SignalReceived():
                 self._once(self.signals, (run, record.signal_id), record.payload)
                 self._names[run, record.number] = record.name
@@ -257,6 +262,13 @@ class Facts:
                 self._once(self.resets, run, record)
             case _:
                 pass
+
+    def _begins_attempt(self, key: str, attempt: int) -> None:
+        """Add the begin of an attempt. With the attempt 0, withdraw the last one."""
+        if attempt:
+            self.begun.add((key, attempt))
+        else:
+            self.begun.discard((key, self.attempts_failed.get(key, 0) + 1))
 
     def _writes(self, run: str, record: ItemsWritten) -> None:
         """Add entries, which are no part of a journal. Their writer must not have ended."""

@@ -15,6 +15,8 @@ from sim.harness.server import ServerHarness
 from sim.workloads.pools import CALM_DRAIN_S, PoolWorkload
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
     from fusee.testing.world.world import World
@@ -25,10 +27,13 @@ DRAINING: Settings = Settings(restart_us_max=20_000, drain_s=CALM_DRAIN_S)
 
 
 class _Pools(ClusterHarness):
+    interrupts: bool = False
+    """Whether the scenario may interrupt an attempt of an at-most-once step."""
+
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
-        """Return the workflow that uses pools."""
-        self.workload = PoolWorkload(ledger, is_calm=True)
-        return [self.workload.workflow]
+        """Return the workflows that use pools."""
+        self.workload = PoolWorkload(ledger, is_calm=True, interrupts=self.interrupts)
+        return self.workload.workflows
 
     async def serve(self, machine: Any, slots: int = 1) -> None:
         """Have the present process of a machine serve the shared pool and its private one."""
@@ -40,7 +45,16 @@ class _Pools(ClusterHarness):
 
     def render(self, machine: World, workflow_id: str, *jobs: tuple[bool, int, int]) -> Any:
         """Run parallel jobs, as in `pools.Plan`. Return the task that gets their results."""
-        workflow, plan = self.workload.workflow, [list(jobs)]
+        return self._run_stage(machine, self.workload.workflow, workflow_id, jobs)
+
+    def campaign(self, machine: World, workflow_id: str, *steps: tuple[str, int, int]) -> Any:
+        """Like `render`, for steps as in `at_most_once.Plan`."""
+        return self._run_stage(machine, self.workload.once.workflow, workflow_id, steps)
+
+    def _run_stage(
+        self, machine: World, workflow: Workflow[Any, Any], workflow_id: str, stage: Iterable[Any]
+    ) -> Any:
+        plan = [list(stage)]
         return asyncio.ensure_future(
             machine.call(lambda one: one.options(request_id="1").run(workflow, workflow_id, plan))
         )
@@ -57,7 +71,7 @@ class _Pools(ClusterHarness):
         return task.result()
 
     def check(self) -> None:
-        """Also check the steps that have timed out."""
+        """Also check the steps that have failed."""
         self.workload.check(self.group.world.marks.hit)
         super().check()
 

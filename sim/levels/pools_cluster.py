@@ -41,15 +41,16 @@ class Seed(cluster.Seed):
         left_out = frozenset(cluster.FAMILIES) - CALM if self._is_calm else LEFT_OUT
         keys = (TEST_KEY,) if seed % 4 == 1 else ()
         without = options.without | left_out
+        self._deposes = "handover" not in without
         super().__init__(seed, cluster.Options(without, options.events_max, keys=keys))
         self._rolls = self._is_calm and "close" not in options.without
         for machine in self.group.machines if self._is_calm else ():
             machine.settings = replace(machine.settings, drain_s=pools.CALM_DRAIN_S)
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
-        """Return the workflow that uses pools, beside those that the level expects."""
-        self.workload = pools.PoolWorkload(ledger, is_calm=self._is_calm)
-        return [self.workload.workflow, *workflows(service)]
+        """Return the workflows that use pools, beside those that the level expects."""
+        self.workload = pools.PoolWorkload(ledger, is_calm=self._is_calm, interrupts=self._deposes)
+        return [*self.workload.workflows, *workflows(service)]
 
     def make_clients(self) -> list[Any]:
         """Return the clients."""
@@ -73,7 +74,7 @@ class Seed(cluster.Seed):
                 random.choice(staying).close()
 
     def check_workload(self) -> None:
-        """Check the steps that have timed out."""
+        """Check the steps that have failed."""
         self.workload.check(self.world.marks.hit)
 
 

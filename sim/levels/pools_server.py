@@ -41,9 +41,9 @@ class Seed(server.Seed):
         return replace(settings, drain_s=pools.CALM_DRAIN_S) if self._is_calm else settings
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
-        """Return the workflow that uses pools, beside those that the level expects."""
+        """Return the workflows that use pools, beside those that the level expects."""
         self.workload = pools.PoolWorkload(ledger, is_calm=self._is_calm)
-        return [self.workload.workflow, *workflows(service)]
+        return [*self.workload.workflows, *workflows(service)]
 
     def make_clients(self) -> list[Any]:
         """Return the clients."""
@@ -55,7 +55,7 @@ class Seed(server.Seed):
             await super().story()
 
     def check_workload(self) -> None:
-        """Check the steps that have timed out."""
+        """Check the steps that have failed."""
         self.workload.check(self.world.marks.hit)
 
 

@@ -1,7 +1,8 @@
 """Steps in pools that the engines themselves serve, and the checkers of those steps.
 
 Each process serves the shared pool and a private one with `Engine.serve`. A run sends steps to the
-shared pool, or asks there for a private pool and sends its next step to that process.
+shared pool, or asks there for a private pool and sends its next step to that process. Other
+runs have the steps of `at_most_once.py`.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import fusee
 from fusee import Context, PoolTimeout, current_step
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import LOGGERS
+from sim.workloads import at_most_once
 from sim.workloads.clients import unchecked
 
 if TYPE_CHECKING:
@@ -32,7 +34,10 @@ if TYPE_CHECKING:
 
 POOL: Final = "shared"
 TIMED_OUT: Final = "timed out"
-MARKS: Final = ("pool:timed-out", "pool:private", "pool:private-lost", "pool:repeated", "pool:calm")
+MARKS: Final = (
+    *("pool:timed-out", "pool:private", "pool:private-lost", "pool:repeated", "pool:calm"),
+    *at_most_once.MARKS,
+)
 CALM_DRAIN_S: Final = 5.0
 """Long enough for every step of this workload."""
 
@@ -50,8 +55,7 @@ def is_calm(seed: int) -> bool:
 
 def private_pool(process: Process) -> str:
     """Return the name of the pool that only one process serves."""
-    machine: Any = process.world
-    return f"private:{machine.slot}-{process.number}"
+    return f"private:{getattr(process.world, 'slot', 0)}-{process.number}"
 
 
 @asynccontextmanager
@@ -84,8 +88,12 @@ async def serving(
 class PoolWorkload:
     """The workflow `render`, its steps, and the record of their calls."""
 
-    def __init__(self, ledger: Ledger, *, is_calm: bool) -> None:
-        """With `is_calm` no process is lost, so no step may be called twice."""
+    def __init__(self, ledger: Ledger, *, is_calm: bool, interrupts: bool = False) -> None:
+        """With `is_calm` no process is lost, so no step may be called twice.
+
+        With `interrupts`, an attempt of an at-most-once step may still be interrupted, as when a
+        primary ends its reign at once.
+        """
         self.calls: dict[str, list[Process]] = {}
         """By key, the processes that have called a step."""
         self._ledger = ledger
@@ -118,7 +126,11 @@ class PoolWorkload:
             return ends
 
         self.workflow: Workflow[Any, Any] = render
-        self._steps = [locate, crunch]
+        self.once = at_most_once.AtMostOnceWorkload(
+            ledger, POOL, is_calm=is_calm and not interrupts
+        )
+        self.workflows = [self.workflow, self.once.workflow]
+        self._steps = [locate, crunch, self.once.served]
 
     def serve(self, process: Process, slots: int | None = None) -> None:
         """Have a process serve both of its pools."""
@@ -146,7 +158,7 @@ class PoolWorkload:
         return process
 
     def check(self, mark: Callable[[str], None]) -> None:
-        """Check the steps that have failed at their `pool_timeout`, once all runs have ended."""
+        """Check the steps that have failed, once all runs have ended."""
         facts = self._ledger.facts
         for key, completed in facts.completed.items():
             if b"PoolTimeout" not in completed.payload:
@@ -159,16 +171,28 @@ class PoolWorkload:
                 mark("pool:private-lost")
             if self._is_calm and key in self.calls:
                 self._ledger.blame(f"step {key} has timed out, although it had a lease (RP-19)")
+        self.once.check(mark)
         if self._is_calm:
             mark("pool:calm")
 
-    def clients(self, callers: Callers, seed: int) -> list[Any]:
+    def clients(self, callers: Callers | World, seed: int) -> list[Any]:
         """Return the clients."""
-        names = ("anna", "ben", "cleo")
+        render, campaign = (self.workflow, _draw_plan), (self.once.workflow, at_most_once.draw_plan)
+        work = {"anna": render, "ben": render, "cleo": render, "dora": campaign}
         return [
-            PoolClient(callers, self._ledger, self.workflow, stream(seed, one), one)
-            for one in names
+            PoolClient(callers, self._ledger, workflow, draw, stream(seed, name), name)
+            for name, (workflow, draw) in work.items()
         ]
+
+
+def _draw_plan(random: Random) -> Plan:
+    def draw_job() -> tuple[bool, int, int]:
+        is_private = random.random() < 0.3
+        timeouts_ms = [5, 100, 1_500] if is_private else [0, 0, 5, 100]
+        return is_private, random.choice([0, 0, 20, 200, 200, 1_300]), random.choice(timeouts_ms)
+
+    sizes = [random.randint(1, 3) for _ in range(random.randint(1, 2))]
+    return [[draw_job() for _ in range(size)] for size in sizes]
 
 
 class PoolClient:
@@ -176,15 +200,17 @@ class PoolClient:
 
     def __init__(
         self,
-        callers: Callers,
+        callers: Callers | World,
         ledger: Ledger,
         workflow: Workflow[Any, Any],
+        draw_plan: Callable[[Random], object],
         random: Random,
         name: str,
     ) -> None:
         self._callers = callers
         self._ledger = ledger
         self._workflow = workflow
+        self._draw_plan = draw_plan
         self._random = random
         self._name = name
         self._count = 0
@@ -199,15 +225,8 @@ class PoolClient:
         for run in runs:
             await run
 
-    def _draw_job(self) -> tuple[bool, int, int]:
-        random = self._random
-        is_private = random.random() < 0.3
-        timeouts_ms = [5, 100, 1_500] if is_private else [0, 0, 5, 100]
-        return is_private, random.choice([0, 0, 20, 200, 200, 1_300]), random.choice(timeouts_ms)
-
     async def _run(self, workflow_id: str) -> None:
-        sizes = [self._random.randint(1, 3) for _ in range(self._random.randint(1, 2))]
-        plan: Plan = [[self._draw_job() for _ in range(size)] for size in sizes]
+        plan = self._draw_plan(self._random)
 
         def make(engine: Engine) -> Awaitable[Any]:
             return engine.options(request_id=workflow_id).run(self._workflow, workflow_id, plan)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from fusee.testing.world.outcome import SeedVerdict
-from sim.levels import fleets_server, model_server, pools_cluster, pools_server, server
+from sim.levels import fleets_server, model_server, pools, pools_cluster, pools_server, server
 
 TRACES = """
 import gc
@@ -41,13 +41,14 @@ def test_seeds_with_fleets_are_clean_and_move_open_runs():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", [pools_server, pools_cluster])
+@pytest.mark.parametrize("level", [pools, pools_server, pools_cluster])
 def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
     outcomes = [level.run_seed(seed) for seed in range(5)]
 
     assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     marks = {mark for outcome in outcomes for mark in outcome.marks}
     assert {"pool:private", "pool:private-lost", "pool:calm"} <= marks
+    assert any(mark.startswith("at-most-once:interrupted") for mark in marks)
 
 
 @pytest.mark.slow
