@@ -10,7 +10,7 @@ import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
 from sqlalchemy.orm import scoped_session, sessionmaker
 
-from fusee import Engine, Retry
+from fusee import Engine, Interceptor, Retry
 from fusee.integrations.sqlalchemy import Database, metadata
 from tests.integrations.apps import (
     DjangoSql,
@@ -415,3 +415,33 @@ async def test_a_callback_that_hangs_delays_the_result_until_the_timeout(app, is
         finally:
             may_end.set()
     assert caplog.text.count("but has committed") == 1
+
+
+# ---------------------------------------------------------------- options of other steps
+
+
+@in_loop
+async def test_a_transactional_step_refuses_to_run_at_most_once(app):
+    calls = []
+    workflow = calling(entering(app, calls), at_most_once=True)
+
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        error = await failure_of(engine.run(workflow, "r", "r"))
+
+    assert "takes effect once; leave out at_most_once" in str(error)
+    assert calls == []
+
+
+@in_loop
+async def test_an_interceptor_sees_the_arguments_without_the_session(app):
+    seen = []
+
+    class Arguments(Interceptor):
+        def step(self, step):
+            seen.append(dict(step.arguments))
+
+    workflow = calling(entering(app, []))
+    async with Engine.open(":memory:", workflows=[workflow], interceptors=[Arguments()]) as engine:
+        await engine.run(workflow, "r", "anna")
+
+    assert seen == [{"name": "anna"}]
