@@ -247,7 +247,8 @@ class Engine(OpenableEngine):
             record_errors_on_close: Record the error of a step that fails while the engine closes.
                 By default that step runs again, because the shutdown may have caused the error.
             open_children: How many open children a run may have. The default and maximum is 10,000.
-            child_depth: How deeply children may be nested. The default is 64.
+            child_depth: How deeply children may be nested, including abandoned ones. Without it,
+                the limit is 64, and an abandoned child begins a new count.
             on_stop: What happens when the engine stops, for example after a failed write. With
                 "raise" (the default), waiting and later calls raise `EngineStopped`, `stopped` has
                 the cause, and the application should exit. "exit" ends the process at once with

@@ -139,7 +139,7 @@ class OpRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
     ordinal: int
     position: int
     depth: int = 0
-    """In `Started.parent`, how many ancestors the started run has."""
+    """In `Started.parent`, how deeply the started run is nested (CH-9)."""
 
 
 class QueueOptions(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -25,7 +25,6 @@ from fusee.base.limits import (
     ASYNC_STEPS_MAX,
     BLOCKED_AFTER_S,
     BLOCKED_AFTER_S_MIN,
-    CHILD_DEPTH_MAX,
     HANDOVER_GRACE_S,
     JOURNAL_BYTES_MAX,
     JOURNAL_BYTES_MAX_MIN,
@@ -434,8 +433,11 @@ class EngineConfig(_Table):
         "How many open children a run may have.",
         OPEN_CHILDREN_MAX,
     )
-    child_depth: int = _setting(
-        types.whole_number(1), "How deeply children may be nested.", CHILD_DEPTH_MAX
+    child_depth: int | None = _setting(
+        types.whole_number(1),
+        "How deeply children may be nested, including abandoned ones. If it is not set, the limit"
+        " is 64, and an abandoned child begins a new count.",
+        None,
     )
     cluster: ClusterConfig | None = None
     """Makes the engine one replica of a group."""

@@ -18,4 +18,6 @@ def journal_limits_of(config: EngineConfig) -> JournalLimits:
 
 def child_limits_of(config: EngineConfig) -> ChildLimits:
     """Return the bounds that the settings give to the children of a run."""
-    return ChildLimits(config.open_children, config.child_depth)
+    if config.child_depth is None:
+        return ChildLimits(config.open_children)
+    return ChildLimits(config.open_children, config.child_depth, counts_abandoned=True)

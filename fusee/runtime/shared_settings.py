@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
+from fusee.base.limits import CHILD_DEPTH_MAX
 from fusee.base.replica_settings import LISTEN, MODE, NOT_SET, ReplicaSettings
 from fusee.runtime.config import BACKUP, SETTINGS
 
@@ -25,6 +26,11 @@ if TYPE_CHECKING:
 
 def _plain(value: object) -> str:
     return NOT_SET if value is None else str(value).lower()
+
+
+def _depth(value: int | None) -> str:
+    """Earlier releases announce the default as its number."""
+    return str(value or CHILD_DEPTH_MAX)
 
 
 def _name(value: str | None) -> str:
@@ -58,7 +64,7 @@ COMPARED: dict[str, Callable[[Any], str]] = {
     "stream_bytes": _plain,
     "check_inputs": _plain,
     "open_children": _plain,
-    "child_depth": _plain,
+    "child_depth": _depth,
     "backup.url": _location,
     "backup.endpoint": _endpoint,
     "backup.interval": _duration,
@@ -116,8 +122,11 @@ NOT_COMPARED = {
 def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None) -> ReplicaSettings:
     """Return what a replica that runs workflows announces to its peers and to operators."""
     own = [key for key in COMPARED if key not in _BACKUP_KEYS]
+    values = {MODE: "embedded"} | _texts(config, own) | _backup_texts(config)
+    if config.child_depth in (None, CHILD_DEPTH_MAX):  # Their texts agree, but not their effects.
+        values["child_depth (whether set)"] = _whether_set(config.child_depth)
     return ReplicaSettings(
-        values={MODE: "embedded"} | _texts(config, own) | _backup_texts(config),
+        values=values,
         key_ids=() if cipher is None else cipher.key_ids,
         wants_encryption=cipher is not None and not config.defer_encryption,
         code=hash128(repr(sorted(registry.code)).encode()).hex(),

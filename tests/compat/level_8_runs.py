@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, ClassVar
 
 import pydantic
@@ -143,3 +144,49 @@ async def check_values(directory, monkeypatch):
         run = engine.get(keeps_values, "values")
         await run.signal("go")
         assert await run.result()
+
+
+DAY = datetime(2024, 5, 1, tzinfo=UTC)
+LONG_ID = "x" * 512
+
+
+@fusee.workflow
+async def exports(ctx: fusee.Context) -> str:
+    await ctx.wait_for("go")
+    return ctx.headers["tenant"]
+
+
+@fusee.workflow
+async def hands_over(ctx: fusee.Context, is_last: bool) -> str:
+    if is_last:
+        await ctx.wait_for("go")
+        return ctx.info.id
+    return (await ctx.options(close_policy="abandon").map(hands_over, [True]))[0]
+
+
+async def record_schedules(directory):
+    """Leave a schedule with headers and two repeats, and an abandoned child with a shortened ID."""
+    async with fusee.Engine.open(directory, workflows=[exports, hands_over]) as engine:
+        schedules = engine.schedules.options(headers={"tenant": "acme"}, paused=True)
+        await schedules.put("s", fusee.Every("1d"), exports)
+        for _ in range(2):
+            await schedules.backfill("s", DAY, DAY, repeat=True)
+        await engine.start(hands_over, LONG_ID, False)
+        await asyncio.sleep(1)
+
+
+async def check_schedules(directory):
+    async with fusee.Engine.open(directory, workflows=[exports, hands_over], strict=True) as engine:
+        assert await engine.schedules.backfill("s", DAY, DAY) == 0
+        assert await engine.schedules.backfill("s", DAY, DAY, repeat=True) == 1
+        for number in (1, 2, 3):
+            run = engine.get(exports, f"s@2024-05-01T00:00:00Z-repeat-{number}")
+            while run.id not in (await engine.schedules.describe("s")).recent_ids:
+                await asyncio.sleep(0.01)
+            await run.signal("go")
+            assert await run.result() == "acme"
+
+        parent = engine.get(hands_over, LONG_ID)
+        (child,) = (await parent.describe()).children
+        await engine.get(hands_over, child.id).signal("go")
+        assert await parent.result() == child.id

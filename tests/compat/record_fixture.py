@@ -14,7 +14,7 @@ encrypted one, and in the backup of the latter. From version 5 on, it holds the 
 also holds a server's directory with stored calls. From version 6 on, it holds the runs of
 `level_6_runs`: in a killed directory, and in an encrypted one that was closed. It also holds the
 run of `hosted_runs`. From version 7 on, it holds the runs of `level_7_runs` in the same two ways.
-From version 8 on, it holds the servers and the run of `level_8_runs`.
+From version 8 on, it holds the servers and the runs of `level_8_runs`.
 """
 
 from __future__ import annotations
@@ -76,6 +76,7 @@ CLOSED = (
     "server-8",
     "fleets-8",
     "values-8",
+    "schedules-8",
 )
 KILLED = ("killed", "group", "level-4", "level-5", "level-6", "level-7")
 PARKED_AFTER_S = 12
@@ -170,6 +171,9 @@ async def write(kind, place):
         return
     if kind == "values-8":
         await level_8_runs.record_values(place / kind)
+        return
+    if kind == "schedules-8":
+        await level_8_runs.record_schedules(place / kind)
         return
     if kind == "fleets-8":
         await level_8_runs.record_fleets(place / kind)

@@ -247,6 +247,12 @@ async def test_a_run_replays_the_payloads_of_level_8(stored, monkeypatch):
     await level_8_runs.check_values(stored / "values-8", monkeypatch)
 
 
+@from_version(8)
+@in_loop
+async def test_a_schedule_and_a_child_replay_the_additions_of_level_8(stored):
+    await level_8_runs.check_schedules(stored / "schedules-8")
+
+
 @from_version(6)
 @pytest.mark.real
 def test_the_run_of_a_host_keeps_its_digits_and_the_fields_of_its_error(stored):

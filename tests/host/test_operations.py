@@ -274,6 +274,23 @@ def test_a_scheduled_run_gets_the_headers_and_a_repeated_request_repeats_once(op
     assert (info["started"], info["waiting"]) == (2, 0)
 
 
+def test_a_hosted_task_enqueues_its_successor_beyond_the_default_depth(open_host):
+    seen = []
+
+    async def purge(ctx, number):
+        seen.append(number)
+        if number < 80:
+            fields = {"input": number + 1, "options": {"close_policy": "abandon"}}
+            child = ctx.op("child", workflow="purge", workflow_id=f"p-{number + 1}", **fields)
+            await ctx.op("child_started", child=child.id)
+
+    host = open_host([purge], dir=":memory:")
+    host.start(purge, "p-1", 1)
+
+    wait_until(lambda: 80 in seen)
+    assert sorted(set(seen)) == list(range(1, 81))
+
+
 def test_begin_has_the_first_search_attributes_and_on_replay_their_changes(open_host, tmp_path):
     first = {"Due": {"time": "2026-06-01T07:00:00.000007Z"}, "Tags": ["a"], "Paid": False}
     begins = []

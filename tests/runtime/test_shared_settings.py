@@ -70,6 +70,14 @@ def test_other_ways_to_write_a_value_are_no_difference(key, values):
     assert differing_keys([announced(**{key: value}) for value in values]) == ()
 
 
+def test_a_depth_that_is_set_to_the_default_differs_only_between_releases_that_know_it():
+    unset, given = announced(), announced(child_depth=64)
+    older = ReplicaSettings({"child_depth": "64"})
+
+    assert differing_keys([unset, given]) == ("child_depth (whether set)",)
+    assert differing_keys([unset, older]) == differing_keys([given, older]) == ()
+
+
 def test_a_missing_backup_is_one_difference():
     without = settings_of(EngineConfig(), Registry(()), None)
 

@@ -125,7 +125,7 @@ def _start_error(core: Core, run: RunState, call: ChildScheduled) -> FuseeError 
             f"no workflow '{call.workflow}{version}' is registered: pass it to"
             f" {open_option('workflows')}"
         )
-    if (depth := _child_depth(run)) > limits.depth:
+    if (depth := _child_depth(core, run, call)) > limits.depth:
         return ChildLimitExceeded(
             f"a child of run {run.key} would be nested {depth} deep, and the limit is"
             f" {limits.depth}; {worded('use ctx.continue_as_new(...)', 'continue as new')} to"
@@ -134,7 +134,14 @@ def _start_error(core: Core, run: RunState, call: ChildScheduled) -> FuseeError 
     return None
 
 
-def _child_depth(run: RunState) -> int:
+def _child_depth(core: Core, run: RunState, call: ChildScheduled) -> int:
+    """Return how deeply a child is nested. By default, an abandoned one is not at all (CH-9)."""
+    if (
+        call.close_policy == ClosePolicy.ABANDON
+        and not core.child_limits.counts_abandoned
+        and core.log.format_level >= FormatLevel.CHILD_CHAINS
+    ):
+        return 0
     parent = run.facts().parent
     return 1 if parent is None else parent.depth + 1
 
@@ -151,7 +158,7 @@ def message_for(
     is the answer to this call's previous message.
     """
     if isinstance(call, ChildScheduled):
-        parent = OpRef(run.workflow_id, call.origin, call.position, _child_depth(run))
+        parent = OpRef(run.workflow_id, call.origin, call.position, _child_depth(core, run, call))
         slots = () if core.queues is None else state_of(run).slots
         started = run.facts()
         is_old = started.format_level < FormatLevel.AWAITED_CHILDREN <= core.log.format_level

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args, overloa
 import msgspec
 
 from fusee.api.run_options import RunOptions
+from fusee.base.checksum import hash128
 from fusee.base.errors import PayloadMismatch, WorkflowFailed
-from fusee.base.format_levels import call_at_level, with_exact_payloads
+from fusee.base.format_levels import FormatLevel, call_at_level, with_exact_payloads
+from fusee.base.limits import ID_BYTES_MAX
 from fusee.base.names import check_id, check_name
 from fusee.engine.accepted_inputs import mark_unchecked
 from fusee.record.attributes import Attributes, changed
@@ -50,6 +52,8 @@ ClosePolicyName = Literal["terminate", "cancel", "abandon"]
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
 Reuse = Literal["allow_failed_only", "allow", "reject"]
 _REASON_CHARACTERS_MAX = 256
+_KEPT_ID_BYTES = 64
+"""How much of its parent's ID a shortened default ID begins with. Replays depend on it."""
 _POLICIES = {name: ClosePolicy[name.upper()] for name in get_args(ClosePolicyName)}
 
 
@@ -275,7 +279,13 @@ def default_child_id(activation: Activation) -> str:
     machine = activation.machine
     recorded = _recorded_call(machine)
     origin = machine.facts.ordinal if recorded is None else recorded.origin
-    return f"{machine.facts.workflow_id}:{origin}:{machine.next_call}"
+    parent, call = machine.facts.workflow_id, f":{origin}:{machine.next_call}"
+    data = parent.encode()
+    is_too_long = len(data) + len(call) > ID_BYTES_MAX
+    # An older run may have caught the refusal of such an ID (CH-10).
+    if is_too_long and activation.format_level >= FormatLevel.CHILD_CHAINS:
+        parent = f"{data[:_KEPT_ID_BYTES].decode(errors='ignore')}~{hash128(data).hex()}"
+    return parent + call
 
 
 def call_child(

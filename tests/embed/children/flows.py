@@ -51,3 +51,16 @@ FLOWS: list[fusee.Workflow[..., Any]] = [double, waiter, awaiter, spawner]
 async def status_of(engine: Any, workflow_id: str) -> str:
     info: fusee.RunInfo = await engine.get("any", workflow_id).describe()
     return info.status.value
+
+
+@fusee.workflow
+async def follow_up(ctx: fusee.Context, number: int, last: int) -> str:
+    """Start the abandoned run `t-NUMBER` for the next number, and return why that was refused."""
+    if number == last:
+        return "end"
+    abandoning = ctx.options(close_policy="abandon")
+    try:
+        await abandoning.child(follow_up, f"t-{number + 1}", number + 1, last).started()
+    except fusee.ChildLimitExceeded as error:
+        return str(error)
+    return ""
