@@ -26,13 +26,14 @@ from fusee.record.kinds import (
 )
 from fusee.record.schedules import REOPEN_UPDATE, SCHEDULE, SCHEDULE_ID_PREFIX
 from fusee.sdk.schedules.calendar import US_PER_S, times_of
-from fusee.sdk.schedules.messages import PUT
+from fusee.sdk.schedules.messages import BACKFILL, PUT
 from fusee.sdk.schedules.scheduled_start import ScheduleMemo
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator, Sequence
 
     from fusee.record.kinds import AnyRecord
+    from fusee.sdk.schedules.messages import Backfill
     from fusee.sdk.schedules.state import Rule
     from sim.checkers.facts import Facts
 
@@ -49,7 +50,7 @@ class _Edit(NamedTuple):
 
 
 def wrong_starts(facts: Facts, may_overlap: Container[str]) -> Iterator[str]:
-    """Yield each start that breaks SC-1, SC-5 or SC-11 to SC-13, and each one before its time.
+    """Yield each start that breaks SC-1, SC-5, SC-11 to SC-13, SC-15 or SC-16, or is early.
 
     The records of deleted runs still count. `may_overlap` has the schedules that have used the
     policy `allow_all`. Overlaps with a run that has continued as a new one are not seen.
@@ -90,6 +91,12 @@ class _Checker:
         self._at_level_5: set[str] = set()
         self._results: dict[_Lane, set[bytes]] = defaultdict(set)
         """The results that the runs of a lane may get."""
+        self._headers: dict[str, bytes] = {}
+        """By schedule, the headers of its definition."""
+        self._headers_at_call: dict[str, bytes] = {}
+        """By ID, the headers that its schedule had when it decided to start it."""
+        self._repeats: dict[str, list[Backfill]] = defaultdict(list)
+        """By schedule, the backfills with `repeat` that it has accepted."""
 
     def add(self, batch: Batch) -> Iterator[str]:
         """Read the next batch, and yield what is wrong in it."""
@@ -111,6 +118,7 @@ class _Checker:
         for run, memo in memos.items():
             if run not in self._facts.continues:
                 yield from self._check_time(run, memo)
+                yield from self._check_options(run, memo)
                 yield from self._check_neighbours(run, memo, has_ended=run in ended)
         self._reopened |= {run for run, record in batch if type(record) is ParentNotified} - ended
 
@@ -127,6 +135,7 @@ class _Checker:
             case ChildScheduled() if not record.is_lookup:
                 known = set[str]() if self._notices[name] else set(self._reopened)
                 self._reopened_at_call[record.target] = known
+                self._headers_at_call[record.target] = self._headers[name]
             case MessageScheduled(op=OpKind.CANCEL) if name in self._at_level_5:
                 newer = record.reason.removeprefix("replaced by ")
                 self._stopped[name].append((newer, record.target))
@@ -135,9 +144,13 @@ class _Checker:
             case Scheduled(op=OpKind.UPDATE):
                 self._notices[name].discard(record.target)
                 if record.name == PUT.name:
-                    rules = PUT.codecs[0].decode(record.input).definition.timing.rules
+                    definition = PUT.codecs[0].decode(record.input).definition
+                    rules, self._headers[name] = definition.timing.rules, definition.headers
                     edit = _Edit(record.at_us // US_PER_S, rules, name in self._at_level_5)
                     self._edits[name].append(edit)
+                elif record.name == BACKFILL.name:
+                    backfill = BACKFILL.codecs[0].decode(record.input)
+                    self._repeats[name] += [backfill] if backfill.repeat else []
             case _:
                 pass
 
@@ -157,6 +170,18 @@ class _Checker:
             yield f"{run} was started before its time"
         if not memo.is_backfill and not _was_due(self._edits[memo.schedule], at_us // US_PER_S):
             yield f"{run} is for a time that no calendar had while it was in force"
+
+    def _check_options(self, run: str, memo: ScheduleMemo) -> Iterator[str]:
+        headers, expected = self._facts.started[run].headers, self._headers_at_call[_id_of(run)]
+        if headers != expected:
+            yield f"{run} has the headers {headers!r}, but its schedule had {expected!r}"
+        if number := _id_of(run).partition("-repeat-")[2].rpartition(".")[2]:
+            at_s = instant_us(memo.scheduled_at) // US_PER_S
+            asked = self._repeats[memo.schedule][
+                int(number) - 1 :
+            ]  # Earlier generations count too.
+            if not any(one.first_s <= at_s <= one.last_s for one in asked):
+                yield f"{run} repeats a time that no backfill has asked for"
 
     def _check_neighbours(self, run: str, memo: ScheduleMemo, *, has_ended: bool) -> Iterator[str]:
         name = memo.schedule

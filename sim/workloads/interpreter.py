@@ -233,6 +233,7 @@ class Interpreter:
             self.mix(type(error).__name__)
 
     async def do_label(self, size: int) -> None:
+        self.mix(self._ctx.get_search(SIZE))
         self._ctx.set_search(SIZE.set(size) if size else SIZE.unset())
 
     async def do_swallow(self) -> None:

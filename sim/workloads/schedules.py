@@ -1,7 +1,7 @@
 """A workload of schedules: clients edit, pause, trigger and backfill them at random.
 
 Clients also reset and delete finished runs, and in a group the runs expire, so only a schedule's
-own memory keeps a time from firing twice. At the end a backfill must leave each time with one run.
+own memory keeps a time from firing twice. At the end a backfill must leave each time with a run.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
     from sim.checkers.ledger import Ledger
 
-FAMILIES: Final = ("backfill", "edit", "expire", "pause-schedule", "reset-run", "trigger")
+FAMILIES: Final = ("backfill", "edit", "expire", "pause-schedule", "repeat", "reset-run", "trigger")
 """The client actions that `--without` can turn off."""
 PAST_S: Final = 4
 """How far before the creation of a schedule backfills reach."""
@@ -97,7 +97,7 @@ class ScheduleClients:
         facts = self._ledger.facts
         for text in wrong_starts(facts, self._may_overlap):
             self._ledger.blame(text)
-        started = {run.rpartition("/")[0] for run in facts.started}
+        started = {run.rpartition("/")[0].partition("-repeat-")[0] for run in facts.started}
         for run_id in self._expected:
             if run_id not in started:
                 self._ledger.blame(f"{run_id} has had no run, although a backfill covered it")
@@ -137,6 +137,7 @@ class ScheduleClients:
             "pause_on_failure": random.random() < 0.2,
             "timeout": random.choice([None, None, 0.5]),
             "ends": ends,
+            "headers": random.choice([None, {"tenant": "a"}, {"tenant": "b"}]),
         }
         when = random.choice([Every(1), Every(2, 1), Every(7), [Every(3), Cron("*/2 * * * * *")]])
         longest_s = random.choice([0.01, 0.5, self._life_s / 4])
@@ -160,11 +161,14 @@ class ScheduleClients:
             await self._call(lambda engine: engine.schedules.resume(name))
         elif action == "trigger":
             await self._call(lambda engine: engine.schedules.trigger(name, overlap=overlap))
-        elif action == "backfill":
+        elif action in ("backfill", "repeat"):
+            repeat = action == "repeat"
             end = min(instant(self._now_us()), period[1])
             start = max(period[0], end - timedelta(seconds=random.randint(0, 2 * PAST_S)))
             await self._call(
-                lambda engine: engine.schedules.backfill(name, start, end, overlap=overlap),
+                lambda engine: engine.schedules.backfill(
+                    name, start, end, overlap=overlap, repeat=repeat
+                ),
                 ValueError,  # The clock of the engine may be behind.
             )
         elif action == "reset-run":

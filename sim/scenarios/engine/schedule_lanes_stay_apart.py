@@ -1,4 +1,7 @@
-"""Backfills leave live times alone, and a run that is reset counts as open (SC-12, SC-13)."""
+"""Backfills leave live times alone, and a run that is reset counts as open (SC-12, SC-13).
+
+The schedule also has headers, and repeats one time (SC-15, SC-16).
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,7 @@ class Lanes:
 
     async def drive(self, client: Client) -> None:
         engine = client.engine
-        schedules = engine.schedules.options(overlap="cancel_other")
+        schedules = engine.schedules.options(overlap="cancel_other", headers={"tenant": "acme"})
         await schedules.put("s", Every("1m"), self.job)
         (first,) = await schedules.next("s", 1)
         await schedules.backfill("s", first - 9 * MINUTE, first - 5 * MINUTE)
@@ -42,6 +45,8 @@ class Lanes:
         client.expect(info.running, 0, "the open runs before the reset")
         await engine.get(self.job, info.recent_ids[-1]).reset(to=1)
         await asyncio.sleep(120)
+        await schedules.backfill("s", first, first, repeat=True)
+        await asyncio.sleep(60)
         await schedules.delete("s")
         await asyncio.sleep(60)
         for text in wrong_starts(client.ledger.facts, ()):
