@@ -30,12 +30,14 @@ from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_
 from fusee.host.messages import commands, events, incoming, outgoing, terms
 from fusee.host.messages.terms import NO_VALUE
 from fusee.host.operations import Operations
+from fusee.host.outcomes import Outcomes
 from fusee.host.recorded import (
     PATCH_LEVEL,
     TurnPatches,
     record_draw,
     recorded_draws,
     scheduled_start,
+    search_values,
 )
 from fusee.host.schema_effects import SchemaEffects
 from fusee.host.slow_turns import SlowTurns
@@ -75,6 +77,11 @@ _UNBATCHED_MAX = 1000
 _SITES_MAX = 100
 """A longer replay asks for no sites of steps, because stack traces would take most of its time."""
 _WAIT = OpKind.WAIT
+_TYPESCRIPT_WAIT = '`await ctx.sleep("0s")`'
+_TYPED_WAITS = (
+    '`ctx.Sleep("", 0)` in Go, `ctx.sleep(Duration.ZERO)` in Java, or'
+    ' `ctx.sleep("", Duration::ZERO).await?` in Rust'
+)
 _REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
 
 
@@ -142,6 +149,9 @@ class _HandlerError(Exception):
 class HostedRun:
     """One load of a run's code in the program."""
 
+    _outcomes: Outcomes | None = None
+    """Present once the code has cancelled an operation."""
+
     def __init__(
         self, runs: Runs, context: Context, check_input: Callable[[Raw], Raw] | None
     ) -> None:
@@ -187,9 +197,8 @@ class HostedRun:
         self._omits_sites = is_long and self._may_batch and not runs.is_test
         self._last_id = self._batched_id = 0
         """The newest operation, and the latest one whose result may begin a batch."""
-        self._has_handlers = False
+        self._has_handlers = self._is_applying = False
         self._events: deque[events.AnyEvent] = deque()
-        self._is_applying = False
         self._site = ""
         self._handlers = count(_MAIN + 1)
         self._ends: dict[int, commands.Handled | commands.End | None] = {_MAIN: None}
@@ -222,6 +231,9 @@ class HostedRun:
             self._pipe.send(evict)
         self._closures = self._operations = None
         self._pending.clear()
+        if self._outcomes is not None:
+            self._outcomes.close()
+            self._outcomes = None
 
     # ------------------------------------------------------------ the workflow and its handlers
 
@@ -238,6 +250,8 @@ class HostedRun:
             self._times.corrected(recorded_draws(self.activation.machine.history)),
             schedule=scheduled_start(self._context),
         )
+        if attributes := self.activation.run_state.facts().attributes:
+            begin.search = search_values(attributes)
         if given is not ABSENT:
             begin.input = raw_of(given)
         self._turn(begin)
@@ -565,7 +579,9 @@ class HostedRun:
                 self._call(command, Operations.step)
                 continue
             self._effects.note(command)
-            if isinstance(command, commands.Operation):
+            if isinstance(command, commands.AwaitOutcome):
+                self._await_outcome(command)
+            elif isinstance(command, commands.Operation):
                 self._call(command, Operations.call)
             # The next run's input is fixed already, so it must inherit the buffered signals (CN-6).
             elif type(command) is not commands.OnSignal or commands.Continue not in map(
@@ -590,6 +606,32 @@ class HostedRun:
         else:
             self._ids[op.position] = command.id
             op.add_done_callback(partial(self._on_done, command.id))
+
+    def _cancel(self, command: commands.Cancel) -> None:
+        outcomes = self._outcomes_of_cancelled()
+        if (op := self._pending.pop(command.id, None)) is None:
+            outcomes.cancel_wait(command.id)
+        else:
+            op.cancel(command.reason or None)
+            outcomes.keep(command.id, op)
+
+    def _outcomes_of_cancelled(self) -> Outcomes:
+        if self._outcomes is None:
+            self._outcomes = Outcomes(self.activation.loop, self._on_outcome)
+        return self._outcomes
+
+    def _await_outcome(self, command: commands.AwaitOutcome) -> None:
+        self._last_id = command.id
+        if command.operation in self._pending:
+            error = ValueError("`outcome` needs a cancelled operation; await this one's result")
+            self._events.append(events.Result(command.id, error=error_of(error)))
+        else:
+            self._outcomes_of_cancelled().begin_wait(command)
+
+    def _on_outcome(self, event: events.Result, position: int) -> None:
+        if event.asks_classes:
+            self._failed.append(position)
+        self._turn(event)
 
     def _on_done(self, operation: int, op: Op[Any]) -> None:
         error = None if op.cancelled() else op.exception()
@@ -632,8 +674,7 @@ class HostedRun:
                 if self._events and type(command) is commands.Return:
                     self._warn_of_late_signals()
             case commands.Cancel():
-                if (op := self._pending.pop(command.id, None)) is not None:
-                    op.cancel(command.reason or None)
+                self._cancel(command)
             case commands.Handled() if command.handler != _MAIN:
                 self._note_end(command.handler, command)
             case commands.Now():
@@ -655,8 +696,10 @@ class HostedRun:
             self._context.log.diagnose(
                 "late-signal-handler",
                 "the workflow has returned before its new handler got the buffered signal %r, so"
-                " its result ignores that signal; register the handler before an earlier wait",
+                " its result ignores that signal; a handler gets buffered signals only once the"
+                " code waits, so follow its registration with %s",
                 name,
+                _TYPED_WAITS if self._runs.attempts.inputs.is_typed else _TYPESCRIPT_WAIT,
             )
 
     def _patch(self, command: commands.Patched) -> None:

@@ -110,8 +110,9 @@ ENTRIES = (
         "late-signal-handler",
         "A handler gets a signal only after the workflow has returned, so the result lacks the"
         " signal's effect.",
-        "Register the handler before an earlier wait, and wait for running handlers before the"
-        " workflow returns.",
+        "A new handler gets buffered signals, such as that of a start, only once the code waits."
+        " Follow its registration with a sleep of zero length, and wait for running handlers before"
+        " the workflow returns.",
         stops="run",
         is_strict=True,
         per="run",

@@ -118,6 +118,12 @@ class CancelRun(Operation, tag="cancel_run"):
     reason: str = ""
 
 
+class AwaitOutcome(Operation, tag="outcome"):
+    """With the feature `outcomes`: waits until a cancelled operation has really ended."""
+
+    operation: int
+
+
 class Cancel(Command, tag="cancel"):
     """Cancels an operation."""
 
@@ -276,5 +282,5 @@ AnyCommand = (
     (Step | Sleep | Wait | AwaitCompletion | StartChild | ChildStarted | Send | CancelRun)
     | (Cancel | Now | Random | Uuid | Patched | SetSearch | WriteItem | SetStatus | Log | Diagnose)
     | (OnSignal | OnQuery | OnUpdate | DeferUpdates | Unread | Handled | Answer | End)
-    | (MapLimit | ErrorClasses)
+    | (MapLimit | ErrorClasses | AwaitOutcome)
 )

@@ -21,6 +21,8 @@ FEATURES = (
     "loaded_max",
     "log_copies",
     "open_only",
+    "outcomes",
+    "own_search",
     "plain_values",
     "read",
     "run_calls",

@@ -431,28 +431,29 @@ type Error struct {
 
 // What the host gives a run's code in a turn.
 type Event struct {
-	Type        string            `json:"type,omitzero"`
-	ID          json.RawMessage   `json:"id,omitzero"`
-	Ordinal     int               `json:"ordinal,omitzero"`
-	Workflow    string            `json:"workflow,omitzero"`
-	Version     string            `json:"version,omitzero"`
-	FormatLevel int               `json:"format_level,omitzero"`
-	Headers     map[string]string `json:"headers,omitzero"`
-	Recorded    *Recorded         `json:"recorded,omitzero"`
-	Input       json.RawMessage   `json:"input,omitzero"`
-	Schedule    *ScheduledStart   `json:"schedule,omitzero"`
-	Effect      Effect            `json:"effect,omitzero"`
-	Value       json.RawMessage   `json:"value,omitzero"`
-	Error       *Error            `json:"error,omitzero"`
-	TimedOut    bool              `json:"timed_out,omitzero"`
-	Number      int               `json:"number,omitzero"`
-	AsksClasses bool              `json:"asks_classes,omitzero"`
-	Name        string            `json:"name,omitzero"`
-	Handler     int               `json:"handler,omitzero"`
-	Reason      string            `json:"reason,omitzero"`
-	Schema      int               `json:"schema,omitzero"`
-	PassedOver  bool              `json:"passed_over,omitzero"`
-	Step        int               `json:"step,omitzero"`
+	Type        string                     `json:"type,omitzero"`
+	ID          json.RawMessage            `json:"id,omitzero"`
+	Ordinal     int                        `json:"ordinal,omitzero"`
+	Workflow    string                     `json:"workflow,omitzero"`
+	Version     string                     `json:"version,omitzero"`
+	FormatLevel int                        `json:"format_level,omitzero"`
+	Headers     map[string]string          `json:"headers,omitzero"`
+	Recorded    *Recorded                  `json:"recorded,omitzero"`
+	Input       json.RawMessage            `json:"input,omitzero"`
+	Schedule    *ScheduledStart            `json:"schedule,omitzero"`
+	Search      map[string]json.RawMessage `json:"search,omitzero"`
+	Effect      Effect                     `json:"effect,omitzero"`
+	Value       json.RawMessage            `json:"value,omitzero"`
+	Error       *Error                     `json:"error,omitzero"`
+	TimedOut    bool                       `json:"timed_out,omitzero"`
+	Number      int                        `json:"number,omitzero"`
+	AsksClasses bool                       `json:"asks_classes,omitzero"`
+	Name        string                     `json:"name,omitzero"`
+	Handler     int                        `json:"handler,omitzero"`
+	Reason      string                     `json:"reason,omitzero"`
+	Schema      int                        `json:"schema,omitzero"`
+	PassedOver  bool                       `json:"passed_over,omitzero"`
+	Step        int                        `json:"step,omitzero"`
 }
 
 // An item of a stream, or a restart, which says that earlier items are void.
@@ -1167,12 +1168,35 @@ func (m *ErrorClassesCommand) SetSite(value string) {
 	m.Site = value
 }
 
+// With the feature Outcomes: waits until a cancelled operation has really ended.
+type OutcomeCommand struct {
+	Type      tagOfOutcomeCommand `json:"type"`
+	Operation int                 `json:"operation"`
+	Site      string              `json:"site,omitzero"`
+	ID        int                 `json:"id"`
+}
+
+type tagOfOutcomeCommand struct{}
+
+func (tagOfOutcomeCommand) MarshalText() ([]byte, error) {
+	return []byte("outcome"), nil
+}
+
+func (m *OutcomeCommand) SetSite(value string) {
+	m.Site = value
+}
+
+func (m *OutcomeCommand) SetID(value int) {
+	m.ID = value
+}
+
 // The values that a run has drawn, each kind in the order of its calls.
 type Recorded struct {
-	Now       []int64        `json:"now,omitzero"`
-	Random    []float64      `json:"random,omitzero"`
-	Uuid      []string       `json:"uuid,omitzero"`
-	MapLimits map[string]int `json:"map_limits,omitzero"`
+	Now       []int64                      `json:"now,omitzero"`
+	Random    []float64                    `json:"random,omitzero"`
+	Uuid      []string                     `json:"uuid,omitzero"`
+	MapLimits map[string]int               `json:"map_limits,omitzero"`
+	Search    []map[string]json.RawMessage `json:"search,omitzero"`
 }
 
 // The facts about a run that a schedule has started.

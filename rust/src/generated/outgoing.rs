@@ -254,6 +254,11 @@ pub fn error_classes_command() -> Fields {
     Fields::tagged("error_classes")
 }
 
+/// With the feature `outcomes`: waits until a cancelled operation has really ended.
+pub fn outcome_command(operation: impl Into<Field>) -> Fields {
+    Fields::tagged("outcome").with("operation", operation)
+}
+
 impl Fields {
     pub fn after(self, value: impl Into<Field>) -> Self { self.with("after", value) }
     pub fn all_restarts(self, value: impl Into<Field>) -> Self { self.with("all_restarts", value) }

@@ -575,7 +575,8 @@ export type Command =
   | CancelledCommand
   | ContinueCommand
   | MapLimitCommand
-  | ErrorClassesCommand;
+  | ErrorClassesCommand
+  | OutcomeCommand;
 
 /** What a schema of the program has done with a value. */
 export type Effect = "none" | "order" | "refusal" | "value";
@@ -592,6 +593,8 @@ export interface BeginEvent {
   recorded: Recorded;
   input?: Json;
   schedule?: ScheduledStart;
+  /** The search attributes with which the run has started. */
+  search?: Record<string, Json>;
   /** On replay, what the schema did with the value when the run first got it. */
   effect?: Effect;
 }
@@ -949,6 +952,14 @@ export interface ErrorClassesCommand {
   site?: string;
 }
 
+/** With the feature `outcomes`: waits until a cancelled operation has really ended. */
+export interface OutcomeCommand {
+  type: "outcome";
+  operation: number;
+  site?: string;
+  id: number;
+}
+
 /** The values that a run has drawn, each kind in the order of its calls. */
 export interface Recorded {
   now?: number[];
@@ -956,6 +967,8 @@ export interface Recorded {
   uuid?: string[];
   /** The `size` of each command `map_limit`, by its `key`. */
   map_limits?: Record<string, number>;
+  /** The `attributes` of each command `search`. */
+  search?: Record<string, Json>[];
 }
 
 /** The facts about a run that a schedule has started. */

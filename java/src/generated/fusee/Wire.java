@@ -72,6 +72,7 @@ final class Wire {
         @JsonProperty("recorded") Recorded recorded;
         @JsonProperty("input") Json input;
         @JsonProperty("schedule") ScheduledStart schedule;
+        @JsonProperty("search") Map<String, Json> search = Map.of();
         @JsonProperty("effect") String effect;
         @JsonProperty("value") Json value;
         @JsonProperty("error") Failure error;
@@ -118,6 +119,7 @@ final class Wire {
         @JsonProperty("random") List<Double> random = List.of();
         @JsonProperty("uuid") List<String> uuid = List.of();
         @JsonProperty("map_limits") Map<String, Long> mapLimits = Map.of();
+        @JsonProperty("search") List<Map<String, Json>> search = List.of();
     }
 
     static final class ScheduledStart {
@@ -605,6 +607,13 @@ final class Wire {
         ErrorClassesCommand restored(List<String> value) { put("restored", value); return this; }
         ErrorClassesCommand late(List<String> value) { put("late", value); return this; }
         ErrorClassesCommand site(String value) { put("site", value); return this; }
+    }
+
+    static final class OutcomeCommand extends Message {
+        OutcomeCommand() { put("type", "outcome"); }
+        OutcomeCommand operation(long value) { put("operation", value); return this; }
+        OutcomeCommand site(String value) { put("site", value); return this; }
+        OutcomeCommand id(long value) { put("id", value); return this; }
     }
 
     static final class RetryFields extends Message {
