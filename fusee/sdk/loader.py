@@ -21,6 +21,7 @@ from fusee.record.codec.signature import UNVALIDATED_RELEASE
 from fusee.record.kinds import Started, as_unchecked, without_mark
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.activation import Activation, LegacyActivation, OlderActivation
+from fusee.sdk.ops.children import is_workflow
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -167,6 +168,12 @@ class Loader:
     ) -> Callable[[], Started] | str:
         """Encode the arguments of the next run, and return `Continuation.start`."""
         started, find = run.facts(), self._registry.find
+        if args and is_workflow(other := args[0]):
+            raise PayloadMismatch(
+                "ctx.continue_as_new takes only the next run's arguments, because a run cannot"
+                f" continue as another workflow; to hand over to '{other.name}', write"
+                f' `return await ctx.child({other.name}, ctx.info.id + "-next", ...)`'
+            )
         version = version or started.version
         # If that version is not registered, the next run is held until it is.
         code = find(started.workflow, version) or find(started.workflow, started.version)

@@ -50,6 +50,22 @@ async def test_arguments_that_do_not_fit_are_refused_at_the_call_and_the_run_goe
         assert await run.result() == "a"
 
 
+@in_loop
+async def test_a_continuation_as_another_workflow_names_the_line_to_write() -> None:
+    @workflow
+    async def drop(ctx: Context, table: str) -> str:
+        return f"dropped {table}"
+
+    @workflow
+    async def mirror(ctx: Context) -> str:
+        with pytest.raises(PayloadMismatch, match=r"another workflow.*await ctx\.child\(drop, "):
+            ctx.continue_as_new(drop, "orders")
+        return await ctx.child(drop, ctx.info.id + "-next", "orders")
+
+    async with opened(mirror, drop) as world:
+        assert await world.engine.run(mirror, "w") == "dropped orders"
+
+
 @pytest.mark.parametrize(
     ("how", "takes_s", "expected"),
     [
