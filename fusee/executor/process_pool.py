@@ -73,10 +73,14 @@ class ProcessStep(Protocol):
 
     spec: StepSpec
     is_stop_requested: bool
-    stop_reason: CancelReason
     is_closing: bool
     saw_stop: bool
     deadline: float | None
+
+    @property
+    def stop_reason(self) -> CancelReason:
+        """Why the function was asked to stop."""
+        ...
 
     @property
     def key(self) -> str:

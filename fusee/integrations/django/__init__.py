@@ -23,6 +23,7 @@ from fusee.integrations.connection import (
     run_inline,
 )
 from fusee.integrations.database import BaseDatabase, StepOptions
+from fusee.integrations.django.dropped_connections import skip_check
 from fusee.integrations.relay import Relay
 from fusee.integrations.settings import SQLITE_DURABLE, set_synchronous
 from fusee.integrations.steps import scope_of_step
@@ -241,6 +242,7 @@ def _without_atomic(step: Callable[..., Any], using: str, function: Any) -> Any:
 
 def _renew(wrapper: Any, watch: Watch) -> None:
     """Replace the thread's connection as Django does before a request, and watch the result."""
+    skip_check(wrapper)  # A transactional step repeats its transaction on a new connection.
     if wrapper.connection is not None:
         watch.attach(wrapper.connection)
         wrapper.close_if_unusable_or_obsolete()

@@ -3,6 +3,8 @@
 from django.apps import AppConfig
 from django.db.backends.signals import connection_created
 
+from fusee.integrations.django.dropped_connections import check_in_steps
+from fusee.integrations.django.step_processes import set_up_in_step_processes
 from fusee.integrations.django.thread_connections import close_with_thread
 
 
@@ -14,5 +16,7 @@ class FuseeConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """Let the threads of steps and relays close their connections as they end."""
+        """Look after the connections of steps and relays, and prepare for step processes."""
         connection_created.connect(close_with_thread)  # pyright: ignore[reportUnknownMemberType]
+        connection_created.connect(check_in_steps)  # pyright: ignore[reportUnknownMemberType]
+        set_up_in_step_processes()
