@@ -258,6 +258,10 @@ test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it i
 test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, which it installs unless Debian's is there
 	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS) tests/integrations
 
+test-django-6: $(DEV) ## test the backend for django.tasks on Django 6 and with Wagtail, which it installs
+	@.ci/django-6 $(BIN)/python $(PYTEST_OPTIONS) $(addprefix tests/integrations/,wagtail_checks.py \
+		test_django_steps.py test_django_tasks.py)
+
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
 

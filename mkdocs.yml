@@ -88,6 +88,7 @@ nav:
       - docs/typescript-tools.md
       - docs/integrate/sqlalchemy.md
       - docs/integrate/django.md
+      - docs/integrate/django-tasks.md
       - docs/integrate/agents.md
       - docs/integrate/remote-steps.md
       - docs/integrate/http.md

@@ -296,6 +296,15 @@ _INTEGRATIONS = (
         _POSTGRESQL,
     ),
     Stage(
+        "django-6",
+        2.0,
+        "make test-django-6",
+        "fusee/integrations/django .ci/django-6 "
+        + _below("tests/integrations", "*django*.py tasks_project wagtail_checks.py"),
+        "fusee bench .ci/postgresql .ci/pgbouncer",
+        f"{_POSTGRESQL} .venv-wagtail",
+    ),
+    Stage(
         "s3",
         0.6,
         "make test-s3",

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import inspect
+from argparse import ArgumentParser
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -117,6 +118,17 @@ def integration_facts():
         for public in module.__all__:
             value, path = getattr(module, public), f"{name}.{public}"
             yield from class_facts(path, value) if inspect.isclass(value) else [path]
+    name = "fusee.integrations.django.tasks"
+    if find_spec("django_tasks") is None:
+        yield from (fact for fact in recorded_facts() if fact.startswith(name))
+    else:  # Its methods are Django's.
+        yield from function_facts(f"{name}.Backend", import_module(name).Backend.__init__)
+        options = import_module(f"{name}.backend").OPTIONS
+        yield from (f"{name}.Backend has the option {option}" for option in options)
+        module = import_module("fusee.integrations.django.management.commands.fusee_tasks")
+        module.Command().add_arguments(parser := ArgumentParser(add_help=False))
+        arguments = vars(parser.parse_args([]))
+        yield from (f"{name}: manage.py fusee_tasks takes --{one}" for one in arguments)
     name = "fusee.integrations.openai_agents"
     if find_spec("agents") is None:
         yield from (fact for fact in recorded_facts() if fact.startswith(name))

@@ -1,0 +1,1 @@
+"""The commands that Fusee's app adds to `manage.py`."""
