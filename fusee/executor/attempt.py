@@ -83,6 +83,11 @@ class ObservedStep(RunningStep):
         """See `StepContext.cancel_reason`."""
         return self.stop_reason if self.cancelled else None
 
+    def _note_stop(self, reason: CancelReason) -> None:
+        if not self.is_stop_requested:
+            self.stop_reason = reason  # First, because another thread may read both.
+            self.is_stop_requested = True
+
     @property
     def draining(self) -> bool:
         """See `StepContext.draining`."""
@@ -311,9 +316,8 @@ class Attempt(ObservedStep):
 
     def request_stop(self, reason: CancelReason) -> None:
         """Ask the function to stop: cancel its task, or set the flag that a thread reads."""
-        if not self.is_stop_requested:
-            self.stop_reason = reason
-        self.is_stop_requested = self.task.was_interrupted = True
+        self._note_stop(reason)
+        self.task.was_interrupted = True
         if self.asyncio_task is not None:
             self.saw_stop = True
             self.asyncio_task.cancel()

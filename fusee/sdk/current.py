@@ -123,8 +123,6 @@ class StepContext:
 class InterceptedStep(StepContext):
     """The argument of `Interceptor.step`: the attempt, with the arguments of its function."""
 
-    _function_call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
-
     @property
     def arguments(self) -> Mapping[str, Any]:
         """The arguments that the workflow has passed, by the names of the parameters.
@@ -132,15 +130,23 @@ class InterceptedStep(StepContext):
         They are the objects that the function gets, so an interceptor must not change them.
         Positional arguments that fit no signature, as those of some built-ins, are under "args".
         """
-        function, args, kwargs = self._function_call
-        try:
-            return inspect.signature(function).bind(*args, **kwargs).arguments
-        except (TypeError, ValueError):
-            return {"args": args, **kwargs} if args else dict(kwargs)
+        raise NotImplementedError
 
 
 class RunningStep(InterceptedStep):
     """A step context with what only Fusee itself calls."""
+
+    function_call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
+    """The function and its arguments. It is set only if the step has interceptors."""
+
+    @property
+    def arguments(self) -> Mapping[str, Any]:
+        """See `InterceptedStep.arguments`."""
+        function, args, kwargs = self.function_call
+        try:
+            return inspect.signature(function).bind(*args, **kwargs).arguments
+        except (TypeError, ValueError):
+            return {"args": args, **kwargs} if args else dict(kwargs)
 
     def write_item(self, name: str, payload: bytes) -> FullBuffer | None:
         """Take an item of a stream on any thread, and return its buffer if the writer must wait.

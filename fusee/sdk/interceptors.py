@@ -280,7 +280,7 @@ def _step_block(
     kwargs: dict[str, Any],
 ) -> _Block[InterceptedStep]:
     step = CURRENT.get()
-    step._function_call = (function, args, kwargs)
+    step.function_call = (function, args, kwargs)
     return _Block(interceptors, "step", step)
 
 

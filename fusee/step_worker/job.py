@@ -162,8 +162,7 @@ class Job(ObservedStep):
     def request_stop(self, reason: CancelReason) -> None:
         """Ask the function to stop, once: a second cancellation would interrupt its cleanup."""
         if not self.is_stop_requested:
-            self.stop_reason = reason
-            self.is_stop_requested = True
+            self._note_stop(reason)
             if self.interrupt is not None:
                 self.interrupt()
 
