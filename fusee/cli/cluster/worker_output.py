@@ -35,7 +35,7 @@ def worker_header(report: WorkerReport) -> tuple[str, str, str, str]:
 
 def print_workers(report: WorkerReport, *, is_wide: bool, is_tsv: bool = False) -> None:
     """Print a line for each worker and each fleet. A wide table has all workflows and leases."""
-    columns = (*COLUMNS, "LEASES") if is_wide else COLUMNS
+    columns: tuple[str, ...] = (*COLUMNS, "LEASES") if is_wide else COLUMNS
     rows = [_row(one, report, is_wide or is_tsv)[: len(columns)] for one in report.workers]
     rows += [_lost_row(one)[: len(columns)] for one in report.lost]
     if report.fleets:
