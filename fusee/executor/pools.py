@@ -60,7 +60,7 @@ from fusee.engine.run_state import AttemptState
 from fusee.engine.streams.writes import REFUSALS, count_of, take_items
 from fusee.executor.broker_link import BrokerLink
 from fusee.executor.unstorable import mark_unstorable
-from fusee.record.codec.exact import plain_payload
+from fusee.record.codec.exact import plain_payload, without_whole_marks
 from fusee.record.codec.parsed_json import rewrite_wide
 from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.recorded import text_of
@@ -813,4 +813,4 @@ def _decoded(spec: StepSpec, payload: bytes) -> Any:
     if spec.is_elsewhere and rewrite_wide(spec.result.plan, payload) is None:
         # A misspelled field must not silently take its default.
         spec.result.decode_from(JsonSource.OPERATOR, payload)
-    return spec.result.decode(payload)
+    return spec.result.decode(without_whole_marks(payload))  # A new result must pass its hooks.

@@ -52,14 +52,24 @@ def scan(tmp_path):
     return tmp_path / "scan.pdf"
 
 
-async def store(upload: Upload) -> Upload:
+async def look_at(upload: Upload) -> Upload:
+    return upload
+
+
+async def store(upload: Upload) -> None:
     upload.path.unlink(missing_ok=True)
+
+
+async def store_and_return(upload: Upload) -> Upload:
+    await store(upload)
     return upload
 
 
 @fusee.workflow
 async def consume(ctx: fusee.Context, upload: Upload) -> str:
-    stored = await ctx.step(store, await ctx.step(store, upload))
+    stored = await ctx.step(look_at, upload)
+    await ctx.step(store, upload)
+    await ctx.step(store, stored)
     return f"{upload.size} {stored.size} {stored.suffix}"
 
 
@@ -70,6 +80,18 @@ def test_a_run_goes_on_with_the_stored_fields_and_a_warning(scan, tmp_path, capl
     assert "FileNotFoundError" in caplog.text
     assert "[hook-fails-on-read]" in caplog.text
     assert Replayer([consume]).replay_dir(tmp_path / "data").same == 1
+
+
+@pytest.mark.parametrize("pool", [None, "p"])
+def test_a_new_result_that_its_hook_rejects_fails_the_step(scan, pool):
+    @fusee.workflow
+    async def returns(ctx: fusee.Context, upload: Upload) -> None:
+        await ctx.options(pool=pool).step(store_and_return, upload)
+
+    with fusee.Engine.open(":memory:", workflows=[returns]) as engine:
+        engine.serve("p", steps=[store_and_return])
+        with pytest.raises(fusee.WorkflowFailed, match="No such file"):
+            engine.sync.run(returns, "a", Upload(scan))
 
 
 @pytest.mark.parametrize("cls", [Upload, Checked])

@@ -453,7 +453,10 @@ def _roundtripper(
         if has_copy:
             return data, value
         try:
-            return data, read_tagged(data) if may_have_tag(data) else read(data or b"null")
+            if not may_have_tag(data):
+                return data, read(data or b"null")
+            new = without_whole_marks(data)  # It is not stored yet, so it must pass its hooks.
+            return data, read_tagged(new) if new is data or may_have_tag(new) else read(new)
         except BaseException as exc:
             pass_on_exit(exc)
             if isinstance(exc, MemoryError):
