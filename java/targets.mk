@@ -21,9 +21,11 @@ test-java: $(DEV) ## lint and test the Java SDK against the real host, with the 
 	@$(MAVEN) -Plint spotless:check test
 	@$(CHECK_MVN) --projects :manual --also-make -P check-examples verify
 
-test-java-spring: $(DEV) ## lint and test the Spring Boot starter, alone, in a group and as a worker
+test-java-spring: $(DEV) ## lint and test the starter on Spring Boot 4 and 3.5, alone, in a group and as a worker
 	@rm -rf $(STARTER)/target/classes $(STARTER)/target/test-classes
 	@$(CHECK_MVN) --projects ../$(STARTER) --also-make -P check-starter verify
+	@rm -rf $(STARTER)/target/test-classes
+	@$(CHECK_MVN) --projects ../$(STARTER) --also-make -P check-starter,boot-3 -Dmaven.main.skip -Dsurefire.reportNameSuffix=boot-3 test
 
 docs-java: ## build the Javadoc of the SDK and its starter into build/api/java
 	@rm -rf build/api/java $(foreach one,java $(STARTER),$(one)/target/reports $(one)/target/maven-javadoc-*)

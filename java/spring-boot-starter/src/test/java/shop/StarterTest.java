@@ -40,6 +40,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.slf4j.MDC;
 import org.springframework.boot.SpringApplication;
+import org.springframework.boot.SpringBootVersion;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.availability.AvailabilityChangeEvent;
 import org.springframework.boot.availability.ReadinessState;
@@ -48,6 +49,7 @@ import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.Lifecycle;
+import org.springframework.test.util.ReflectionTestUtils;
 
 /** Runs the application of the manual's page with each of the page's YAML blocks. */
 @Timeout(300)
@@ -139,6 +141,11 @@ class StarterTest {
     }
 
     @Test
+    void theTestsRunOnTheChosenVersionOfBoot() {
+        assertEquals(System.getProperty("boot.version"), SpringBootVersion.getVersion());
+    }
+
+    @Test
     void thePageShowsTheCodeOfThisPackage() throws IOException {
         var sources = new StringBuilder();
         for (File file : new File("src/test/java/shop").listFiles()) {
@@ -156,8 +163,10 @@ class StarterTest {
             AvailabilityChangeEvent.publish(app.context, ReadinessState.REFUSING_TRAFFIC);
             assertThat(app.get(READINESS)).startsWith("503");
 
-            app.context.pause();
-            app.context.restart();
+            if (!SpringBootVersion.getVersion().startsWith("3.")) { // Boot 3 cannot pause a context.
+                ReflectionTestUtils.invokeMethod(app.context, "pause");
+                ReflectionTestUtils.invokeMethod(app.context, "restart");
+            }
             var queued = new StartOptions().withQueue("reports");
             assertEquals(
                     "payment-5 of acme",
