@@ -104,6 +104,9 @@ export class StepWorkerLost extends StepError {}
 /** No step worker has taken an attempt within `poolTimeout`. No retry policy repeats the step. */
 export class PoolTimeout extends StepError {}
 
+/** An attempt of a step with `atMostOnce` may have begun, and its outcome is unknown. */
+export class StepInterrupted extends StepError {}
+
 /** A step has written more than the streams of its run may hold. */
 export class StreamLimitExceeded extends StepError {}
 

@@ -65,11 +65,21 @@ const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toW
 interface Room {
   members: number;
   readonly bytes: number;
+  /** Only copies keep their stacks, because a replay has other frames than the first execution. */
+  readonly isReplayed?: true;
 }
+
+/** The errors that `errorOf` has returned. Their stacks are recorded ones. */
+const copies = new WeakSet<Error>();
 
 /** Returns the recorded form of anything that code has thrown. */
 export function failureOf(thrown: unknown, bytes = DATA_BYTES_MAX): Failure {
   return partOf(thrown, 0, { members: MEMBERS_MAX, bytes });
+}
+
+/** Returns the form of an error that workflow code passes to a step. It is the same on replay. */
+export function passedFailureOf(error: Error): Failure {
+  return partOf(error, 0, { members: MEMBERS_MAX, bytes: DATA_BYTES_MAX, isReplayed: true });
 }
 
 function partOf(thrown: unknown, depth: number, room: Room): Failure {
@@ -89,7 +99,8 @@ function recorded(thrown: Error, depth: number, room: Room): Failure {
   const base = known ?? knownBaseOf(thrown);
   const isRegistered = known !== undefined || (base !== undefined && !standardClass(base));
   const hasOneRoom = room.bytes === TRACEBACK_BYTES_MAX;
-  let stack = thrown.stack === undefined ? undefined : shortened(thrown.stack);
+  const hasStack = thrown.stack !== undefined && (!room.isReplayed || copies.has(thrown));
+  let stack = hasStack ? shortened(thrown.stack) : undefined;
   if (hasOneRoom) stack &&= Buffer.from(stack).toString("utf8", 0, room.bytes / 2);
   const data = fieldsOf(thrown, isRegistered, room.bytes - (hasOneRoom ? sizeOf([stack]) : 0));
   if (base !== undefined && base !== type) data[BASE] = base;
@@ -230,6 +241,7 @@ export function errorOf(failure: Failure): Error {
     }
   }
   if (registeredClass(className)) explainPrivateFields(error);
+  copies.add(error);
   return error;
 }
 

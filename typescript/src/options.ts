@@ -76,6 +76,8 @@ export interface StepOptions {
   pool?: string;
   /** How long an attempt may wait for its pool. The step then throws `PoolTimeout`. Without a pool, it has no effect. */
   poolTimeout?: Duration;
+  /** An attempt that may have begun, as before a crash, is not called again. It throws `StepInterrupted`, and `retry` decides what follows. */
+  atMostOnce?: boolean;
 }
 
 /** Search attributes by name. */
@@ -124,7 +126,13 @@ const DURATIONS = new Set<string>(DURATION_OPTIONS.filter((name) => name !== "re
 
 /** The host takes these in another type for a malformed message, and would end. */
 const TYPES = new Map(
-  Object.entries({ readOnly: "boolean", pool: "string", version: "string", reason: "string" }),
+  Object.entries({
+    readOnly: "boolean",
+    atMostOnce: "boolean",
+    pool: "string",
+    version: "string",
+    reason: "string",
+  }),
 );
 
 /**

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { isPromise } from "node:util/types";
 import { PayloadMismatch } from "./errors.js";
-import { decode, encode, type Json, segment } from "./values.js";
+import { decode, encode, encodeStepInput, type Json, segment } from "./values.js";
 
 const ISSUES_MAX = 20;
 /** How many defaults of one value are tried one by one. Each trial checks the whole value. */
@@ -108,7 +108,7 @@ export function withDrawnDefaults(
     const again = gaps.length > 0 && check(schema, decode(json), "");
     if (gaps.every((path) => isDeepStrictEqual(at(result, path), at(again, path)))) return json;
     const full = withDefaults(schema, value, result);
-    return full === value ? json : encode(full);
+    return full === value ? json : encodeStepInput(full, "value");
   } catch {
     onRefusal();
     return json; // The receiver reports the refusal.

@@ -10,14 +10,17 @@
 import { types } from "node:util";
 import { readerOf, registrationOf, writers } from "./converters.js";
 import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
+import { errorOf, type Failure, passedFailureOf } from "./failures.js";
 import { type LossReporter, lossOfArrayClass, lossOfMethod, lossOfProperties } from "./losses.js";
-import { builtinOf, isPlainDate } from "./realms.js";
+import { builtinOf, isError, isPlainDate } from "./realms.js";
 
 /** What `JSON.parse` can return. */
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
 
 const TAG = "$js";
 const PYTHON_TAG = "$fusee";
+/** An error is stored like an instance with this converter, so other languages get its plain form. */
+const ERROR_CLASS = "$error";
 /** The HTTP API reads 64 levels, of which a request's own fields take up to four. */
 const DEPTH_MAX = 60;
 /** From here on, JavaScript prints a number with an exponent, which Python reads as a float. */
@@ -35,6 +38,8 @@ let characters = 0;
 let hasConverted = false;
 /** What the copy of the present `encode` lacks. */
 let losses: readonly string[] | undefined;
+/** Whether the present `encode` is that of a step's input. */
+let takesErrors = false;
 /** Whether the caller is inside `withFormerRules`. */
 let isFormer = false;
 
@@ -67,6 +72,16 @@ export function encode(value: unknown, where = "value", reporter?: LossReporter)
     }
     if (!(error instanceof Refusal)) throw error;
     throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
+  }
+}
+
+/** Like `encode`, but the value may hold errors. */
+export function encodeStepInput(value: unknown, where: string, reporter?: LossReporter): Json {
+  takesErrors = true;
+  try {
+    return encode(value, where, reporter);
+  } finally {
+    takesErrors = false;
   }
 }
 
@@ -283,6 +298,7 @@ function lowerInstance(
     ]);
     return tag("map", entries);
   }
+  if (takesErrors && isError(value)) return lowerError(value);
   if (types.isPromise(value)) throw new Refusal("it is a Promise; await it first");
   if (isFormer) {
     const name = prototype.constructor?.name || "a class";
@@ -295,6 +311,17 @@ function lowerInstance(
     throw new Refusal("it inherits from another object; copy its fields into a plain object");
   }
   throw new Refusal(`it is an instance of ${name}; add ${registrationOf(value, name)}`);
+}
+
+/** The record of an error calls `encode` for its fields, which resets the state of the present call. */
+function lowerError(error: Error): Json {
+  const state = { characters, hasConverted, losses };
+  takesErrors = false;
+  const text = JSON.stringify(passedFailureOf(error));
+  takesErrors = true;
+  ({ characters, hasConverted, losses } = state);
+  count(text.length);
+  return tag("class", ERROR_CLASS, JSON.parse(text));
 }
 
 /** An object without a prototype gets no tag, because other languages read it as plain JSON. */
@@ -364,6 +391,7 @@ function decodeTag(parts: unknown): unknown {
   const [name, body, stored] = Array.isArray(parts) ? parts : [];
   if (name === "undefined") return undefined;
   if (typeof body === "string") {
+    if (name === "class" && body === ERROR_CLASS) return errorOf(stored as Failure);
     if (name === "class") return instanceOf(body, decode(stored));
     if (name === "date") return new Date(body);
     if (name === "number") return Number(body);

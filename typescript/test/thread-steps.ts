@@ -1,5 +1,6 @@
 /** The steps that threads.test.ts runs in threads. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { threadId } from "node:worker_threads";
 import {
   Engine,
@@ -115,3 +116,16 @@ export const echo = step("echo", (input) => [input.host.hostname, input.big, inp
     bytes: z.instanceof(Buffer),
   }),
 });
+
+/** Reports its begin, waits for the drain or for a stop, and reports the reason of that stop. */
+export const watch = step(
+  "watch",
+  async (awaited: string, s) => {
+    report(`${s.key} of ${s.workflow}`);
+    while (!s.cancelReason && !(awaited === "drain" && s.draining)) await sleep(5);
+    if (!s.cancelReason) return "drained";
+    report(`${s.key} ${s.cancelReason}`);
+    throw s.signal.reason;
+  },
+  { thread },
+);

@@ -3,6 +3,7 @@
 import {
   type Arguments,
   nameOf,
+  remoteWorkflow,
   type Signal,
   type Update,
   type WorkflowRef,
@@ -104,9 +105,9 @@ export class Client {
     return new Client(new HttpTransport(options), options.contextPropagator);
   }
 
-  /** Starts a run, and returns once the start is durable. */
+  /** Starts a run, and returns once the start is durable. A plain name starts the newest version, without types. */
   async start<Input, Output>(
-    workflow: WorkflowRef<Input, Output>,
+    workflow: WorkflowRef<Input, Output> | string,
     id: string,
     ...[input, options]: Arguments<NoInfer<Input>, StartOptions>
   ): Promise<StartedRun<Output>> {
@@ -116,7 +117,7 @@ export class Client {
 
   /** Starts a run, and waits for its result. */
   async run<Input, Output>(
-    workflow: WorkflowRef<Input, Output>,
+    workflow: WorkflowRef<Input, Output> | string,
     id: string,
     ...rest: Arguments<NoInfer<Input>, StartOptions>
   ): Promise<Output> {
@@ -125,7 +126,7 @@ export class Client {
 
   /** Sends a signal to the open run of an ID, and starts a run with it if there is none. */
   async signalWithStart<Input, Output, Value>(
-    workflow: WorkflowRef<Input, Output>,
+    workflow: WorkflowRef<Input, Output> | string,
     id: string,
     input: NoInfer<Input>,
     signal: Signal<Value>,
@@ -139,7 +140,7 @@ export class Client {
 
   /** Like `signalWithStart` for an update, whose result it waits for at least a minute. */
   async updateWithStart<Input, Output, Value, Result>(
-    workflow: WorkflowRef<Input, Output>,
+    workflow: WorkflowRef<Input, Output> | string,
     id: string,
     input: NoInfer<Input>,
     update: Update<Value, Result>,
@@ -153,12 +154,13 @@ export class Client {
   }
 
   async #start<Output>(
-    workflow: WorkflowRef<never, Output>,
+    named: WorkflowRef<never, Output> | string,
     id: string,
     input: unknown,
     { requestId, waitForWorker, ...options }: StartOptions = {},
     message: object = {},
   ) {
+    const workflow = typeof named === "string" ? remoteWorkflow<never, Output>(named) : named;
     const start = startOf(workflow, input, this.#api);
     if (typeof id !== "string") {
       throw new TypeError(

@@ -51,6 +51,8 @@ export interface ScheduleOptions
   starts?: Date;
   ends?: Date;
   paused?: boolean;
+  /** The headers of each run. A context propagator adds none. */
+  headers?: Record<string, string>;
   reason?: string;
 }
 
@@ -116,10 +118,13 @@ export class Schedules extends Resource {
     return (await this.send<{ id: string | null }>("POST", name, "/trigger", options)).id;
   }
 
-  /** Starts the runs of the schedule's times in a past period. */
+  /**
+   * Starts the runs of the schedule's times in a past period. With `repeat`, the times that have
+   * had a run get another, under a new ID and new idempotency keys.
+   */
   backfill(
     name: string,
-    options: { start: Date; end: Date; overlap?: Overlap },
+    options: { start: Date; end: Date; overlap?: Overlap; repeat?: boolean },
   ): Promise<{ accepted: number; alreadyRun: number; skipped: number }> {
     return this.send("POST", name, "/backfill", options);
   }

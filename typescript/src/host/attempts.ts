@@ -124,7 +124,7 @@ export class Attempts {
       if (news.error) write?.reject(errorOf(news.error));
       else write?.resolve();
     } else if (news.type === "stop") {
-      running.attempt.stop();
+      running.attempt.stop(news.reason);
     } else {
       running.attempt.close();
     }
@@ -134,7 +134,7 @@ export class Attempts {
   fail(error: Error): void {
     this.#error = error;
     for (const { attempt, writes } of this.#running.values()) {
-      attempt.stop();
+      attempt.stop("shutdown");
       for (const write of writes) write.reject(error);
     }
     this.#threads.close();

@@ -61,10 +61,13 @@ export interface Tester {
 }
 
 const FEATURES = [
+  "at_most_once",
   "batches",
   "diagnostics",
   "input_checks",
   "kept_values",
+  "outcomes",
+  "own_search",
   "run_calls",
   "serve",
   "simulation",
@@ -150,8 +153,8 @@ export class Session {
     return hosts.has(this.#sendDiagnostic);
   }
 
-  get hasPoolTimeouts(): boolean {
-    return this.calls.features.includes("serve");
+  hasFeature(name: string): boolean {
+    return this.calls.features.includes(name);
   }
 
   readonly #sendDiagnostic = (diagnostic: DefinitionDiagnostic): void =>
@@ -287,6 +290,7 @@ export class Session {
     const execution = this.#executions.get(run);
     const after = execution?.turn;
     const own = execution?.codeOf(id);
+    if (execution) message.workflow = execution.workflow.name;
     if (message.kept) message.input = own?.input ?? null;
     const stub = this.tester?.stubOf(message);
     let code = own;

@@ -8,7 +8,13 @@ import { decode, encode, type Json } from "../values.js";
 import type { ThreadPool } from "./threads/pool.js";
 import { isShutdown, type Verdict } from "./verdict.js";
 
-/** What a step's function knows about its attempt. */
+export type CancelReason = NonNullable<StepContext["cancelReason"]>;
+
+/**
+ * What a step's function knows about its attempt.
+ *
+ * The SDK provides every member. Some are optional so that the object of a unit test may lack them.
+ */
 export interface StepContext {
   /** The idempotency key. It is the same for all attempts of the step. */
   readonly key: string;
@@ -18,6 +24,15 @@ export interface StepContext {
   readonly signal: AbortSignal;
   /** True while the engine closes. A function that has read true must stop, and runs again. */
   readonly closing: boolean;
+  /** Like `closing`, but the function's outcome still counts after it has read this. */
+  readonly draining?: boolean;
+  /**
+   * Why `signal` has aborted, if it has. With `"shutdown"`, this process closes or has lost the run.
+   * A step in a pool gets `"cancelled"` for a timeout too.
+   */
+  readonly cancelReason?: "cancelled" | "timeout" | "shutdown" | undefined;
+  /** The name of the workflow that has called the step. In a pool, it is empty if that workflow's engine is of 0.5.0 or earlier. */
+  readonly workflow?: string;
   /** The details of the last heartbeat of an earlier attempt, if there is one. */
   readonly details: unknown;
   /** The headers of the run. */
@@ -34,6 +49,7 @@ export interface StepContext {
 export interface AttemptCall {
   key: string;
   attempt: number;
+  workflow?: string | undefined;
   details?: Json;
   headers?: Record<string, string>;
   trace?: Record<string, string>;
@@ -84,6 +100,8 @@ export function checkBacklog(count: number): void {
 export class Attempt implements StepContext {
   readonly key: string;
   readonly attempt: number;
+  readonly workflow: string;
+  cancelReason: CancelReason | undefined;
   details: unknown;
   readonly headers: Record<string, string>;
   readonly trace: Record<string, string>;
@@ -120,6 +138,7 @@ export class Attempt implements StepContext {
   constructor(call: AttemptCall, reporter: Reporter, threads?: ThreadPool) {
     this.key = call.key;
     this.attempt = call.attempt;
+    this.workflow = call.workflow ?? "";
     this.#storedDetails = call.details;
     this.headers = call.headers ?? {};
     this.trace = call.trace ?? {};
@@ -138,12 +157,17 @@ export class Attempt implements StepContext {
     return this.isClosing;
   }
 
+  get draining(): boolean {
+    return this.isClosing;
+  }
+
   get isStopped(): boolean {
     return this.#controller?.signal.aborted ?? false;
   }
 
-  /** Asks the function to stop. */
-  stop(): void {
+  /** Asks the function to stop. The first reason stays. */
+  stop(reason: CancelReason = "cancelled"): void {
+    this.cancelReason ??= reason;
     this.#controller ??= new AbortController();
     this.#controller.abort(new StepCancelled(`the engine has asked step ${this.key} to stop`));
     this.onInterrupt?.();

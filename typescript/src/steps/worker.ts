@@ -174,7 +174,7 @@ export class StepWorker {
         .map(([, { done }]) => done);
       await within(this.#drainMs, running);
       const givenBack = [...this.#running].map(([token, { attempt }]) => {
-        attempt.stop();
+        attempt.stop("shutdown");
         const outcome = { partial: true, details: attempt.newestDetails };
         return this.#post("finish", { token, outcome });
       });
@@ -183,7 +183,7 @@ export class StepWorker {
       this.#state = "ended";
       for (const { attempt, timer } of this.#running.values()) {
         clearTimeout(timer);
-        attempt.stop();
+        attempt.stop("shutdown");
       }
       this.#threads.close();
       for (const request of this.#requests) request.abort();

@@ -1,11 +1,12 @@
 /** What the calls on `ctx` share in taking arguments and returning results. */
 
 import { isStorable } from "../schema.js";
-import { encode, type Json, withFormerRules } from "../values.js";
+import { encode, encodeStepInput, type Json, withFormerRules } from "../values.js";
 import type { Execution } from "./execution.js";
 
 /** The patch that marks where a call has taken a value that release 0.4.0 refuses. */
 const VALUES_PATCH = "fusee-values";
+const ERROR_INPUTS_LEVEL = 8;
 
 /** Encodes a value of a call. If release 0.4.0 has refused it in this run, a replay does so too. */
 export function encodeCall(execution: Execution, value: unknown, where: string): Json {
@@ -22,6 +23,13 @@ export function encodeCall(execution: Execution, value: unknown, where: string):
 /** Returns the JSON of an input. A call without one records none. */
 export function inputOf(execution: Execution, value: unknown, name: string): Json | undefined {
   return value === undefined ? undefined : encodeCall(execution, value, `the input of ${name}`);
+}
+
+/** Like `inputOf`, but the input may hold errors. An older run may have caught their refusal. */
+export function stepInputOf(execution: Execution, value: unknown, name: string): Json | undefined {
+  return value === undefined || (execution.begin.format_level ?? 0) < ERROR_INPUTS_LEVEL
+    ? inputOf(execution, value, name)
+    : encodeStepInput(value, `the input of ${name}`, execution);
 }
 
 export function textOf(value: unknown, what: string): string {

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { format } from "node:util";
+import { isPromise } from "node:util/types";
 import {
   type Arguments,
   nameOf,
@@ -31,7 +32,7 @@ import { withDrawnDefaults } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
 import { callStep } from "../steps/threads/pool.js";
 import { encode, encodeOption, type Json } from "../values.js";
-import { encodeCall, inputOf, mapped, nothing, textOf } from "./calls.js";
+import { encodeCall, inputOf, mapped, nothing, stepInputOf, textOf } from "./calls.js";
 import { Continuation } from "./continuation.js";
 import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
 import type { Message } from "./handlers.js";
@@ -212,6 +213,16 @@ export class Context<Input = never> {
     this.#execution.warn("ignored-option", text, name);
   }
 
+  /** Holds the run if the host would ignore one of a step's options. */
+  #checkFeatures(name: string, { pool, poolTimeout, atMostOnce }: StepOptions): void {
+    if (poolTimeout !== undefined && pool) {
+      this.#execution.requireFeature("serve", `a call of step ${name} with a poolTimeout`);
+    }
+    if (atMostOnce) {
+      this.#execution.requireFeature("at_most_once", `a call of step ${name} with atMostOnce`);
+    }
+  }
+
   /** Runs a step, and records its input and its outcome. The options override the step's own. */
   step<StepInput, Output>(
     step: Step<StepInput, Output>,
@@ -233,6 +244,7 @@ export class Context<Input = never> {
     if (typeof step === "string") {
       if (typeof given !== "function") throw new TypeError(`step ${step} needs a function`);
       if (options.pool !== undefined) this.#refuseClosureInPool(step, options);
+      this.#checkFeatures(step, options);
       const command: Operation = {
         ...wireStepOptions(options),
         type: "step",
@@ -241,7 +253,7 @@ export class Context<Input = never> {
       return this.#execution.operation(command, signal, (_, s) => given(s)).promise;
     }
     const name = nameOf(step, "step");
-    let input = inputOf(this.#execution, given, name);
+    let input = stepInputOf(this.#execution, given, name);
     let unchecked: true | undefined;
     if (step.schema)
       input = withDrawnDefaults(step.schema, input, () => {
@@ -257,7 +269,7 @@ export class Context<Input = never> {
       input = encode(undefined);
     }
     const chosen = this.#overridden(step.options, options);
-    if (chosen.poolTimeout !== undefined && chosen.pool) this.#execution.checkPoolTimeout(name);
+    this.#checkFeatures(name, chosen);
     const command: Operation = {
       ...wireStepOptions(chosen),
       type: "step",
@@ -270,6 +282,31 @@ export class Context<Input = never> {
     code.input = input;
     if (step.schema) code.schema = step.schema;
     return this.#execution.operation(command, signal, code).promise;
+  }
+
+  /**
+   * Waits until a step has really ended, even if it was cancelled. Pass the promise of `ctx.step`.
+   *
+   * It returns the function's value, or throws its error. It throws `StepCancelled` if the function
+   * has not finished, which does not prove that it had no effect. For a step that is not cancelled,
+   * it is the same as awaiting the promise.
+   *
+   * @example
+   * ```ts
+   * const stop = new AbortController();
+   * const payment = ctx.step(charge, 990, { signal: stop.signal });
+   * await ctx.sleep("1m");
+   * stop.abort();
+   * await ctx.outcome(payment);
+   * ```
+   */
+  outcome<Output>(step: Promise<Output>): Promise<Output> {
+    if (!isPromise(step)) {
+      throw new TypeError(
+        "ctx.outcome needs the promise that ctx.step has returned; do not await it first",
+      );
+    }
+    return this.#execution.outcomeOf(step) as Promise<Output>;
   }
 
   /**
@@ -570,10 +607,16 @@ export class Context<Input = never> {
 
   /** Sets search attributes. `null` removes one. */
   setSearch(attributes: Record<string, Search[string] | null>): void {
-    this.#execution.record({
-      type: "search",
-      attributes: searchOf(attributes) as Record<string, Json>,
-    });
+    const changes = searchOf(attributes) as Record<string, Json>;
+    if (!this.#execution.mayAct()) return;
+    this.#execution.record({ type: "search", attributes: changes });
+    this.#execution.search.change(changes);
+  }
+
+  /** Returns a search attribute of the run, or `undefined`. A replay reads the same value. */
+  getSearch(name: string): Search[string] | undefined {
+    this.#execution.requireFeature("own_search", "a call of ctx.getSearch");
+    return this.#execution.search.get(textOf(name, "a name"));
   }
 
   /** Sets the text that `describe()` and the web UI show for the run. */

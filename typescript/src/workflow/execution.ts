@@ -10,8 +10,8 @@ import type { AsyncResource } from "node:async_hooks";
 import { isPromise } from "node:util/types";
 import type { AnyWorkflow } from "../definitions.js";
 import { isFirst } from "../diagnostics.js";
-import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
-import { classNamesOf, errorOf, failureOf } from "../failures.js";
+import { CancelledError, CodeError, ReadOnlyViolation, StepCancelled } from "../errors.js";
+import { classNamesOf, errorOf, failureOf, withoutFrames } from "../failures.js";
 import type { Begin, Check, Command, Effect, Event, Operation, Turn } from "../host/protocol.js";
 import { LOSSY_VALUE, type LossReporter } from "../losses.js";
 import type { ContextPropagator } from "../propagator.js";
@@ -26,6 +26,7 @@ import { type Level, lineOf, unhandledTexts, writeNow } from "./log.js";
 import { isolated } from "./rejections.js";
 import { Schemas } from "./schemas.js";
 import { idleWait, Scopes, type Wait } from "./scopes.js";
+import { OwnSearch } from "./search.js";
 import { atCallSite, callSite } from "./site.js";
 import { type StepCode, StepCodes } from "./steps.js";
 import { UnawaitedFailures, type UnawaitedSignals } from "./unawaited.js";
@@ -44,7 +45,7 @@ const CLOCK_LEVEL = 6;
 /** From this format level on, a deploy may change a run's reads of the time and its maps' limits. */
 const EDITS_LEVEL = 7;
 /** The operations that count as cleanup. A timer or a wait may have lost a race, and never end. */
-const CLEANUP_TYPES = ["step", "send", "cancel_run"];
+const CLEANUP_TYPES = ["step", "send", "cancel_run", "outcome"];
 
 /** The answer to a turn. `hold` says what the code has made that it cannot go on with. */
 export interface Answer {
@@ -58,10 +59,10 @@ interface Surroundings extends LossReporter {
   readonly inherited: AsyncResource | undefined;
   readonly propagator: ContextPropagator | undefined;
   readonly hasDiagnostics: boolean;
-  readonly hasPoolTimeouts: boolean;
   /** The names of the error classes that were registered when the session began. */
   readonly earlyErrors: ReadonlySet<string>;
   diagnose(code: string, text: string, subject: string): void;
+  hasFeature(name: string): boolean;
   workflowOf(name: string, version: string): AnyWorkflow | undefined;
 }
 
@@ -108,6 +109,7 @@ export class Execution {
   readonly #operations = new Map<number, Wait>();
   readonly #conditions = new Map<Wait, () => unknown>();
   readonly #drawn = { now: 0, random: 0, uuid: 0 };
+  #search: OwnSearch | undefined;
   #controller: AbortController | undefined;
   /** The commands of the open turn. Undefined between turns. */
   #commands: Command[] | undefined;
@@ -117,6 +119,8 @@ export class Execution {
   #predicateTime: number | undefined;
   /** Present once a step has failed. */
   #failures: UnawaitedFailures | undefined;
+  /** By its promise, the ID of each cancelled operation, or 0 if it has never begun. */
+  #cancelled: WeakMap<object, number> | undefined;
   /** The patches whose last answer was false. */
   #oldBranches: Set<string> | undefined;
   #lastId = 0;
@@ -264,12 +268,15 @@ export class Execution {
     this.#isDead = true;
   }
 
-  /** Holds the run if the host would ignore a step's pool timeout, and so wait without a limit. */
-  checkPoolTimeout(step: string): void {
-    if (this.#session.hasPoolTimeouts || !this.mayAct()) return;
-    this.hold(
-      `a call of step ${step} with a poolTimeout, which needs the host of the SDK's release`,
-    );
+  /** Holds the run if the host lacks a feature, and so would ignore an option or end at a command. */
+  requireFeature(feature: string, call: string): void {
+    if (this.#session.hasFeature(feature) || !this.mayAct()) return;
+    this.hold(`${call}, which needs the host of the SDK's release`);
+  }
+
+  get search(): OwnSearch {
+    this.#search ??= new OwnSearch(this.begin);
+    return this.#search;
   }
 
   /** Holds the run if no converter reads a recorded value, so that no `catch` takes that for a failure. */
@@ -514,7 +521,35 @@ export class Execution {
 
   /** Returns the wait of a call that is refused for a cancellation. In a held run it never ends. */
   refused(error: CancelledError): Wait {
-    return idleWait(this.#isDead ? undefined : error);
+    const wait = idleWait(this.#isDead ? undefined : error);
+    this.#noteCancelled(wait, 0);
+    return wait;
+  }
+
+  #noteCancelled(wait: Wait, id: number): void {
+    this.#cancelled = (this.#cancelled ?? new WeakMap()).set(wait.promise, id);
+  }
+
+  /** Returns how an operation has really ended, even if the code has cancelled it. */
+  outcomeOf(promise: Promise<unknown>): Promise<unknown> {
+    this.requireFeature("outcomes", "a call of ctx.outcome");
+    if (!this.mayAct()) return idleWait().promise;
+    const id = this.#cancelled?.get(promise);
+    if (id === undefined) {
+      return promise.catch((cause) => {
+        if (!(cause instanceof CancelledError) || this.#cancelled?.has(promise)) throw cause;
+        const text =
+          "ctx.outcome needs the promise that ctx.step has returned, and not one that is derived from it";
+        throw new TypeError(text, { cause });
+      });
+    }
+    if (id === 0) {
+      return Promise.reject(
+        withoutFrames(new StepCancelled("the step was cancelled before it began")),
+      );
+    }
+    delete this.steps.get(id)?.onLateReturn; // The code learns of a late success.
+    return this.operation({ type: "outcome", operation: id }).promise;
   }
 
   /** Begins an operation, whose result the host delivers in a later turn. */
@@ -539,6 +574,7 @@ export class Execution {
     wait.cancel = (error, reason) => {
       if (!this.#operations.has(id) || !this.mayAct()) return;
       this.command({ type: "cancel", id, reason: reason?.toWellFormed() });
+      this.#noteCancelled(wait, id);
       if (!(command.type === "step" && command.read_only)) this.#watchCancelled(id);
       cancel(error);
     };

@@ -10,13 +10,20 @@ import { nameOf, type Stream } from "../../definitions.js";
 import { StepCancelled } from "../../errors.js";
 import { clearTimeout, now, setTimeout } from "../../timers.js";
 import { encode, type Json } from "../../values.js";
-import { checkBacklog, detailsOf, HEARTBEAT_GAP_MS, type StepContext } from "../attempt.js";
+import {
+  type CancelReason,
+  checkBacklog,
+  detailsOf,
+  HEARTBEAT_GAP_MS,
+  type StepContext,
+} from "../attempt.js";
 import {
   CLOSING,
   type FromThread,
   ITEMS_PER_NEWS,
   type Job,
   SEEN_CLOSING,
+  STOP_REASONS,
   STOPPED,
   TAKEN,
 } from "./messages.js";
@@ -27,6 +34,7 @@ const UNTAKEN_ITEMS_MAX = 2 * ITEMS_PER_NEWS;
 export class ThreadContext implements StepContext {
   readonly key: string;
   readonly attempt: number;
+  readonly workflow: string;
   details: unknown;
   readonly headers: Record<string, string>;
   readonly trace: Record<string, string>;
@@ -46,6 +54,7 @@ export class ThreadContext implements StepContext {
   constructor(job: Job, state: Int32Array, post: (message: FromThread) => void) {
     this.key = job.key;
     this.attempt = job.attempt;
+    this.workflow = job.workflow ?? "";
     this.headers = job.headers ?? {};
     this.trace = job.trace ?? {};
     this.#state = state;
@@ -69,9 +78,17 @@ export class ThreadContext implements StepContext {
   }
 
   get closing(): boolean {
-    const isClosing = Atomics.load(this.#state, CLOSING) === 1;
+    const isClosing = this.draining;
     if (isClosing) Atomics.store(this.#state, SEEN_CLOSING, 1);
     return isClosing;
+  }
+
+  get draining(): boolean {
+    return Atomics.load(this.#state, CLOSING) === 1;
+  }
+
+  get cancelReason(): CancelReason | undefined {
+    return STOP_REASONS[Atomics.load(this.#state, STOPPED)];
   }
 
   // These two are bound, so that a function can destructure its context.
@@ -126,7 +143,7 @@ export class ThreadContext implements StepContext {
   }
 
   #abortIfStopped(): boolean {
-    if (this.#controller && !this.#isAborted && Atomics.load(this.#state, STOPPED) === 1) {
+    if (this.#controller && !this.#isAborted && this.cancelReason) {
       this.#isAborted = true;
       this.#controller.abort(new StepCancelled(`the engine has asked step ${this.key} to stop`));
     }

@@ -29,6 +29,9 @@ export const SEEN_CLOSING = 2;
 export const TAKEN = 3;
 export const STATE_BYTES = 4 * Int32Array.BYTES_PER_ELEMENT;
 
+/** The value at `STOPPED` is an index into this list. */
+export const STOP_REASONS = [undefined, "cancelled", "timeout", "shutdown"] as const;
+
 /** The pool sends `news` each time it has taken so many items. */
 export const ITEMS_PER_NEWS = 50;
 

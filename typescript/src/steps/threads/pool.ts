@@ -10,7 +10,7 @@ import { diagnose } from "../../diagnostics.js";
 import { ConfigError, StepCancelled } from "../../errors.js";
 import { check } from "../../schema.js";
 import { clearTimeout, setTimeout } from "../../timers.js";
-import { decode, encode } from "../../values.js";
+import { decode, encode, encodeStepInput } from "../../values.js";
 import { Attempt, Expired, type Item, type StepContext } from "../attempt.js";
 import { errorOfVerdict, refusalOf, verdictOf } from "../verdict.js";
 import { usableCpus } from "./cpus.js";
@@ -22,6 +22,7 @@ import {
   type Job,
   SEEN_CLOSING,
   STATE_BYTES,
+  STOP_REASONS,
   STOPPED,
   TAKEN,
   type ThreadData,
@@ -74,17 +75,18 @@ export class ThreadPool {
 
   /** Returns what the step's function returns in a thread, or throws a copy of its error. */
   async run(module: string, step: string, input: unknown, attempt: Attempt): Promise<unknown> {
-    const { key, headers, trace, until } = attempt;
+    const { key, workflow, headers, trace, until } = attempt;
     const job: Job = {
       type: "job",
       module,
       step,
       key,
       attempt: attempt.attempt,
+      workflow,
       headers,
       trace,
       until,
-      input: encode(input, "input"),
+      input: encodeStepInput(input, "input"),
       details: attempt.details === undefined ? undefined : encode(attempt.details),
     };
     const task: Task = { job, attempt, ending: deferred() };
@@ -182,7 +184,7 @@ class StepThread {
     this.#post(job);
     this.#task = task;
     attempt.onInterrupt = () => {
-      Atomics.store(this.#state, STOPPED, Number(attempt.isStopped));
+      Atomics.store(this.#state, STOPPED, STOP_REASONS.indexOf(attempt.cancelReason));
       Atomics.store(this.#state, CLOSING, Number(attempt.isClosing));
       this.#post({ type: "news" });
       if (attempt.isStopped) this.#killLater();
