@@ -1,6 +1,7 @@
 package fusee
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -41,6 +42,8 @@ type attempt struct {
 	deadline time.Time
 	cancel   context.CancelCauseFunc
 
+	reason atomic.Pointer[CancelReason] // That of the first request to stop.
+
 	isClosing, hasSeenClosing atomic.Bool
 	hasLoss                   atomic.Bool // The host may discard the outcome, so it gets no early turn.
 
@@ -62,7 +65,7 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 	a.run = s.runs[m.Run]
 	if a.run != nil {
 		call := a.run.callOf(m.ID)
-		code, a.turns = call.code, a.run.turns
+		code, a.turns, m.Workflow = call.code, a.run.turns, a.run.info.Workflow
 		if m.Kept {
 			m.Input = call.input
 		}
@@ -87,7 +90,7 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 func (a *attempt) receive(m *wire.HostMessage) {
 	switch m.Type {
 	case "stop":
-		a.stop()
+		a.stop(cmp.Or(CancelReason(m.Reason), CancelReasonCancelled))
 	case "closing":
 		a.isClosing.Store(true)
 	case "written":
@@ -95,7 +98,8 @@ func (a *attempt) receive(m *wire.HostMessage) {
 	}
 }
 
-func (a *attempt) stop() {
+func (a *attempt) stop(reason CancelReason) {
+	a.reason.CompareAndSwap(nil, &reason)
 	text := "the engine has asked step " + a.message.Key + " to stop"
 	a.cancel(&Error{Kind: ErrStepCancelled, Message: text, Cause: context.Canceled})
 }

@@ -208,12 +208,13 @@ func (c *Context) patched(id string, isRetired bool) bool {
 	return value
 }
 
-// SetSearch sets search attributes. A nil value removes one.
+// SetSearch sets search attributes. A nil value removes one, and [GetSearch] reads one.
 func (c *Context) SetSearch(attributes Search) {
 	x := c.act()
 	encoded, err := encodeMap(attributes.tagged())
 	x.require(err, "the call", "SetSearch")
 	x.give(&wire.SearchCommand{Attributes: encoded})
+	x.changeSearch(encoded)
 }
 
 // SetStatus sets the text that [Run.Describe] and the web UI show for the run.

@@ -40,6 +40,7 @@ type execution struct {
 	turn       *wire.HostMessage
 	commands   []wire.Command
 	recorded   wire.Recorded
+	search     map[string]json.RawMessage // The search attributes that the code reads.
 	operations map[int]*promise
 	lastID     int
 	maps       map[int]int      // How many maps have begun since the operation lastID.
@@ -64,6 +65,7 @@ type execution struct {
 	putBackHandlers []*promise // The calls of handlers for signals from putBack.
 	oldBranches     []string   // The patches whose last answer was false.
 	acceptsEdits    bool       // The run has format level 7, so a deploy may change its limits and empty results.
+	passesErrors    bool       // The run has format level 8, so the input of a step may hold errors.
 	isNextCancelled bool       // There is a cancellation that the code had not got at ContinueAsNew.
 }
 
@@ -88,7 +90,7 @@ func newExecution(s *session, number int, begin *wire.Event) *execution {
 		at := time.UnixMicro(start.ScheduledAt).In(time.FixedZone("", start.Offset))
 		x.info.Schedule = ScheduledStart{start.Name, at, start.IsManual}
 	}
-	x.ctx, x.acceptsEdits = &Context{x}, begin.FormatLevel >= 7
+	x.ctx, x.acceptsEdits, x.passesErrors = &Context{x}, begin.FormatLevel >= 7, begin.FormatLevel >= 8
 	_ = json.Unmarshal(begin.ID, &x.info.ID) // The host has written a string.
 	return x
 }
@@ -125,6 +127,7 @@ func (x *execution) apply(event *wire.Event) {
 		if event.Recorded != nil {
 			x.recorded = *event.Recorded
 		}
+		x.search = event.Search
 		x.main = x.spawnRoot(func() wire.Command { return x.runWorkflow(event.Input) })
 	case "result":
 		x.deliver(event)

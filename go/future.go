@@ -113,6 +113,27 @@ func (f *Future[T]) get() (T, error) {
 	return f.value, err
 }
 
+// Outcome is like Get, but for a cancelled step it waits until the function has really ended. It
+// returns the function's result or error, or [ErrStepCancelled] if the function has not finished.
+// That does not prove that the step had no effect.
+//
+// It waits for a cancelled child or completion in the same way. A cancelled sleep, wait or read-only
+// step has no outcome, and gives ErrStepCancelled at once.
+func (f *Future[T]) Outcome() (zero T, _ error) {
+	x := f.p.x.ctx.act()
+	switch {
+	case !x.session.hasOutcomes:
+		x.refuse("a call of Outcome, which needs the host of the SDK's release")
+	case !f.p.isCancelled || f.p.tasks != nil:
+		return f.get()
+	case f.p.id == 0:
+		_ = f.p.await() // The caller learns of its cancellation, so that its later calls work.
+		return zero, errorf(ErrStepCancelled, "the call was cancelled before it began")
+	}
+	late := Future[T]{p: x.begin(&wire.OutcomeCommand{Operation: f.p.id}, nil), name: f.name, takesNull: f.takesNull}
+	return late.get()
+}
+
 // Ready reports whether there is an outcome, so that Get would not wait.
 func (f *Future[T]) Ready() bool {
 	f.p.x.ctx.observe()
@@ -120,9 +141,9 @@ func (f *Future[T]) Ready() bool {
 }
 
 // Cancel cancels an operation that has no outcome yet, which then fails with [ErrCancelled]. A step
-// that has begun may still have its effect. A task is cancelled like a run, and can clean up. A wait
-// whose Get has not returned its signal leaves that to the next reader. Cancel does nothing to a
-// task that is already cancelled.
+// that has begun may still have its effect; see [Future.Outcome]. A task is cancelled like a run, and
+// can clean up. A wait whose Get has not returned its signal leaves that to the next reader. Cancel
+// does nothing to a task that is already cancelled.
 func (f *Future[T]) Cancel() {
 	f.p.x.ctx.act()
 	f.p.cancel(cancellation("", "the workflow has cancelled this call"))

@@ -17,6 +17,10 @@ type StepOptions struct {
 
 	Pool        string        // Sends a [RemoteStep] to this pool instead of its own.
 	PoolTimeout time.Duration // How long an attempt may wait for its pool, before [ErrPoolTimeout].
+
+	// An attempt that may have begun, as before a crash, is not called again. It fails with
+	// [ErrStepInterrupted], and Retry decides what follows.
+	AtMostOnce bool
 }
 
 // Attempts returns the options of a step with n attempts. It panics unless n is positive or [Unlimited].
@@ -189,10 +193,15 @@ type ScheduleOptions struct {
 	Priority       int
 	QueueTimeout   time.Duration
 	NamedArguments bool
+
+	Headers map[string]string // The headers of each run. A context propagator adds none.
 }
 
 // TriggerOptions are the options of [Schedules.Trigger] and [Schedules.Backfill].
 type TriggerOptions struct {
 	Overlap Overlap // The default is that of the schedule.
 	Reason  string
+	// Repeat has a backfill also run the times that have had a run, under new IDs and idempotency keys.
+	// A trigger is always a new run, and ignores it.
+	Repeat bool
 }

@@ -73,7 +73,7 @@ func (s Schedules) Backfill(
 	ctx context.Context, name string, start, end time.Time, options ...TriggerOptions,
 ) (report.BackfillResult, error) {
 	o := merged(options)
-	body := wire.BackfillOptions{Start: start, End: end, Overlap: string(o.Overlap), Reason: o.Reason}
+	body := wire.BackfillOptions{Start: start, End: end, Overlap: string(o.Overlap), Reason: o.Reason, Repeat: o.Repeat}
 	return call[report.BackfillResult](ctx, s.c, newRequest("POST", body, "schedules", name, "backfill"))
 }
 

@@ -59,6 +59,9 @@ type session struct {
 	hasDiagnostics bool // The host has that feature. One of 0.4.0 does not.
 	keepsValues    bool // The host has the feature kept_values.
 	canServe       bool // The host has the feature serve.
+	hasOwnSearch   bool
+	hasAtMostOnce  bool // The host has the feature at_most_once.
+	hasOutcomes    bool // The host has the feature outcomes.
 	hasClosed      bool
 	err            error // Why the host has died. Others may read it after done.
 }
@@ -90,6 +93,7 @@ func openSession(
 	if s.test != nil {
 		s.test.Ask = s.calls.askForBody
 		s.test.ReportLoss = func(ctx context.Context, loss values.Loss) error { return attemptIn(ctx).reportLoss(loss) }
+		s.test.RestoreError = restorePassed
 		s.test.ForgetServed = s.served.clear
 		s.test.Prepare(open)
 	}
@@ -115,7 +119,7 @@ func (s *session) run() {
 		s.logger.Error("fusee: the engine has stopped", "error", s.err)
 	}
 	for _, a := range s.attempts.Range {
-		a.(*attempt).stop()
+		a.(*attempt).stop(CancelReasonShutdown)
 	}
 	s.turnLock.Lock()
 	for number := range s.runs {
@@ -195,6 +199,8 @@ func (s *session) greet(hello *wire.HostMessage) {
 	if s.canServe = !lacks("serve"); s.canServe {
 		s.open.Features = append(s.open.Features, "serve")
 	}
+	s.hasAtMostOnce, s.hasOutcomes = !lacks("at_most_once"), !lacks("outcomes")
+	s.hasOwnSearch = !lacks("own_search")
 	if !lacks("input_checks") {
 		s.open.Features = append(s.open.Features, "input_checks")
 	}

@@ -48,9 +48,16 @@ func StartStep[I, O any](
 }
 
 func startStep[O, I any](x *execution, command *wire.StepCommand, code stepCode, input I, options StepOptions) *Future[O] {
-	x.require(cmp.Or(checkTypes[I, O](x.codec), toWire(command, options)), "the step", command.Name)
+	mistake := checkStepTypes[I, O](x.codec)
+	if !x.passesErrors {
+		mistake = checkTypes[I, O](x.codec)
+	}
+	x.require(cmp.Or(mistake, toWire(command, options)), "the step", command.Name)
+	if options.AtMostOnce && !x.session.hasAtMostOnce {
+		x.refuse("a call of the step %q whose AtMostOnce needs the host of the SDK's release", command.Name)
+	}
 	var err error
-	if command.Input, err = encodeCall(x, input, false); err != nil {
+	if command.Input, err = encodeStepInput(x, input); err != nil {
 		return &Future[O]{p: x.refused(err, command.Name)}
 	}
 	command.Readable = values.HasOrdinaryNumbers(command.Input)
@@ -65,7 +72,7 @@ type undecodable struct{ error }
 
 func codeOf[I, O any](codec Codec, function func(context.Context, I) (O, error)) stepCode {
 	return func(ctx context.Context, data json.RawMessage) (json.RawMessage, error) {
-		input, err := decode[I](codec, data)
+		input, err := decodeStepInput[I](codec, data)
 		if err != nil {
 			return nil, undecodable{NonRetryable(err)}
 		}

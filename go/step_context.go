@@ -28,12 +28,16 @@ type Attempt struct {
 	Step    string            // The name of the step.
 	Number  int               // From 1. A call that a crash has interrupted does not count.
 	Headers map[string]string // Those of the run.
+
+	// The name of the workflow that has called the step. In a pool, it is empty if that workflow's
+	// engine is of 0.5.0 or earlier.
+	Workflow string
 }
 
 // AttemptOf returns the attempt whose function has got ctx.
 func AttemptOf(ctx context.Context) Attempt {
 	m := attemptIn(ctx).message
-	return Attempt{m.Name, m.Attempt, maps.Clone(m.Headers)}
+	return Attempt{m.Name, m.Attempt, maps.Clone(m.Headers), m.Workflow}
 }
 
 // Heartbeat reports that a step makes progress. Unless the details are nil, a later attempt can
@@ -69,6 +73,27 @@ func Closing(ctx context.Context) bool {
 		a.hasSeenClosing.Store(true)
 	}
 	return a.hasSeenClosing.Load()
+}
+
+// Draining is like [Closing], but the function's outcome still counts after it has got true.
+func Draining(ctx context.Context) bool { return attemptIn(ctx).isClosing.Load() }
+
+// A CancelReason says why the context of a step has ended.
+type CancelReason string
+
+// The reasons that [CancelReasonOf] returns.
+const (
+	CancelReasonCancelled CancelReason = "cancelled" // The run no longer wants the step.
+	CancelReasonTimeout   CancelReason = "timeout"   // The attempt has timed out. A step in a pool gets CancelReasonCancelled instead.
+	CancelReasonShutdown  CancelReason = "shutdown"  // This process closes or has lost the run, and another one goes on.
+)
+
+// CancelReasonOf returns why the engine has asked a step to stop, or "" if it has not.
+func CancelReasonOf(ctx context.Context) CancelReason {
+	if reason := attemptIn(ctx).reason.Load(); reason != nil {
+		return *reason
+	}
+	return ""
 }
 
 type attemptKey struct{}

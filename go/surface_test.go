@@ -123,7 +123,7 @@ func TestTheOptionsAreThoseOfTheEngine(t *testing.T) {
 		{fusee.RetryRunOptions{}, wire.RetryRunOptions{}, ""},
 		{fusee.Calendar{}, wire.Calendar{}, ""},
 		{fusee.ScheduleOptions{}, wire.ScheduleOptions{}, "NamedArguments"},
-		{fusee.TriggerOptions{}, wire.TriggerOptions{}, ""},
+		{fusee.TriggerOptions{}, wire.TriggerOptions{}, "Repeat"},
 		{fusee.TriggerOptions{}, wire.BackfillOptions{}, "Start End"},
 		{fusee.WorkerConfig{}, wire.WorkFields{}, "Drain Command HostLog Logger ContextPropagator Propagator Codec"},
 	} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"fusee.invalid/fusee/internal/values"
+	"fusee.invalid/fusee/internal/wire"
 )
 
 // None is the input or the result of something that has none.
@@ -67,6 +68,14 @@ func checkTypes[I, O any](codec Codec) error {
 	return values.Check(codec, reflect.TypeFor[I](), reflect.TypeFor[O]())
 }
 
+// checkStepTypes is like checkTypes, but the input may be an error.
+func checkStepTypes[I, O any](codec Codec) error {
+	if reflect.TypeFor[I]() == reflect.TypeFor[error]() {
+		return checkTypes[None, O](codec)
+	}
+	return checkTypes[I, O](codec)
+}
+
 // encoded gives the error of a function of package values its kind.
 func encoded(data json.RawMessage, err error) (json.RawMessage, error) {
 	if err != nil {
@@ -90,8 +99,27 @@ func encodeCall[T any](x *execution, value T, isSignal bool) (json.RawMessage, e
 	return encoded(data, err)
 }
 
+// encodeStepInput is like encodeCall, but takes errors. An older run may have caught their refusal.
+func encodeStepInput[T any](x *execution, value T) (json.RawMessage, error) {
+	if !x.passesErrors || !values.HasErrors[T](x.codec) {
+		return encodeCall(x, value, false)
+	}
+	return encoded(values.EncodeWithErrors(x.codec, value, x.reportLoss, failureOf))
+}
+
 func decode[T any](codec Codec, data json.RawMessage) (T, error) {
-	value, err := values.Decode[T](codec, data)
+	return decoded(values.Decode[T](codec, data))
+}
+
+func decodeStepInput[T any](codec Codec, data json.RawMessage) (T, error) {
+	return decoded(values.DecodeStepInput[T](codec, data, restorePassed))
+}
+
+// restorePassed returns the copy of an error in a step's input.
+func restorePassed(failure *wire.Error) error { return errorOf(failure, nil) }
+
+// decoded gives the error of a function of package values its kind.
+func decoded[T any](value T, err error) (T, error) {
 	if err != nil {
 		var zero T
 		return zero, errorf(ErrDecode, "cannot read the value as the type %v: %v", reflect.TypeFor[T](), err)

@@ -26,7 +26,7 @@ func (r RemoteStep[I, O]) Define(function func(context.Context, I) (O, error)) S
 	d := StepDefinition{fields: wire.PoolStepFields(r)}
 	if function != nil {
 		d.function = &stepFunction{func(codec Codec) (stepCode, error) {
-			return codeOf(codec, function), checkTypes[I, O](codec)
+			return codeOf(codec, function), checkStepTypes[I, O](codec)
 		}}
 	}
 	return d

@@ -45,12 +45,20 @@ func (w Workflow[I, O]) Define(code func(*Context, I) (O, error), options ...Wor
 //
 //	return Counter.ContinueAsNew(ctx, total)
 //
+// The run is held if a task or a handler calls it, or if w is not the run's own workflow. To hand
+// over to another workflow, use [Workflow.Child].
+//
 // From this call on, signals and updates go to the next run. Handlers that are running can no
 // longer change the input, so first call [Context.DeferUpdates] and wait for [Context.HandlersDone].
 func (w Workflow[I, O]) ContinueAsNew(ctx *Context, input I, options ...ContinueOptions) (zero O, _ error) {
 	x := ctx.act()
-	if x.current != x.main.first || string(w) != x.info.Workflow {
-		x.refuse("a call of ContinueAsNew outside the function of the workflow %q", string(w))
+	if string(w) != x.info.Workflow {
+		x.refuse("a call of ContinueAsNew for the workflow %q, but a run of %q can continue only as its own; to hand over,"+
+			" write `return Other.Child(ctx, ctx.Info().ID+\"-next\", input)`", string(w), x.info.Workflow)
+	}
+	if x.current != x.main.first {
+		x.refuse("a call of ContinueAsNew in a task or a handler, which cannot end the run; pass the next input to the" +
+			" workflow's own function, and there write `return Flow.ContinueAsNew(ctx, input)`")
 	}
 	x.refuseAfterContinue()
 	data, err := values.EncodeInput(x.codec, input, x.reportLoss)

@@ -19,7 +19,7 @@ func Stub[I, O any](e *Engine, step string, function func(context.Context, I) (O
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.stubs[step] = func(ctx context.Context, data json.RawMessage) (json.RawMessage, error) {
-		input, err := values.Decode[I](e.codec, data)
+		input, err := values.DecodeStepInput[I](e.codec, data, e.host.RestoreError)
 		if err != nil {
 			return nil, e.misuse("the stub of %q cannot read the step's input: %v", step, err)
 		}
@@ -82,7 +82,7 @@ func inputsOf[I any](e *Engine, step string, onlyEffects bool) (inputs []I) {
 	e.t.Helper()
 	for _, call := range e.report(0).Calls {
 		if call.Name == step && (call.Effect || !onlyEffects) {
-			input, err := values.Decode[I](e.codec, call.Input)
+			input, err := values.DecodeStepInput[I](e.codec, call.Input, e.host.RestoreError)
 			if err != nil {
 				e.t.Fatalf("fuseetest: cannot read the input of the step %q: %v", step, err)
 			}

@@ -36,6 +36,7 @@ type Test struct {
 	// The engine sets these.
 	Ask          func(context.Context, Question) (json.RawMessage, error) // It returns the body of the reply.
 	ReportLoss   func(context.Context, values.Loss) error                 // It takes the context of an attempt.
+	RestoreError func(*wire.Error) error                                  // It returns the copy of an error in a step's input.
 	ForgetServed func()
 	Replayed     *wire.HostMessage
 	Actions      map[string]string // The setting `diagnostics`.

@@ -21,6 +21,7 @@ type shape struct {
 	isNamed      bool // A package defines the type and encoding/json writes it, so `any` does not keep it.
 	isLenient    bool // The struct has the tag that exempts it and its parts from checkFit.
 	fields       []field
+	errorFields  []field // The struct's own fields of the type error.
 	dropped      []droppedField
 	isHidden     bool // The struct has data, and all of it is in unexported fields.
 
@@ -86,6 +87,11 @@ func shapeOf(t reflect.Type) *shape {
 	case kind == reflect.Chan, kind == reflect.Func, kind == reflect.UnsafePointer,
 		kind == reflect.Complex64, kind == reflect.Complex128:
 		s.unusable = fmt.Errorf("%v has no form in JSON", t)
+	}
+	for _, f := range s.fields {
+		if f.Type == errorType && len(f.Index) == 1 && !reads && !writes {
+			s.errorFields = append(s.errorFields, f)
+		}
 	}
 	s.inexact = cmp.Or(s.inexact, s.unusable)
 	shapes.Store(t, s)
