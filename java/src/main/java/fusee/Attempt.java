@@ -6,6 +6,7 @@ import fusee.errors.StreamLimitExceededException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.function.Supplier;
@@ -56,12 +57,15 @@ final class Attempt implements Runnable {
     /** The function has learnt of the close, so its outcome may be partial. */
     volatile boolean hasSeenClosing;
 
+    /** The reason of the first request to stop, or null. */
+    volatile Step.CancelReason cancelReason;
+
     private final Wire.HostMessage message;
     private final Execution execution; // It is null on a step worker, and for a served step.
     private final Wire.HostMessage offeredAfter;
     private final Code code;
     private final CompletableFuture<Void> disturbed = new CompletableFuture<>(); // By a stop or a close.
-    private volatile boolean isClosing;
+    volatile boolean isClosing;
     private volatile boolean isStopped;
 
     private final Object writeLock = new Object(); // One write at a time waits for its answer.
@@ -82,6 +86,9 @@ final class Attempt implements Runnable {
         this.offeredAfter = execution == null ? null : execution.newestTurn;
         Call call = execution == null ? null : execution.steps.get(message.id);
         this.code = named != null || call == null ? named : call.code();
+        if (execution != null) {
+            message.workflow = execution.info.workflow();
+        }
         if (message.kept && call != null) {
             message.input = call.input();
         }
@@ -93,7 +100,7 @@ final class Attempt implements Runnable {
             public Json call(Codec codec, Json input) throws Exception {
                 I value;
                 try {
-                    value = codec.decode(input, types.input());
+                    value = codec.decodeStepInput(input, types.input());
                 } catch (PayloadException e) {
                     throw new Undecodable(e);
                 }
@@ -107,7 +114,7 @@ final class Attempt implements Runnable {
 
             @Override
             public void check(Codec codec, Json input) {
-                codec.decode(input, types.input());
+                codec.decodeStepInput(input, types.input());
             }
         };
     }
@@ -122,7 +129,7 @@ final class Attempt implements Runnable {
 
     void receive(Wire.HostMessage notice) {
         switch (notice.type) {
-            case "stop" -> stop();
+            case "stop" -> stop(reasonOf(notice));
             case "closing" -> {
                 isClosing = true;
                 disturbed.complete(null);
@@ -135,8 +142,17 @@ final class Attempt implements Runnable {
         }
     }
 
-    private synchronized void stop() {
+    private static Step.CancelReason reasonOf(Wire.HostMessage stop) {
+        return switch (Objects.toString(stop.reason, "")) {
+            case "timeout" -> Step.CancelReason.TIMEOUT;
+            case "shutdown" -> Step.CancelReason.SHUTDOWN;
+            default -> Step.CancelReason.CANCELLED;
+        };
+    }
+
+    private synchronized void stop(Step.CancelReason reason) {
         if (!isStopped) {
+            cancelReason = reason;
             isStopped = true;
             disturbed.complete(null);
             if (thread != null) {
@@ -149,7 +165,7 @@ final class Attempt implements Runnable {
     void abandon() {
         writeError = session.stopped();
         written.release();
-        stop();
+        stop(Step.CancelReason.SHUTDOWN);
     }
 
     long token() {

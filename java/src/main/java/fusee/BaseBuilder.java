@@ -78,13 +78,8 @@ public abstract sealed class BaseBuilder<B> permits HostBuilder, Client.Builder 
         var guarded = new GuardedLogger(logger, "", () -> false);
         var diagnostics = new Diagnostics(guarded);
         var reporting = new Codec(codec, diagnostics::reportLoss);
-        return new Setup(
-                reporting,
-                new Failures(reporting, errors, loaders, diagnostics, throwsChecked),
-                guarded,
-                diagnostics,
-                propagator,
-                contextPropagator);
+        reporting.failures = new Failures(reporting, errors, loaders, diagnostics, throwsChecked);
+        return new Setup(reporting, reporting.failures, guarded, diagnostics, propagator, contextPropagator);
     }
 
     @SuppressWarnings("unchecked")

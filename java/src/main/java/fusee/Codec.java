@@ -94,7 +94,11 @@ final class Codec {
     /** Gets the text of each loss. It may throw, which refuses the value. */
     private final Consumer<String> reporter;
 
+    /** Records the exceptions in the inputs of steps. It is null in a codec that belongs to no {@link Setup}. */
+    volatile Failures failures;
+
     private Codec former;
+    private Codec withExceptions;
 
     Codec(Consumer<ObjectMapper> customizer) {
         this(customizer, false, loss -> {});
@@ -135,6 +139,50 @@ final class Codec {
             former = new Codec(customizer, true, reporter);
         }
         return former;
+    }
+
+    /** Returns a codec that also stores exceptions. An input without any never needs it. */
+    private synchronized Codec withExceptions() {
+        if (withExceptions == null) {
+            Consumer<ObjectMapper> module = own -> own.registerModule(new PassedExceptions(() -> failures));
+            withExceptions = new Codec(module.andThen(customizer), false, reporter);
+        }
+        return withExceptions;
+    }
+
+    /** Like {@link #check}, but the step's input may hold exceptions. */
+    void checkStep(Signature types) {
+        try {
+            check(types.input());
+        } catch (EncodeException e) {
+            withExceptions().check(types.input());
+        }
+        check(types.output());
+    }
+
+    /** Like {@link #encode}, but the value may hold exceptions. */
+    Json encodeStepInput(Object value, Type type) {
+        try {
+            return encode(value, type, true);
+        } catch (EncodeException e) {
+            return withExceptions().encode(value, type);
+        }
+    }
+
+    /** Reads what {@link #encodeStepInput} has written. */
+    @SuppressWarnings("TypeParameterUnusedInFormals")
+    <T> T decodeStepInput(Json json, Type type) {
+        if (json != null && json.text().contains(PassedExceptions.KEY)) {
+            return withExceptions().decode(json, type);
+        }
+        try {
+            return decode(json, type);
+        } catch (DecodeException e) {
+            if (bindings.containsKey(type)) {
+                throw e;
+            }
+            return withExceptions().decode(json, type); // The type has a field for an exception, which is null.
+        }
     }
 
     private static ObjectMapper newMapper(boolean isFormer) {
@@ -267,6 +315,10 @@ final class Codec {
 
     /** Returns the JSON of a value, or null if its type has no values. */
     Json encode(Object value, Type type) {
+        return encode(value, type, false);
+    }
+
+    private Json encode(Object value, Type type, boolean isStepInput) {
         if (isNothing(type)) {
             return null;
         }
@@ -275,6 +327,10 @@ final class Codec {
             return write(binding.writer, value);
         }
         Json json = write(binding.writer, value, text -> copies.get(type, text) != null);
+        if (isStepInput && json.text().contains("\"stackTrace\"")) {
+            return withExceptions()
+                    .encode(value, type); // Jackson writes the JDK's exceptions, but loses their classes.
+        }
         var losses = new Losses(type);
         String difference;
         try {

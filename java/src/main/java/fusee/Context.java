@@ -120,14 +120,13 @@ public final class Context {
     /** Begins a step on a step worker. */
     public <I, O> Task<O> startStep(RemoteStep<I, O> step, I input, StepOption... options) {
         execution.act();
-        execution.check(step.name(), step.input, step.output);
         Wire.StepCommand command = stepCommand(step.name(), options);
         command.fields.putIfAbsent("pool", step.pool());
         if (command.fields.containsKey("pool_timeout") && !execution.session.canServe) {
             throw execution.refuse("a call of the step \"" + step.name()
                     + "\" whose pool timeout needs the host of the SDK's release");
         }
-        withInput(command, execution.encodeCall(input, step.input));
+        withInput(command, execution.stepInput(step.name(), new Signature(step.input, step.output), input));
         return execution.begin(new Task<O>(execution, reader(step.output, step.name())), command, null);
     }
 
@@ -145,8 +144,7 @@ public final class Context {
             String name, Serializable original, Step.Function<I, O> function, I input, StepOption[] options) {
         execution.act();
         Signature types = execution.require("the step", name, () -> Signature.of(original));
-        execution.check(name, types.input(), types.output());
-        Message command = withInput(stepCommand(name, options), execution.encodeCall(input, types.input()));
+        Message command = withInput(stepCommand(name, options), execution.stepInput(name, types, input));
         if (command.fields.containsKey("pool")) {
             throw execution.refuse(
                     "a step \"" + name + "\" with a function and a pool (only a RemoteStep can run in a pool)");
@@ -159,7 +157,7 @@ public final class Context {
         return command.input(input).readable(Json.hasOrdinaryNumbers(input));
     }
 
-    private static Wire.StepCommand stepCommand(String name, StepOption[] options) {
+    private Wire.StepCommand stepCommand(String name, StepOption[] options) {
         var command = new Wire.StepCommand().name(Json.name(name));
         var limits = new ArrayList<Object>();
         for (StepOption option : options) {
@@ -171,6 +169,10 @@ public final class Context {
             } else {
                 command.retry(Objects.requireNonNull(option));
             }
+        }
+        if (!execution.session.hasAtMostOnce && Objects.equals(command.fields.get("at_most_once"), true)) {
+            throw execution.refuse(
+                    "a call of the step \"" + name + "\" whose option atMostOnce needs the host of the SDK's release");
         }
         return command.limits(limits.isEmpty() ? null : limits);
     }
@@ -321,7 +323,7 @@ public final class Context {
      * Waits for the earliest outcome of some tasks, cancels the others, and waits for the cleanup of the forked ones. It then
      * returns the winner, or throws its exception. A wait that has lost leaves its signal to the next wait.
      *
-     * <p>A step or a child that has lost may still be running. To wait for such a child's end, use {@link #getChild}.
+     * <p>A step or a child that has lost may still be running. To wait for its end, call {@link Task#outcome}.
      */
     public Task<?> race(Task<?>... tasks) {
         return race(List.of(tasks));
@@ -516,6 +518,9 @@ public final class Context {
      * Ends this run, and begins the next with an empty journal. It never returns: it throws an {@link Error}, after which
      * the workflow's function may begin no operation. A run that was cancelled ends as cancelled instead.
      *
+     * <p>The run is held if a fork or a handler calls this, or if the workflow is not the run's own. Let a fork return the next
+     * input instead, and hand over to another workflow with {@link #child}.
+     *
      * <p>Running handlers can no longer change the input, so first call {@link #deferUpdates} and wait for
      * {@link #handlersDone}.
      */
@@ -526,10 +531,15 @@ public final class Context {
     /** Continues as a new run of a given version. */
     public <I, O> O continueAsNew(Workflow<I, O> workflow, I input, String version) {
         execution.act();
-        if (execution.scheduler.current != execution.scheduler.main.first
-                || !workflow.name().equals(info().workflow())) {
+        if (!workflow.name().equals(info().workflow())) {
+            throw execution.refuse("a call of continueAsNew for the workflow \"" + workflow.name()
+                    + "\", but a run can continue only as its own;"
+                    + " to hand over, write `return ctx.child(OTHER, ctx.info().id() + \"-next\", input)`");
+        }
+        if (execution.scheduler.current != execution.scheduler.main.first) {
             throw execution.refuse(
-                    "a call of continueAsNew outside the function of the workflow \"" + workflow.name() + "\"");
+                    "a call of continueAsNew outside the function of the workflow, in a fork or a handler, which cannot end the run;"
+                            + " let it return the next input, and write `return ctx.continueAsNew(FLOW, task.get())` in the workflow's own function");
         }
         execution.refuseAfterContinue();
         if (!handlersDone()) {
@@ -623,8 +633,23 @@ public final class Context {
     /** Sets search attributes: strings, numbers, booleans, {@link Instant}s or lists of strings. Null removes one. */
     public void setSearch(Map<String, ?> attributes) {
         execution.act();
-        give(new Wire.SearchCommand()
-                .attributes(execution.require("the call", "setSearch", () -> Options.search(attributes))));
+        Map<String, Json> changes = execution.require("the call", "setSearch", () -> Options.search(attributes));
+        give(new Wire.SearchCommand().attributes(changes));
+        execution.search.change(changes);
+    }
+
+    /**
+     * Returns a search attribute of the run. A replay reads the same value.
+     *
+     * <p>The value is a {@link String}, a {@link Long}, a {@link Double}, a {@link Boolean}, an {@link Instant} or a
+     * {@link List} of strings. {@link Number} takes both kinds of number. With another type, the engine holds the run.
+     */
+    public <T> Optional<T> getSearch(String name, Class<T> type) {
+        execution.observe();
+        if (!execution.session.hasOwnSearch) {
+            throw execution.refuse("a call of getSearch, which needs the host of the SDK's release");
+        }
+        return execution.require("the type of the search attribute", name, () -> execution.search.get(name, type));
     }
 
     /** Sets the text that {@link Run#describe} and the web UI show for the run. */

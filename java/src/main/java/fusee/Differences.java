@@ -148,6 +148,9 @@ final class Differences {
         if (value == copy || (copy instanceof JsonNode && (value == null || value instanceof JsonNode))) {
             return null;
         }
+        if (value instanceof Throwable && copy instanceof Throwable && PassedExceptions.isIn(mapper)) {
+            return null; // Failures reports what the copy of an exception lacks.
+        }
         if ((value instanceof Collection || value instanceof Map)
                 && !isOfJdk(value.getClass())
                 && !Modifier.isAbstract(baseOf(value.getClass()).getModifiers())) {

@@ -61,9 +61,13 @@ final class Execution {
     Iterator<Double> recordedRandom;
     Iterator<String> recordedUuid;
     Map<String, Long> recordedLimits;
+    OwnSearch search;
 
     /** Whether the run has format level 7, so that a deploy may change its limits and its empty results. */
     final boolean acceptsEdits;
+
+    /** Whether the run has format level 8, so that the input of a step may hold exceptions. */
+    private final boolean passesExceptions;
 
     /** The command that continues the run as new, once the code has asked for that. */
     Message next;
@@ -80,6 +84,7 @@ final class Execution {
         this.codec = session.setup.codec();
         this.number = number;
         this.acceptsEdits = begin.formatLevel >= 7;
+        this.passesExceptions = begin.formatLevel >= 8;
         var schedule = Optional.ofNullable(begin.schedule)
                 .map(start -> new Context.ScheduledStart(
                         start.name,
@@ -118,6 +123,7 @@ final class Execution {
                 recordedRandom = event.recorded.random.iterator();
                 recordedUuid = event.recorded.uuid.iterator();
                 recordedLimits = event.recorded.mapLimits;
+                search = new OwnSearch(event);
                 scheduler.main = scheduler.spawnRoot(() -> runWorkflow(event.input));
             }
             case "result" -> deliver(event);
@@ -259,6 +265,7 @@ final class Execution {
             if (caller.cancelled != null
                     && !caller.isShielded()
                     && code == null
+                    && !(command instanceof Wire.OutcomeCommand)
                     && ++caller.waitsSinceCancellation == 2) {
                 warn(
                         "ignored-cancellation",
@@ -365,6 +372,19 @@ final class Execution {
             codec.check(types);
             return null;
         });
+    }
+
+    /** Checks the types of a step, and encodes its input. An older run may have caught the refusal of an exception. */
+    Json stepInput(String name, Signature types, Object input) {
+        if (!passesExceptions) {
+            check(name, types.input(), types.output());
+            return encodeCall(input, types.input());
+        }
+        require("the types of", name, () -> {
+            codec.checkStep(types);
+            return null;
+        });
+        return codec.encodeStepInput(input, types.input());
     }
 
     @SuppressWarnings("TypeParameterUnusedInFormals")

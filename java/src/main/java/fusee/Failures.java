@@ -76,6 +76,11 @@ final class Failures {
     }
 
     Wire.Failure record(Throwable error) {
+        return record(error, false);
+    }
+
+    /** With {@code isReplayed}, only recorded stacks stay, because a replay has other frames than the first execution. */
+    Wire.Failure record(Throwable error, boolean isReplayed) {
         var chain = new ArrayList<Throwable>();
         for (Throwable link : chainOf(error)) {
             if (!(link instanceof Verdict)) {
@@ -93,6 +98,11 @@ final class Failures {
         Wire.Failure failure = null;
         for (int i = Math.min(chain.size(), CHAIN_MAX) - 1; i >= 0; i--) {
             failure = linkOf(chain.get(i), failure);
+            if (isReplayed) {
+                failure.stack = chain.get(i) instanceof FuseeException copy && copy.recorded != null
+                        ? copy.recorded.stack
+                        : null;
+            }
         }
         return failure;
     }

@@ -46,8 +46,12 @@ public abstract sealed class HostBuilder<B> extends BaseBuilder<B> permits Engin
     }
 
     void check(String name, Type... types) {
+        check(name, () -> codec.check(types));
+    }
+
+    void check(String name, Runnable check) {
         try {
-            codec.check(types);
+            check.run();
         } catch (EncodeException e) {
             throw new ConfigException("cannot define \"" + name + "\": " + e.getMessage(), null);
         }

@@ -42,7 +42,7 @@ final class ServedSteps {
 
     private static void checkTypes(Codec codec, String name, Signature types) {
         try {
-            codec.check(types.input(), types.output());
+            codec.checkStep(types);
         } catch (EncodeException e) {
             throw new ConfigException("cannot define \"" + name + "\": " + e.getMessage(), null);
         }

@@ -49,6 +49,14 @@ final class Session {
     /** Whether the host has the feature {@code serve}. */
     volatile boolean canServe;
 
+    volatile boolean hasOwnSearch;
+
+    /** Whether the host has the feature {@code at_most_once}. */
+    volatile boolean hasAtMostOnce;
+
+    /** Whether the host has the feature {@code outcomes}. */
+    volatile boolean hasOutcomes;
+
     private final Wire.OpenMessage open;
     private final Consumer<String> hostLog;
     private final Function<Wire.HostMessage, Attempt.Code> stepsByName;
@@ -220,6 +228,9 @@ final class Session {
         if (canServe) {
             needed.add("serve");
         }
+        hasAtMostOnce = hello.features.contains("at_most_once");
+        hasOutcomes = hello.features.contains("outcomes");
+        hasOwnSearch = hello.features.contains("own_search");
         if (hello.features.contains("input_checks")) {
             needed.add("input_checks");
         }

@@ -57,6 +57,16 @@ public final class Step {
         void run() throws Exception;
     }
 
+    /** Why the engine has asked a step to stop. */
+    public enum CancelReason {
+        /** The run no longer wants the step. */
+        CANCELLED,
+        /** The attempt has timed out. A step in a pool gets {@link #CANCELLED} instead. */
+        TIMEOUT,
+        /** This process closes or has lost the run, and another one goes on. */
+        SHUTDOWN
+    }
+
     /** It is null in a unit test without an engine. */
     final Attempt running;
 
@@ -128,6 +138,11 @@ public final class Step {
         return message.name;
     }
 
+    /** Returns the name of the calling workflow. In a pool, it is empty if that workflow's engine is of 0.5.0 or earlier. */
+    public String workflow() {
+        return Objects.toString(message.workflow, "");
+    }
+
     /** Returns the number of the attempt, from 1. A call that a crash has interrupted does not count. */
     public int attempt() {
         return (int) message.attempt;
@@ -176,6 +191,16 @@ public final class Step {
         if (running != null) {
             running.stopIfClosing();
         }
+    }
+
+    /** Reports whether the engine is closing. Unlike after {@link #stopIfClosing}, the function's outcome still counts. */
+    public boolean isDraining() {
+        return running != null && running.isClosing;
+    }
+
+    /** Returns why the engine has asked the step to stop, if it has. */
+    public Optional<CancelReason> cancelReason() {
+        return Optional.ofNullable(running == null ? null : running.cancelReason);
     }
 
     /** Adds an item to a stream, and waits until the engine has room for more. If the step runs again, readers get a restart. */

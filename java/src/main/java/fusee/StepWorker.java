@@ -110,7 +110,7 @@ public final class StepWorker implements AutoCloseable {
             if (steps.isEmpty()) {
                 throw new ConfigException("a step worker needs at least one step", null);
             }
-            steps.forEach(step -> check(step.name(), step.input, step.output));
+            steps.forEach(step -> check(step.name(), () -> codec.checkStep(new Signature(step.input, step.output))));
             fields.steps(steps.stream()
                     .<Object>map(
                             step -> new Wire.PoolStepFields().pool(step.pool()).name(step.name()))

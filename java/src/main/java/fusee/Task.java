@@ -1,5 +1,6 @@
 package fusee;
 
+import fusee.errors.StepCancelledException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
@@ -62,6 +63,33 @@ public sealed class Task<T> permits Child {
         return await();
     }
 
+    /**
+     * Like {@link #get}, but for a cancelled step it waits until the function has really ended, and returns its result or
+     * throws its exception. It waits for a cancelled child or completion in the same way.
+     *
+     * @throws StepCancelledException if the function has not finished, which does not prove that it had no effect; at once
+     *     for a cancelled sleep, wait or read-only step
+     */
+    public final T outcome() {
+        execution.act();
+        if (!execution.session.hasOutcomes) {
+            throw execution.refuse("a call of outcome(), which needs the host of the SDK's release");
+        }
+        if (cancelled == null || scope != null) {
+            return await();
+        }
+        if (id == 0) {
+            Scheduler.Fiber caller = execution.scheduler.current;
+            if (cancelled == caller.cancelled && caller.mustStop()) {
+                caller.isCancellationUnseen = false; // As after get(), the caller's later calls work.
+            }
+            throw new StepCancelledException("the call was cancelled before it began", null);
+        }
+        return execution
+                .begin(new Task<T>(execution, reader), new Wire.OutcomeCommand().operation(id), null)
+                .await();
+    }
+
     /** Reports whether there is an outcome, so that {@link #get} would not wait. */
     public final boolean isDone() {
         execution.observe();
@@ -70,8 +98,8 @@ public sealed class Task<T> permits Child {
     }
 
     /**
-     * Cancels this task, unless it has ended or is already cancelled. A step that has begun may still have its effect. A
-     * forked function can clean up. A wait whose signal {@link #get} has not returned leaves that to the next reader.
+     * Cancels this task, unless it has ended or is already cancelled. A step that has begun may still have its effect; see
+     * {@link #outcome}. A forked function can clean up. A wait whose signal {@link #get} has not returned leaves that to the next reader.
      */
     public final void cancel() {
         execution.act();
