@@ -94,7 +94,7 @@ pub use log::Level;
 pub use names::{Query, RemoteStep, Signal, Stream, Update, Workflow};
 pub use propagator::ContextPropagator;
 pub use serving::Serving;
-pub use step::{CompletionToken, Step};
+pub use step::{CancelReason, CompletionToken, Step};
 pub use values::{Bytes, IsoDuration, Payload, Timestamp};
 pub use worker::StepWorker;
 pub use workflow::{Ctx, Info, ScheduledStart, operation};

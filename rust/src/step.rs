@@ -69,6 +69,18 @@ pub struct CompletionToken {
     pub url: Option<String>,
 }
 
+/// Why the engine has stopped an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CancelReason {
+    /// The run no longer wants the step.
+    Cancelled,
+    /// The attempt has timed out. A step in a pool gets `Cancelled` instead.
+    Timeout,
+    /// This process closes or has lost the run, and another one goes on.
+    Shutdown,
+}
+
 /// The first argument of a step's function. `S` is the state that all steps share.
 ///
 /// The engine stops an attempt at its timeout, at a cancellation and at the end of a close's drain. The
@@ -115,6 +127,12 @@ impl<S> Step<S> {
     /// Returns the name of the step.
     pub fn name(&self) -> &str {
         &self.attempt.message.name
+    }
+
+    /// Returns the name of the calling workflow. In a pool, it is empty if that workflow's engine is of 0.5.0
+    /// or earlier.
+    pub fn workflow(&self) -> &str {
+        &self.attempt.message.workflow
     }
 
     /// Returns the number of this attempt, from 1. One that a crash has interrupted does not count.
@@ -187,6 +205,18 @@ impl<S> Step<S> {
         lock(&self.attempt.progress).is_stopped
     }
 
+    /// Returns why the engine has stopped this attempt, if it has. Ask after [`Self::intercept_stop`], on a
+    /// thread, or in a destructor.
+    pub fn cancel_reason(&self) -> Option<CancelReason> {
+        lock(&self.attempt.progress).cancel_reason
+    }
+
+    /// Reports whether the engine or the step worker is closing. Unlike after [`Self::leave_if_closing`], the
+    /// function's outcome still counts.
+    pub fn is_draining(&self) -> bool {
+        lock(&self.attempt.progress).is_closing
+    }
+
     /// Fails if the engine or the step worker is closing, and waits for this step. The step then runs again
     /// whatever it returns, from its last heartbeat. A function that never asks may finish within the drain.
     pub fn leave_if_closing(&self) -> Result<()> {
@@ -223,6 +253,8 @@ pub(crate) struct Attempt {
 #[derive(Default)]
 struct Progress {
     is_stopped: bool,
+    /// The reason of the first stop.
+    cancel_reason: Option<CancelReason>,
     intercepts_stop: bool,
     is_closing: bool,
     has_seen_closing: bool,
@@ -307,7 +339,11 @@ impl Attempt {
 
     pub fn receive(&self, message: &HostMessage) {
         match &*message.r#type {
-            "stop" => self.ask_to_stop(),
+            "stop" => self.ask_to_stop(match &*message.reason {
+                "timeout" => CancelReason::Timeout,
+                "shutdown" => CancelReason::Shutdown,
+                _ => CancelReason::Cancelled,
+            }),
             "closing" => lock(&self.progress).is_closing = true,
             _ => {
                 if let Some(error) = message.error.as_deref().map(Failure::recorded) {
@@ -320,15 +356,18 @@ impl Attempt {
         }
     }
 
-    fn ask_to_stop(&self) {
-        lock(&self.progress).is_stopped = true;
+    fn ask_to_stop(&self, reason: CancelReason) {
+        let mut progress = lock(&self.progress);
+        progress.is_stopped = true;
+        progress.cancel_reason.get_or_insert(reason);
+        drop(progress);
         self.stop.notify_waiters();
     }
 
     /// Stops an attempt whose host has ended.
     pub fn abandon(&self) {
         self.writable.close();
-        self.ask_to_stop();
+        self.ask_to_stop(CancelReason::Shutdown);
     }
 
     pub fn is_draining(&self) -> bool {

@@ -107,6 +107,9 @@ impl<'a> Driver<'a> {
             "attempt" => {
                 let run = self.runs.get(&message.run);
                 let (own, input) = run.and_then(|run| run.step_call(message.id)).unzip();
+                if let Some(run) = run {
+                    message.workflow.clone_from(&run.info.workflow);
+                }
                 if message.kept {
                     message.input = input.unwrap_or_default();
                 }
@@ -155,8 +158,8 @@ impl<'a> Driver<'a> {
         open = open.features(self.keeps_values.then(|| vec!["kept_values"]));
         open = open
             .features(hello.features.iter().any(|one| one == "input_checks").then(|| vec!["input_checks"]));
-        let can_serve = self.session.serve.get_or_init(|| hello.features.iter().any(|one| one == "serve"));
-        open = open.features(can_serve.then(|| vec!["serve"]));
+        _ = self.session.offered.set(hello.features.clone());
+        open = open.features(self.session.can_serve().then(|| vec!["serve"]));
         let wants_copies =
             self.session.host.has_own_log && hello.features.iter().any(|one| one == "log_copies");
         open = open.features(wants_copies.then(|| vec!["log_copies"]));

@@ -90,8 +90,8 @@ pub(crate) struct Session {
     pub replayed: OnceLock<HostMessage>,
     /// Whether the host has the feature `diagnostics`. One of 0.4.0 does not.
     diagnostics: OnceLock<bool>,
-    /// Whether the host has the feature `serve`.
-    serve: OnceLock<bool>,
+    /// The features that the host offers.
+    offered: OnceLock<Vec<String>>,
     /// The setting `diagnostics`, once the engine is open.
     actions: OnceLock<BTreeMap<String, String>>,
     began: Instant,
@@ -144,7 +144,7 @@ impl Session {
             attempts: Mutex::default(),
             replayed: OnceLock::new(),
             diagnostics: OnceLock::new(),
-            serve: OnceLock::new(),
+            offered: OnceLock::new(),
             actions: OnceLock::new(),
             began: Instant::now(),
             notices: Mutex::default(),
@@ -240,7 +240,11 @@ impl Session {
     }
 
     pub fn can_serve(&self) -> bool {
-        self.serve.get() == Some(&true)
+        self.has_feature("serve")
+    }
+
+    pub fn has_feature(&self, name: &str) -> bool {
+        self.offered.get().is_some_and(|all| all.iter().any(|one| one == name))
     }
 
     /// Returns what the setting `diagnostics` says about a code.

@@ -7,7 +7,6 @@ use super::polls::Plan;
 use super::scheduler::MAIN;
 use crate::fields::{Fields, Json};
 use crate::incoming::{Event, Recorded};
-use crate::options::SearchValue;
 use crate::reporter::Reporter;
 use crate::step::{StepCode, step_code};
 use crate::{
@@ -119,7 +118,7 @@ impl<S> Ctx<S> {
 
     /// Takes the next recorded value of a list, if one is left.
     #[track_caller]
-    fn recorded<T>(&self, list: fn(&mut Recorded) -> &mut Vec<T>) -> Option<T> {
+    pub(super) fn recorded<T>(&self, list: fn(&mut Recorded) -> &mut Vec<T>) -> Option<T> {
         let execution = self.execution();
         let mut state = execution.state();
         state.current.and_then(|_| list(&mut state.recorded).pop())
@@ -243,11 +242,19 @@ impl<S: 'static> Ctx<S> {
     ///
     /// The await never returns: the SDK drops the workflow's future. Running handlers can then no longer
     /// change the input, so first call [`Self::defer_updates`] and wait for [`Self::handlers_done`].
+    ///
+    /// The run is held if a task, a shield or a handler awaits this, or if the workflow is not the run's own.
+    /// To hand over to another workflow, use [`Self::child`].
     #[track_caller]
     pub fn continue_as_new<I: Payload, O>(&self, workflow: Workflow<I, O>, input: &I) -> ContinueAsNew<O> {
         let (execution, site) = (self.execution(), Location::caller());
         if workflow.name() != execution.info.workflow {
-            execution.refuse(&format!("a continuation as another workflow, {:?},", workflow.name()), site);
+            let mistake = format!(
+                "a continuation as another workflow, {:?}, but a run can continue only as its own; to hand \
+                 over, write `ctx.child(OTHER, &next_id, &input).await` instead of the call",
+                workflow.name()
+            );
+            execution.refuse(&mistake, site);
         }
         let input = execution.require(values::encode_input(input, &*execution), "the next run's input", site);
         ContinueAsNew::new(execution, outgoing::continue_command().input(input).site(site.to_string()), site)
@@ -382,12 +389,6 @@ impl<S: 'static> Ctx<S> {
             Some(Some(refusal)) if !self.patched("fusee-values") => Err(refusal),
             _ => Ok(json),
         }
-    }
-
-    /// Sets search attributes, as in `ctx.set_search([("customer", "ada".into()), ("cents", 990.into())])`.
-    #[track_caller]
-    pub fn set_search<'a>(&self, attributes: impl IntoIterator<Item = (&'a str, SearchValue)>) {
-        self.give(outgoing::search_command(SearchValue::fields(attributes)));
     }
 
     /// Sets the text that reports and the web UI show for the run.

@@ -60,6 +60,8 @@ pub(super) struct State {
     /// The patches whose last answer was false.
     pub old_branches: BTreeSet<String>,
     pub recorded: Recorded,
+    /// The search attributes that the code reads.
+    pub search: BTreeMap<String, Json>,
     pub commands: Vec<Fields>,
     /// The code and the text of each diagnostic of the turn.
     pub warnings: Vec<(&'static str, String)>,
@@ -121,8 +123,10 @@ impl Execution {
         begin.recorded.now.reverse();
         begin.recorded.random.reverse();
         begin.recorded.uuid.reverse();
+        begin.recorded.search.reverse();
         let (recorded, accepts_edits) = (take(&mut begin.recorded), begin.format_level >= 7);
-        let state = RefCell::new(State { recorded, accepts_edits, ..State::default() });
+        let search = take(&mut begin.search);
+        let state = RefCell::new(State { recorded, search, accepts_edits, ..State::default() });
         let (last_site, ready, woken) = (Cell::new(workflow.site), RefCell::default(), RefCell::default());
         let execution = Rc::new(Self { number, session, info, last_site, ready, woken, state });
         execution.spawn(Role::Main, None, (workflow.run)(take(&mut begin.input)), workflow.site);

@@ -5,7 +5,7 @@ use super::polls::Plan;
 use super::scheduler::{Id, Promise, Role};
 use crate::Failure;
 use crate::fields::Field;
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
@@ -19,6 +19,8 @@ pub(super) struct Handle {
     pub is_detached: bool,
     /// What [`Self::operation`] returns once the code has taken the outcome.
     ended: OnceCell<Result<u64, Failure>>,
+    /// The outcome that the code has taken is that of a cancellation.
+    was_cancelled: Cell<bool>,
 }
 
 impl Promise {
@@ -47,13 +49,27 @@ impl Handle {
             }
         }
         drop(state);
-        Self { execution, site, id, is_detached: false, ended: OnceCell::new() }
+        Self {
+            execution,
+            site,
+            id,
+            is_detached: false,
+            ended: OnceCell::new(),
+            was_cancelled: Cell::new(false),
+        }
     }
 
     /// Adds a promise that begins once the code awaits or starts it.
     pub fn planned(execution: Rc<Execution>, plan: Plan, site: Site) -> Self {
         let is_shield = matches!(plan, Plan::Task(Role::Shield, _));
-        let mut handle = Self { execution, site, id: None, is_detached: is_shield, ended: OnceCell::new() };
+        let mut handle = Self {
+            execution,
+            site,
+            id: None,
+            is_detached: is_shield,
+            ended: OnceCell::new(),
+            was_cancelled: Cell::new(false),
+        };
         let Some(actor) = handle.execution.state().actor(site) else { return handle };
         let mut state = handle.execution.state();
         let kind = if let Plan::Command(command, _) = &plan { command.tag } else { "task" };
@@ -110,6 +126,15 @@ impl Handle {
                         self.site,
                     );
                 }
+                "at_most_once"
+                    if matches!(&value, Field::Json(text) if text == "true")
+                        && !self.execution.session.has_feature("at_most_once") =>
+                {
+                    state.refuse(
+                        "a step with `at_most_once`, which needs the host of the SDK's release,",
+                        self.site,
+                    );
+                }
                 _ => command.set(name.into(), value),
             }
         });
@@ -120,6 +145,12 @@ impl Handle {
         self.start();
         let pending = self.id.and_then(|id| self.execution.state().promises.get(&id).map(Promise::operation));
         pending.or_else(|| self.ended.get().cloned()).unwrap_or(Ok(0))
+    }
+
+    pub fn is_cancelled(&self) -> bool {
+        let state = self.execution.state();
+        let promise = self.id.and_then(|id| state.promises.get(&id));
+        promise.map_or(self.was_cancelled.get(), |one| one.cancelled_at.is_some())
     }
 
     pub fn is_finished(&self) -> bool {
@@ -168,6 +199,7 @@ impl Handle {
             state.polls.taken = Some(order);
             let promise = state.remove(id)?;
             _ = self.ended.set(promise.operation());
+            self.was_cancelled.set(promise.cancelled_at.is_some());
             let (_, outcome) = promise.outcome?;
             let is_cancellation = outcome.as_ref().is_err_and(Failure::is_cancelled);
             state.note_outcome(id, actor, cx.waker(), is_cancellation);

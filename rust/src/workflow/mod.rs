@@ -12,6 +12,7 @@ pub mod operation;
 mod polls;
 mod refusals;
 mod scheduler;
+mod search;
 
 pub use context::{Ctx, Info, ScheduledStart};
 pub(crate) use execution::{Code, Execution, Site, code_of, current};

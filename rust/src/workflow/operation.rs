@@ -14,6 +14,7 @@ use crate::options::Retry;
 use crate::{Error, Failure, Payload, Result, Signal, kind, outgoing, values};
 use std::cell::Cell;
 use std::marker::PhantomData;
+use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -87,11 +88,12 @@ macro_rules! operations {
 }
 
 operations! {
-    /// A sleep, or a message to another run.
+    /// A sleep, a message to another run, or the wait of [`StepCall::outcome`].
     Operation<T = ()> detach;
     /// The call of a step. By default it has one attempt and no time limit.
     ///
-    /// A cancelled step may still have its effect. Put one that needs cleanup into [`Ctx::shield`].
+    /// A cancelled step may still have its effect. Put one that needs cleanup into [`Ctx::shield`], or await
+    /// its [`outcome`](Self::outcome).
     StepCall<T> detach;
     /// The wait for the value of a completion token.
     Completion<T> detach;
@@ -124,6 +126,27 @@ impl<T> StepCall<T> {
     /// Sets the number of attempts, including the first. `None` means no limit.
     pub fn attempts(self, attempts: impl Into<Option<u32>>) -> Self {
         self.retry(Retry::new(attempts))
+    }
+
+    /// Like an await, but for a cancelled step it waits until the function has really ended.
+    ///
+    /// It gives the function's result or error, or [`kind::STEP_CANCELLED`] if the function has not finished.
+    /// That does not prove that the step had no effect. To await the step first, write `(&mut call).await`.
+    #[track_caller]
+    pub fn outcome(self) -> Operation<T> {
+        let execution = &self.handle.execution;
+        if !execution.session.has_feature("outcomes") {
+            execution.refuse(
+                "a call of `outcome`, which needs the host of the SDK's release,",
+                Location::caller(),
+            );
+        }
+        if !self.handle.is_cancelled() {
+            return Operation::new(self.handle);
+        }
+        let command = self.handle.operation().map(outgoing::outcome_command);
+        let unbegun = |_| Failure::new(kind::STEP_CANCELLED, "the step was cancelled before it began");
+        Operation::new(Ctx::<()>::of(execution).plan(command.map_err(unbegun), None))
     }
 }
 
@@ -314,8 +337,13 @@ impl<T> Future for ContinueAsNew<T> {
     fn poll(mut self: Pin<&mut Self>, _: &mut Context) -> Poll<Result<T>> {
         let Some(command) = self.command.take() else { return Poll::Pending };
         let mut state = self.execution.state();
-        if state.current != Some(MAIN) || state.next.replace(command).is_some() {
-            state.refuse("a continuation in a task, a shield or a handler, or a second one,", self.site);
+        if state.current != Some(MAIN) {
+            let mistake = "a continuation in a task, a shield or a handler, which cannot end the run; let it \
+                           return the next input, and write `ctx.continue_as_new(FLOW, &task.await?).await` in \
+                           the workflow's own function, instead of the call";
+            state.refuse(mistake, self.site);
+        } else if state.next.replace(command).is_some() {
+            state.refuse("a second continuation", self.site);
         }
         if !state.messages.running.is_empty() {
             state.warnings.push(("handlers-at-continue", format!(

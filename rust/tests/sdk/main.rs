@@ -3,6 +3,7 @@
 #[macro_use]
 mod support;
 
+mod applications;
 mod cancellation;
 mod client;
 mod deploy_check;
@@ -14,6 +15,7 @@ mod errors;
 mod fleets;
 #[cfg(feature = "http")]
 mod http;
+mod long_steps;
 mod losses;
 #[rustfmt::skip]
 #[allow(dead_code)] // The manual has functions that it never calls.
@@ -23,6 +25,7 @@ mod mistakes;
 mod modes;
 mod programs;
 mod propagator;
+mod schedules_and_search;
 mod served_pools;
 mod tasks;
 mod test_engine;
