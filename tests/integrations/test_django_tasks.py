@@ -12,7 +12,7 @@ import sqlalchemy as sa
 
 from cluster.local.ports import free_ports
 from tests.integrations.apps import plain_engine
-from tests.integrations.django_site import Site
+from tests.integrations.django_site import BACKEND, Site
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -168,6 +168,27 @@ def test_a_deploy_lets_tasks_finish_and_a_task_that_came_too_early_can_be_retrie
     fusee(site, "runs", "retry", early)
     assert site.value(early) == "new"
     assert "plain was called" not in (site.directory / "notes").read_text()
+
+
+def test_a_second_backend_has_its_own_database_and_engine(site, url):
+    other = {"ENGINE": "django.db.backends.sqlite3", "NAME": "other.db"}
+    options = {"database": "other", "engine": {"dir": "other"}}
+    tasks = {"default": {"BACKEND": BACKEND}, "second": {"BACKEND": BACKEND, "OPTIONS": options}}
+    databases = {"default": site.database, "other": other}
+    site.configure(settings={"DATABASES": databases, "TASKS": tasks})
+    site.migrate()
+    site.run("django", "migrate", "--database=other")
+    site.serve()
+    first, second = site.enqueue("echo"), site.enqueue("echo", backend="second")
+    assert column(url, "SELECT workflow_id FROM fusee_outbox") == [first]
+
+    site.begin("django", "fusee_tasks", "--backend=second")
+
+    wait_until(
+        lambda: site.post("result", result_id=second, backend="second")["status"] == "SUCCESSFUL",
+        every_s=0.1,
+    )
+    assert site.result(first)["status"] == "READY"
 
 
 def start_server(site):

@@ -4,20 +4,16 @@
 threads of a process share. `api` chooses between Django's own package and its backport.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from fusee.integrations.django.tasks.backend import Backend
-
 __all__ = ["Backend"]
 
-
-def __getattr__(name: str) -> object:
-    # Celery and Huey import the module `tasks` of every app, also where Django has no tasks.
-    if name != "Backend":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+try:
     from fusee.integrations.django.tasks.backend import Backend
+except ImportError as error:
+    # Celery imports the module `tasks` of every app, also where Django has no tasks. So only the
+    # use of the backend may fail.
+    _missing = error
 
-    return Backend
+    def __getattr__(name: str) -> object:
+        if name == "Backend":
+            raise _missing
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

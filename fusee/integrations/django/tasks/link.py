@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from django.apps import apps
 from msgspec.structs import replace
 
 from fusee.admin.encryption import ask_encrypted
@@ -63,9 +64,8 @@ class TaskDatabase(Database):
 
     def find(self, workflow_id: str) -> tuple[StartRequest, str] | None:
         """Return a start that is still in the outbox, and why it was refused or else ""."""
-        from fusee.integrations.django.models import OutboxRow  # Apps may load after the backend.
-
-        rows = OutboxRow.objects.using(self._using)
+        model: Any = apps.get_model("fusee", "OutboxRow")  # Apps may load after this module.
+        rows = model.objects.using(self._using)
         rows = rows.filter(outbox=self._outbox.name, workflow_id=workflow_id)
         for *fields, is_refused in rows.values_list(*Row._fields, "is_refused")[:1]:
             row = Row(*fields)

@@ -19,8 +19,8 @@ def enqueue(name, args, kwargs, run_after=None, post=None, rolls_back=False, **u
     return {"id": result.id}
 
 
-def result(result_id):
-    found = tasks.echo.get_backend().get_result(result_id)
+def result(result_id, backend="default"):
+    found = tasks.echo.using(backend=backend).get_backend().get_result(result_id)
     times = found.enqueued_at, found.started_at, found.finished_at
     return {
         "status": found.status,

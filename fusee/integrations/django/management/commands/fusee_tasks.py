@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 from django.core.management.base import BaseCommand, CommandError
 
 import fusee
+from fusee.integrations.django.tasks import Backend, api
+from fusee.integrations.django.tasks.workflow import run_task
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 
 if TYPE_CHECKING:
@@ -37,15 +39,12 @@ class Command(BaseCommand):
         """Run until a signal comes. If the engine stops, the process exits with code 70."""
         try:
             self._run(options["backend"])
-        except (fusee.ConfigError, fusee.EngineError, ImportError) as error:
+        except (fusee.ConfigError, fusee.EngineError) as error:
             raise CommandError(error) from error
         except KeyboardInterrupt:
             raise CommandError("interrupted; unfinished tasks run again", returncode=130) from None
 
     def _run(self, alias: str) -> None:
-        from fusee.integrations.django.tasks import Backend, api  # They need `django.tasks`.
-        from fusee.integrations.django.tasks.workflow import run_task
-
         backend = api.task_backends[alias] if alias in list(api.task_backends) else None
         if not isinstance(backend, Backend):
             raise CommandError(
