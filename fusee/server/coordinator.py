@@ -25,7 +25,8 @@ from fusee.base.version import __version__
 from fusee.base.worker_report import OlderSession, session_obstacles
 from fusee.engine.encryption import HOST_HAS_NO_KEY, NO_KEY
 from fusee.io.net.refusal_counter import RefusalCounter
-from fusee.server.handshake import check_application, check_fleet, check_level
+from fusee.server.fleets import check_fleet
+from fusee.server.handshake import check_application, check_level
 from fusee.server.hangs import blockage_text
 from fusee.server.reign import Reign
 from fusee.server.session import Session, SessionError, printable

@@ -23,10 +23,9 @@ if TYPE_CHECKING:
     from fusee.base.deploy_verdict import DeployVerdict
     from fusee.base.run_survey import RunKey, Survey
     from fusee.runtime.parts import EngineParts
-    from fusee.server.fleets import Fleet
     from fusee.server.leases import LeaseTable
     from fusee.server.serving_builds import ServingBuilds
-    from fusee.server.session import Session
+    from fusee.server.session import Fleet, Session
     from fusee.wire.worker_messages import AskSurvey, DeployChecked
 
 LOGGER = logger("fusee.server")

@@ -20,11 +20,11 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.runtime.parts import EngineParts
-    from fusee.server.fleets import Fleet
     from fusee.server.holds import HeldRuns
     from fusee.server.leases import LeaseTable
     from fusee.server.queues import QueueService
     from fusee.server.routing import CallRouter
+    from fusee.server.session import Fleet
     from fusee.server.stored_calls import StoredCalls
 
 PAUSE_S_MIN = 2.0

@@ -11,8 +11,8 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from fusee.server.fleets import Fleet
     from fusee.server.reign import Reign
+    from fusee.server.session import Fleet
 
 CHECK_S = 0.05
 """How often a request looks whether its moves are done."""

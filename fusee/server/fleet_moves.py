@@ -15,13 +15,14 @@ from fusee.base.limits import FLEET_WORKFLOWS_MAX
 from fusee.base.logging import logger
 from fusee.engine.run_state import RunState
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.server.fleets import code_of
+from fusee.server.session import code_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.run_table import RunTable
-    from fusee.server.fleets import Fleet, FleetTable
+    from fusee.server.fleets import FleetTable
+    from fusee.server.session import Fleet
     from fusee.store.reader import Reader
 
 LOGGER = logger("fusee.server")

@@ -6,77 +6,25 @@ server whose workers name no fleet never writes it. docs/internals/fleets.md has
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from itertools import count
 from typing import TYPE_CHECKING
 
 from fusee.base.fleets import DEFAULT_FLEET
-from fusee.base.limits import FLEET_WORKFLOWS_MAX, FLEETS_MAX, SHARD_COUNT
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import FLEET_WORKFLOWS_MAX, FLEETS_MAX
 from fusee.engine.hidden_runs import record_in
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import FLEETS_ID
-from fusee.record.kinds import RETENTION_S, FleetRow, FleetsChanged
+from fusee.record.kinds import FleetRow, FleetsChanged
+from fusee.server.session import Fleet, code_of
 from fusee.store.reader import ALL_WORKFLOWS, WorkflowSet
+from fusee.wire.worker_messages import EndReason, SessionEnd
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Mapping
+    from collections.abc import Collection, Iterator
 
     from fusee.engine.core import Core
-    from fusee.server.session import Session
-    from fusee.wire.worker_messages import Code
-
-
-@dataclass(slots=True, eq=False)
-class Fleet:
-    """Workers that share their workflows, and their leases of all shards."""
-
-    number: int
-    name: str
-    code: dict[Code, int] = field(default_factory=dict["Code", int])
-    """The versions that its workers had last, with their retentions. See `code_of`."""
-    builds: tuple[str, ...] = ()
-    unreadable: tuple[int, ...] = ()
-    """See `FleetRow`."""
-    workers: list[Session] = field(default_factory=list["Session"])
-    """Those that have joined, oldest first."""
-    session_count: int = 0
-    """How many workers are admitted, whether or not they have joined."""
-
-    @property
-    def leases(self) -> range:
-        """The indexes of its leases in `LeaseTable.shards`."""
-        return range(self.number * SHARD_COUNT, (self.number + 1) * SHARD_COUNT)
-
-    def eligible(self) -> list[Session]:
-        """Return the workers that may get work, oldest first.
-
-        Those that have not passed their deploy checks may only if no other can take it (DC-10).
-        """
-        passed = [one for one in self.workers if one.has_passed]
-        return list(self.workers) if all(one.is_leaving for one in passed) else passed
-
-    def staff(self) -> list[Session]:
-        """Return those of them that are not closing."""
-        return [one for one in self.eligible() if not one.is_leaving]
-
-    @property
-    def is_staffed(self) -> bool:
-        """Whether `staff` has any worker."""
-        return not all(one.is_leaving for one in self.workers)
-
-    def known_code(self) -> Mapping[Code, int]:
-        """Return the code of its workers, or while it has none, that of the last ones."""
-        return code_of(self.eligible()) if self.workers else self.code
-
-
-def code_of(workers: Iterable[Session]) -> dict[Code, int]:
-    """Return the versions of workers with their retentions. The newest worker's come last."""
-    found: dict[Code, int] = {}
-    for worker in workers:
-        for code in worker.workflows:
-            earlier_s = found.pop(code, RETENTION_S)
-            found[code] = worker.retentions_s.get(code, earlier_s)
-    return found
+    from fusee.wire.worker_messages import Code, WorkerHello
 
 
 class FleetTable:
@@ -202,3 +150,17 @@ class FleetTable:
         workflows = tuple(sorted(name for name, home in self.homes.items() if home is fleet))
         code = tuple((*one, retention_s) for one, retention_s in fleet.code.items())
         return FleetRow(fleet.number, fleet.name, workflows, code, fleet.builds, fleet.unreadable)
+
+
+def check_fleet(hello: WorkerHello, format_level: int, fleets: FleetTable) -> SessionEnd | None:
+    """Return a refusal if the server cannot have the fleet of a worker."""
+    name = hello.fleet or DEFAULT_FLEET
+    if not hello.takes_shards:
+        return None
+    if not name.isprintable():
+        text = "the name of a fleet may have only printable characters"
+    elif name != DEFAULT_FLEET and format_level < FormatLevel.FLEETS:
+        text = level_needed(f"the fleet {name!r}", FormatLevel.FLEETS)
+    else:
+        text = fleets.refusal_of(name, hello.workflows)
+    return SessionEnd(EndReason.FLEET_REFUSED, text) if text else None

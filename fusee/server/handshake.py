@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.version import __version__
 from fusee.wire.body import body_decoder
@@ -18,7 +17,6 @@ from fusee.wire.worker_messages import (
 )
 
 if TYPE_CHECKING:
-    from fusee.server.fleets import FleetTable
     from fusee.wire.body import Body
 
 
@@ -60,20 +58,6 @@ def check_level(hello: WorkerHello, format_level: int) -> SessionEnd | None:
             f" only level {hello.readable_level}: upgrade Fusee on the {who}",
         )
     return None
-
-
-def check_fleet(hello: WorkerHello, format_level: int, fleets: FleetTable) -> SessionEnd | None:
-    """Return a refusal if the server cannot have the fleet of a worker."""
-    name = hello.fleet or DEFAULT_FLEET
-    if not hello.takes_shards:
-        return None
-    if not name.isprintable():
-        text = "the name of a fleet may have only printable characters"
-    elif name != DEFAULT_FLEET and format_level < FormatLevel.FLEETS:
-        text = level_needed(f"the fleet {name!r}", FormatLevel.FLEETS)
-    else:
-        text = fleets.refusal_of(name, hello.workflows)
-    return SessionEnd(EndReason.FLEET_REFUSED, text) if text else None
 
 
 def check_application(hello: WorkerHello, served: str) -> SessionEnd | None:

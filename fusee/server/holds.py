@@ -12,8 +12,7 @@ from fusee.engine.run_state import Hold, RunState
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.server.fleets import Fleet
-    from fusee.server.session import Session
+    from fusee.server.session import Fleet, Session
     from fusee.wire.worker_messages import Code, Holds
 
 

@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.engine.core import Core
     from fusee.server.census import CodeCensus
-    from fusee.server.fleets import Fleet, FleetTable
-    from fusee.server.session import Session
+    from fusee.server.fleets import FleetTable
+    from fusee.server.session import Fleet, Session
     from fusee.wire.worker_messages import Code
 
 

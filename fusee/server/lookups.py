@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
-    from fusee.server.fleets import Fleet, FleetTable
+    from fusee.server.fleets import FleetTable
+    from fusee.server.session import Fleet
     from fusee.store.reader import Reader, WorkflowSet
     from fusee.wire.worker_messages import DueRun, ListDue, LookUp
 

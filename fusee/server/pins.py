@@ -13,9 +13,8 @@ from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
 
 if TYPE_CHECKING:
-    from fusee.server.fleets import Fleet
     from fusee.server.leases import LeaseTable
-    from fusee.server.session import PendingCall
+    from fusee.server.session import Fleet, PendingCall
     from fusee.server.shared_log import SharedLog
 
 

@@ -67,9 +67,8 @@ if TYPE_CHECKING:
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_table import RunTable
     from fusee.runtime.parts import EngineParts
-    from fusee.server.fleets import Fleet
     from fusee.server.leases import LeaseTiming
-    from fusee.server.session import PendingCall, Session
+    from fusee.server.session import Fleet, PendingCall, Session
     from fusee.wire.calls import CallReply
 
     Confirm = Callable[[Callable[[bool], object]], None]

@@ -46,9 +46,8 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.run_table import RunTable
-    from fusee.server.fleets import Fleet
     from fusee.server.leases import LeaseTable
-    from fusee.server.session import Session
+    from fusee.server.session import Fleet, Session
     from fusee.server.shared_log import SharedLog
     from fusee.wire.worker_messages import Call, Code
 

@@ -12,7 +12,8 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.replay.deploy_files import DeployFiles
-    from fusee.server.fleets import Fleet, FleetTable
+    from fusee.server.fleets import FleetTable
+    from fusee.server.session import Fleet
 
 
 class ServingBuilds(Protocol):

@@ -1,20 +1,20 @@
-"""The server's state of one connection from a worker or a client."""
+"""The server's state of one connection from a worker or a client, and of a fleet of workers."""
 
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.deploy_verdict import DeployVerdict, rank_of
-from fusee.base.limits import SESSION_BACKLOG_BYTES
+from fusee.base.limits import SESSION_BACKLOG_BYTES, SHARD_COUNT
+from fusee.record.kinds import RETENTION_S
 from fusee.server.handshake import decode_hello
 from fusee.wire.packets import encode_packets, server_decoder
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable, Mapping
 
-    from fusee.server.fleets import Fleet
     from fusee.wire.worker_messages import (
         Answer,
         Blocked,
@@ -99,6 +99,59 @@ class PendingCall:
     """The number of the last stored call that it waits for (SQ-4)."""
     cancel: Callable[[], object] | None = None
     """Set while the server itself executes the call."""
+
+
+@dataclass(slots=True, eq=False)
+class Fleet:
+    """Workers that share their workflows, and their leases of all shards."""
+
+    number: int
+    name: str
+    code: dict[Code, int] = field(default_factory=dict["Code", int])
+    """The versions that its workers had last, with their retentions. See `code_of`."""
+    builds: tuple[str, ...] = ()
+    unreadable: tuple[int, ...] = ()
+    """See `FleetRow`."""
+    workers: list[Session] = field(default_factory=list["Session"])
+    """Those that have joined, oldest first."""
+    session_count: int = 0
+    """How many workers are admitted, whether or not they have joined."""
+
+    @property
+    def leases(self) -> range:
+        """The indexes of its leases in `LeaseTable.shards`."""
+        return range(self.number * SHARD_COUNT, (self.number + 1) * SHARD_COUNT)
+
+    def eligible(self) -> list[Session]:
+        """Return the workers that may get work, oldest first.
+
+        Those that have not passed their deploy checks may only if no other can take it (DC-10).
+        """
+        passed = [one for one in self.workers if one.has_passed]
+        return list(self.workers) if all(one.is_leaving for one in passed) else passed
+
+    def staff(self) -> list[Session]:
+        """Return those of them that are not closing."""
+        return [one for one in self.eligible() if not one.is_leaving]
+
+    @property
+    def is_staffed(self) -> bool:
+        """Whether `staff` has any worker."""
+        return not all(one.is_leaving for one in self.workers)
+
+    def known_code(self) -> Mapping[Code, int]:
+        """Return the code of its workers, or while it has none, that of the last ones."""
+        return code_of(self.eligible()) if self.workers else self.code
+
+
+def code_of(workers: Iterable[Session]) -> dict[Code, int]:
+    """Return the versions of workers with their retentions. The newest worker's come last."""
+    found: dict[Code, int] = {}
+    for worker in workers:
+        for code in worker.workflows:
+            earlier_s = found.pop(code, RETENTION_S)
+            found[code] = worker.retentions_s.get(code, earlier_s)
+    return found
 
 
 class Session:

@@ -45,8 +45,8 @@ if TYPE_CHECKING:
     from fusee.engine.projection.recovery import Recovery
     from fusee.record.group import Group
     from fusee.record.kinds import StoredRecord
-    from fusee.server.fleets import Fleet, FleetTable
-    from fusee.server.session import Session
+    from fusee.server.fleets import FleetTable
+    from fusee.server.session import Fleet, Session
     from fusee.wire.worker_messages import Append, Code, IdState
 
 TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB

@@ -50,10 +50,10 @@ if TYPE_CHECKING:
     from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest, StoreCallRequest
     from fusee.base.ids import Ticket
     from fusee.runtime.parts import EngineParts
-    from fusee.server.fleets import Fleet
     from fusee.server.keys import KeyInUse
     from fusee.server.leases import LeaseTable
     from fusee.server.routing import CallRouter
+    from fusee.server.session import Fleet
     from fusee.server.shared_log import SharedLog
     from fusee.wire.worker_messages import Answer
 
