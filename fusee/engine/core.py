@@ -378,6 +378,10 @@ class Core:
         """Use the queues of a new reign, or none."""
         self.queues = queues
 
+    def replace_fleets(self, fleets: FleetView | None) -> None:
+        """Use what a worker's server has said about its fleets, or None if it has none."""
+        self.fleets = fleets
+
     def measure(self, meter: Meter) -> None:
         """Count the work from now on."""
         self.meter = meter

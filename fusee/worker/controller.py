@@ -277,7 +277,8 @@ class WorkerController:
 
     def _on_homes(self, homes: messages.Homes) -> None:
         view = None if homes.fleets is None else FleetView(self._fleet, homes.fleets)
-        self._core.fleets = self._parts.remote_versions.fleets = view
+        self._core.replace_fleets(view)
+        self._parts.remote_versions.fleets = view
 
     def _on_grant(self, grant: messages.Grant) -> None:
         self._link.clock.correct(grant.now_us)
