@@ -32,6 +32,7 @@ from fusee.host.hang_cause import ProgramHangCause
 from fusee.host.loaded_limit import LoadedLimit
 from fusee.host.messages import incoming, outgoing, terms
 from fusee.host.pipe import Pipe, fault_in
+from fusee.host.pool_attempts import run_in_program, serving_of
 from fusee.host.program_digest import program_build
 from fusee.host.time_skipping import SkippingClock
 from fusee.host.workflows import define, registry_of
@@ -353,8 +354,6 @@ class Session:
                 self._pipe.refuse("a second `open`")
 
     def _serve_pools(self, message: incoming.Serve) -> None:
-        from fusee.host.pool_attempts import run_in_program, serving_of  # A late import (LI-1).
-
         try:
             serving = serving_of(message, partial(run_in_program, self._attempts))
             self._engine._add_serving(serving)  # pyright: ignore[reportPrivateUsage]

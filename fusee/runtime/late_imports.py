@@ -54,7 +54,7 @@ LATE_MODULES = _modules("""
     wire.frame base.store_usage runtime.store_sync.compactor runtime.store_sync.upkeep
     store.compaction
     engine.begun_attempts executor.at_most_once
-    engine.passed_pools executor.broker_link host.pool_attempts runtime.served_pools
+    engine.passed_pools executor.broker_link runtime.served_pools
     step_worker.calling step_worker.hung step_worker.items step_worker.job step_worker.served
     step_worker.served_functions step_worker.serving step_worker.shared_loop
     base.diagnostics.calls base.diagnostics.catalogue base.diagnostics.compatibility
