@@ -18,6 +18,7 @@ PAUSES = {"asyncio.sleep", "time.sleep", "sleep", "spin", "os.sched_yield"}
 PROGRESS = re.compile(r"\b(readline|receive|take|run_next|run_turns|advance|inherit|live)\(")
 """Calls that consume input or do a part of the work, so that their loop needs no other body."""
 ALLOWED = {
+    "embed/group/test_served_pools.py: compute": "a step whose loop is its work",
     "embed/steps/test_closing.py: pages": "a step whose sleeps are its work",
     "io/host/test_clock.py: test_monotonic_time_is_in_nanoseconds_and_never_goes_back": (
         "it compares two clocks"

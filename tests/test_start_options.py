@@ -109,7 +109,7 @@ SURFACES = {
     "child": lambda: python(
         fusee.Context,
         lacks=NOT_FOR_CHILDREN,
-        others=f"{OF_CHILDREN} name retry read_only heartbeat limit",
+        others=f"{OF_CHILDREN} name retry read_only heartbeat limit pool pool_timeout at_most_once",
     ),
     "host child": lambda: Surface(fields(ChildFields), lacks=NOT_FOR_CHILDREN, others=OF_CHILDREN),
     "TypeScript child": lambda: Surface(

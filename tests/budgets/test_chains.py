@@ -11,6 +11,7 @@ from fusee import Context, Engine, workflow
 from fusee.base.limits import TREE_RUNS_MAX
 from tests.support.call_counts import counted_calls
 from tests.support.virtual_time import run_in_virtual_time
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -41,8 +42,8 @@ class Cost(NamedTuple):
 
 async def reach(engine: Engine, number: int) -> None:
     """Wait until the chain has started a run, and the run store has that."""
-    while not engine.runtime.core.table.last_ordinal(f"t-{number}"):
-        await asyncio.sleep(1)
+    table = engine.runtime.core.table
+    await until(lambda: table.last_ordinal(f"t-{number}"), every_s=1)
     await asyncio.sleep(3)
 
 

@@ -66,8 +66,8 @@ ROUTE_OF = {
     "Limits.set": "set_limit",
     "Limits.reset": "reset_limit",
 }
-NOT_CALLS = {"Engine.open", "Engine.close", "Engine.get"}
-"""They concern the calling process, and send no request."""
+NOT_CALLS = {"Engine.open", "Engine.close", "Engine.get", "Engine.serve"}
+"""They concern the calling process. The routes of step workers do what `serve` does."""
 ONLY_IN_HTTP = {"get_types", "get_workflow_result"}
 """Python has the types in its code."""
 FIELDS_OF = {

@@ -57,7 +57,6 @@ def in_process(place: str) -> int:
 
 
 STEPS = {one.__name__: one for one in (in_task, in_thread, in_process)}
-KINDS = ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
 
 
 @workflow
@@ -70,7 +69,9 @@ async def send(ctx: Context, kind: str, place: str, retries: bool = False) -> in
 
 
 @pytest.mark.parametrize("key", [None, os.urandom(32)], ids=["plain", "encrypted"])
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
+)
 @in_loop
 async def test_an_attempt_that_a_crash_interrupts_fails(tmp_path, kind, key):
     options = {"workflows": [send], "drain": 0, "key": key}
@@ -86,7 +87,9 @@ async def test_an_attempt_that_a_crash_interrupts_fails(tmp_path, kind, key):
     assert attempts_in(tmp_path) == [1]
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
+)
 @in_loop
 async def test_the_retry_policy_decides_after_a_close(tmp_path, kind):
     async with Engine.open(tmp_path / "data", workflows=[send], drain=0) as engine:

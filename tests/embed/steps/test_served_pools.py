@@ -412,8 +412,7 @@ async def test_a_function_that_ignores_its_timeout_keeps_its_slot_and_the_engine
     async with Engine.open(":memory:", workflows=[both]) as engine:
         engine.serve("p", steps=[hang, triple])
         run = await engine.start(both, "r")
-        while not any(one.name == "released" for one in (await run.describe()).pending):
-            await asyncio.sleep(0.02)
+        await until(run.describe, lambda info: "released" in [one.name for one in info.pending])
         release.set()
         await run.signal("released")
 

@@ -52,7 +52,6 @@ def in_process(place: str, until_what: str) -> str:
 
 
 STEPS = {one.__name__: one for one in (in_task, in_thread, in_process)}
-KINDS = ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
 POOLS = pytest.mark.parametrize("pool", [None, "p"])
 
 
@@ -69,7 +68,9 @@ async def begun(engine, kind, place, until_what, **options):
 
 
 @POOLS
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
+)
 @in_loop
 async def test_the_result_of_a_step_that_has_seen_draining_counts(tmp_path, kind, pool):
     async with Engine.open(tmp_path / "data", workflows=[upload], drain=300) as engine:
@@ -93,7 +94,9 @@ async def test_an_outcome_that_is_discarded_is_logged(tmp_path, pool, caplog):
 
 
 @POOLS
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
+)
 @pytest.mark.parametrize("event", ["cancel", "terminate", "close"])
 @in_loop
 async def test_a_function_tells_a_close_from_the_end_of_its_run(tmp_path, event, kind, pool):
@@ -106,7 +109,9 @@ async def test_a_function_tells_a_close_from_the_end_of_its_run(tmp_path, event,
     assert notes(tmp_path)[1] == ("shutdown" if event == "close" else "cancelled")
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", ["in_task", "in_thread", pytest.param("in_process", marks=pytest.mark.real)]
+)
 @in_loop
 async def test_a_function_learns_that_its_attempt_has_timed_out(tmp_path, kind):
     async with Engine.open(":memory:", workflows=[upload]) as engine:
