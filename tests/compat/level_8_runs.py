@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, ClassVar
 
 import pydantic
@@ -175,14 +176,17 @@ async def record_schedules(directory):
         await asyncio.sleep(1)
 
 
+async def has_started(engine, run_id):
+    return run_id in (await engine.schedules.describe("s")).recent_ids
+
+
 async def check_schedules(directory):
     async with fusee.Engine.open(directory, workflows=[exports, hands_over], strict=True) as engine:
         assert await engine.schedules.backfill("s", DAY, DAY) == 0
         assert await engine.schedules.backfill("s", DAY, DAY, repeat=True) == 1
         for number in (1, 2, 3):
             run = engine.get(exports, f"s@2024-05-01T00:00:00Z-repeat-{number}")
-            while run.id not in (await engine.schedules.describe("s")).recent_ids:
-                await asyncio.sleep(0.01)
+            await until(partial(has_started, engine, run.id), every_s=0.01)
             await run.signal("go")
             assert await run.result() == "acme"
 
@@ -190,3 +194,36 @@ async def check_schedules(directory):
         (child,) = (await parent.describe()).children
         await engine.get(hands_over, child.id).signal("go")
         assert await parent.result() == child.id
+
+
+@fusee.step(at_most_once=True)
+async def hangs() -> None:
+    await asyncio.Event().wait()
+
+
+@fusee.workflow
+async def mails(ctx: fusee.Context) -> None:
+    await ctx.step(hangs)
+
+
+async def record_attempt(directory):
+    """Leave an at-most-once attempt that has a begin and no outcome."""
+    async with fusee.Engine.open(directory, workflows=[mails], drain=0) as engine:
+        await engine.start(mails, "mails")
+        await asyncio.sleep(1)
+
+
+async def check_attempt(directory):
+    async with fusee.Engine.open(directory, workflows=[mails], strict=True) as engine:
+        (error,) = await asyncio.gather(engine.get(mails, "mails").result(), return_exceptions=True)
+    assert isinstance(error.__cause__, fusee.StepInterrupted)
+
+
+RECORDERS = {
+    "server-8": record_served_build,
+    "fleets-8": record_fleets,
+    "values-8": record_values,
+    "schedules-8": record_schedules,
+    "attempt-8": record_attempt,
+}
+"""By the name of a directory in the fixture, the function that writes it."""

@@ -73,10 +73,7 @@ CLOSED = (
     "encrypted-6",
     "hosted-6",
     "encrypted-7",
-    "server-8",
-    "fleets-8",
-    "values-8",
-    "schedules-8",
+    *level_8_runs.RECORDERS,
 )
 KILLED = ("killed", "group", "level-4", "level-5", "level-6", "level-7")
 PARKED_AFTER_S = 12
@@ -166,17 +163,8 @@ async def write(kind, place):
     if kind in ("level-5", "encrypted-5"):
         await write_level_5(kind, place)
         return
-    if kind == "server-8":
-        await level_8_runs.record_served_build(place / kind)
-        return
-    if kind == "values-8":
-        await level_8_runs.record_values(place / kind)
-        return
-    if kind == "schedules-8":
-        await level_8_runs.record_schedules(place / kind)
-        return
-    if kind == "fleets-8":
-        await level_8_runs.record_fleets(place / kind)
+    if kind in level_8_runs.RECORDERS:
+        await level_8_runs.RECORDERS[kind](place / kind)
         return
     if kind == "server-5":
         async with Server.open(place / kind):

@@ -253,6 +253,12 @@ async def test_a_schedule_and_a_child_replay_the_additions_of_level_8(stored):
     await level_8_runs.check_schedules(stored / "schedules-8")
 
 
+@from_version(8)
+@in_loop
+async def test_an_attempt_that_has_begun_is_not_called_again(stored):
+    await level_8_runs.check_attempt(stored / "attempt-8")
+
+
 @from_version(6)
 @pytest.mark.real
 def test_the_run_of_a_host_keeps_its_digits_and_the_fields_of_its_error(stored):
