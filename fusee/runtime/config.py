@@ -25,6 +25,7 @@ from fusee.base.limits import (
     ASYNC_STEPS_MAX,
     BLOCKED_AFTER_S,
     BLOCKED_AFTER_S_MIN,
+    CHILD_DEPTH_MAX,
     HANDOVER_GRACE_S,
     JOURNAL_BYTES_MAX,
     JOURNAL_BYTES_MAX_MIN,
@@ -433,11 +434,11 @@ class EngineConfig(_Table):
         "How many open children a run may have.",
         OPEN_CHILDREN_MAX,
     )
-    child_depth: int | None = _setting(
+    child_depth: int = _setting(
         types.whole_number(1),
         "How deeply children may be nested, including abandoned ones. If it is not set, the limit"
         " is 64, and an abandoned child begins a new count.",
-        None,
+        CHILD_DEPTH_MAX,
     )
     cluster: ClusterConfig | None = None
     """Makes the engine one replica of a group."""
@@ -498,7 +499,7 @@ class Setting(msgspec.Struct, frozen=True):
 
     def check(self, value: object) -> None:
         """Raise ValueError, or TypeError for a duration of another type, if a value is wrong."""
-        if value is None and self.default is None:
+        if value is self.default:
             return
         try:
             self.type.check(value)

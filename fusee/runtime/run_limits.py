@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.limits import CHILD_DEPTH_MAX
 from fusee.journal.links import ChildLimits
 from fusee.journal.machine import JournalLimits
 
@@ -18,6 +19,5 @@ def journal_limits_of(config: EngineConfig) -> JournalLimits:
 
 def child_limits_of(config: EngineConfig) -> ChildLimits:
     """Return the bounds that the settings give to the children of a run."""
-    if config.child_depth is None:
-        return ChildLimits(config.open_children)
-    return ChildLimits(config.open_children, config.child_depth, counts_abandoned=True)
+    is_set = config.child_depth is not CHILD_DEPTH_MAX
+    return ChildLimits(config.open_children, config.child_depth, counts_abandoned=is_set)

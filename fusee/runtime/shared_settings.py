@@ -28,11 +28,6 @@ def _plain(value: object) -> str:
     return NOT_SET if value is None else str(value).lower()
 
 
-def _depth(value: int | None) -> str:
-    """Earlier releases announce the default as its number."""
-    return str(value or CHILD_DEPTH_MAX)
-
-
 def _name(value: str | None) -> str:
     return NOT_SET if value is None else value
 
@@ -64,7 +59,7 @@ COMPARED: dict[str, Callable[[Any], str]] = {
     "stream_bytes": _plain,
     "check_inputs": _plain,
     "open_children": _plain,
-    "child_depth": _depth,
+    "child_depth": _plain,
     "backup.url": _location,
     "backup.endpoint": _endpoint,
     "backup.interval": _duration,
@@ -123,8 +118,9 @@ def settings_of(config: EngineConfig, registry: Registry, cipher: Cipher | None)
     """Return what a replica that runs workflows announces to its peers and to operators."""
     own = [key for key in COMPARED if key not in _BACKUP_KEYS]
     values = {MODE: "embedded"} | _texts(config, own) | _backup_texts(config)
-    if config.child_depth in (None, CHILD_DEPTH_MAX):  # Their texts agree, but not their effects.
-        values["child_depth (whether set)"] = _whether_set(config.child_depth)
+    if config.child_depth == CHILD_DEPTH_MAX:  # Their texts agree, but not their effects.
+        is_set = config.child_depth is not CHILD_DEPTH_MAX
+        values["child_depth (whether set)"] = "set" if is_set else NOT_SET
     return ReplicaSettings(
         values=values,
         key_ids=() if cipher is None else cipher.key_ids,

@@ -23,10 +23,6 @@ ALLOWED = {
     "Cron.__init__(fold='first') has become None": _CHOSEN_BY_EXPRESSION,
     "Cron.__init__(gap='shift') has become None": _CHOSEN_BY_EXPRESSION,
     "Cron.__init__(tz='UTC') has become None": "None means UTC, unless the expression has a zone.",
-    "EngineConfig.__init__(child_depth=CHILD_DEPTH_MAX) has become None": (
-        "None stands for the same limit, but without abandoned children. docs/compatibility.md"
-        " lists the switch."
-    ),
     "Schedules.__init__(options=_DEFAULTS) has become NO_OPTIONS": "The value has only a new name.",
     "SyncEngine has lost the base SyncCompletionCalls": (
         "The base was never exported, and `SyncEngine` still has its methods."
