@@ -3,7 +3,8 @@
 Each `python` block of the README and of `docs/*.md` is run as a script, in a folder that holds the
 tutorial's last `shop.py`. It must succeed and write nothing to stderr. If "It prints:" and an
 indented block follow, that block is its expected output. `test_tutorial.py` runs the tutorial.
-The blocks of a page in `docs/integrate/` form one script. `tests/manual/` has the other pages.
+The blocks of a page in `docs/integrate/` form one script. `tests/manual/` has the other pages,
+and the tabs that show the programs of `examples/manual/`.
 
 A block that cannot run alone has `<!-- fragment -->` on the line above it. A fragment must compile,
 and the attributes that it uses on `fusee`, `ctx` and `engine` must exist.
@@ -23,6 +24,7 @@ import pytest
 
 import fusee
 import fusee.testing
+from docs.tabs import TABS
 from tests.support.children import ROOT, environment
 
 pytestmark = pytest.mark.manual
@@ -47,7 +49,13 @@ class Example:
         return f"{self.page}:{self.line}"
 
 
+def without_copied_code(text: str) -> str:
+    """Replace the tabs that show a program of `examples/manual/` with as many empty lines."""
+    return TABS.sub(lambda tabs: "\n" * tabs[0].count("\n") if tabs["name"] else tabs[0], text)
+
+
 def find_examples(page: str, text: str) -> list[Example]:
+    text = without_copied_code(text)
     return [
         Example(
             page,
@@ -126,7 +134,7 @@ def test_a_fragment_compiles_and_uses_names_that_exist(example: Example) -> None
 
 
 def test_no_python_block_escapes_these_tests() -> None:
-    fences = sum(page.read_text().count("```py") for page in PAGES)
+    fences = sum(without_copied_code(page.read_text()).count("```py") for page in PAGES)
 
     assert fences == len(BLOCKS)
 
@@ -137,6 +145,17 @@ def test_markers_and_expected_output_are_read() -> None:
     assert find_examples("page.md", text) == [
         Example("page.md", 2, "a\n", is_fragment=True, output=None),
         Example("page.md", 6, "b\n", is_fragment=False, output="c\n"),
+    ]
+
+
+def test_only_the_tabs_that_show_a_program_are_left_out() -> None:
+    text = (
+        "<!-- tabs p/a -->\n```python\na\n```\n<!-- end tabs -->\n"
+        "<!-- tabs -->\n```python\nb\n```\n<!-- end tabs -->\n"
+    )
+
+    assert find_examples("page.md", text) == [
+        Example("page.md", 7, "b\n", is_fragment=False, output=None)
     ]
 
 

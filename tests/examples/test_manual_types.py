@@ -3,7 +3,7 @@
 Each example becomes a module, and each checker runs once on all of them. A fragment is the body of
 an async function. It takes the names that it does not define from the scripts of its page, from the
 tutorial's shop or from Fusee; any other name has the type `Any`. Code for other engines is left
-out.
+out. So are the tabs that show `examples/manual/`, which `make types` checks.
 """
 
 from __future__ import annotations

@@ -12,24 +12,35 @@ from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since
 pytestmark = pytest.mark.manual
 
 PAGES = sorted([*ROOT.glob("docs/start/*.md"), *ROOT.glob("docs/guide/*.md")])
+"""All code of these pages is in tabs."""
+PAGES_WITH_TABS = [
+    page for page in sorted(ROOT.glob("docs/**/*.md")) if tabs.TABS.search(page.read_text())
+]
 REGIONS = tabs.read_regions()
 
 
 def test_each_region_exists_in_five_languages_and_is_on_a_page():
-    shown = [one["name"] for page in PAGES for one in tabs.TABS.finditer(page.read_text())]
+    texts = [page.read_text() for page in PAGES_WITH_TABS]
+    shown = [one["name"] for text in texts for one in tabs.TABS.finditer(text)]
 
     assert tabs.find_missing(REGIONS) == []
     assert sorted(filter(None, shown)) == sorted(REGIONS)
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-def test_a_page_has_only_the_code_of_the_programs(page):
+@pytest.mark.parametrize("page", PAGES_WITH_TABS, ids=lambda page: page.stem)
+def test_the_tabs_of_a_page_have_the_current_code_in_five_languages(page):
     text = page.read_text()
 
     assert tabs.fill(text, REGIONS) == text, "run: python3 -m docs.tabs"
-    assert set(re.findall(r"```(\w+)", tabs.TABS.sub("", text))) <= {"sh", "console", "toml"}
     for group in tabs.TABS.finditer(text):
         assert [label for label, _ in tabs.TAB.findall(group["body"])] == list(tabs.LANGUAGES)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+def test_a_page_has_only_the_code_of_the_programs(page):
+    rest = tabs.TABS.sub("", page.read_text())
+
+    assert set(re.findall(r"```(\w+)", rest)) <= {"sh", "console", "toml"}
 
 
 @pytest.mark.parametrize(
