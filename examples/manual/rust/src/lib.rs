@@ -9,6 +9,7 @@ macro_rules! println {
 pub mod cancellation;
 pub mod changing_code;
 pub mod children;
+pub mod from_temporal;
 pub mod messages;
 pub mod pools;
 pub mod queues;

@@ -1,6 +1,7 @@
 //! The programs do what their pages say.
 
 mod engines;
+mod from_temporal;
 mod guide;
 
 use crate::workflows::Order;
