@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DecodeError
+from fusee.base.format_levels import call_at_level
 from fusee.record.codec.payload import codec_for, register_classes
 from tests.support.payload_classes import refused, same
 
@@ -101,6 +102,10 @@ def test_what_a_hook_makes_beside_the_fields_is_there_and_refers_to_them():
 
     assert not shelf[0].lock.locked()
     assert shelf[0].first is shelf[0].prices[0]
+
+    codec = codec_for(Shelf, where="x")
+    older = codec.decode(call_at_level(7, codec.encode, Shelf([Price(1)])))
+    assert older.first is older.prices[0]
 
 
 def test_an_index_that_the_hook_would_make_from_other_values_is_refused():

@@ -14,6 +14,7 @@ from functools import cached_property
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
+from fusee.record.codec.exact import without_whole_marks
 from fusee.record.codec.losses import is_resource_class
 from fusee.record.codec.plan import SCALARS, Plan, class_of
 from fusee.record.codec.scalars import write
@@ -38,7 +39,8 @@ def extra_attributes(instance: Any, fields: Collection[str]) -> dict[str, Any]:
 def read_attribute(plan: Plan, raw: Any, recreated: Any) -> Any:
     """Return a stored attribute. An equal recreated one is kept, since it may refer to fields."""
     with suppress(Exception):
-        if write(plan.lower(recreated)) == write(raw):
+        # A value may have been stored without the marks that the present level writes.
+        if without_whole_marks(write(plan.lower(recreated))) == without_whole_marks(write(raw)):
             return recreated
     return plan.lift(raw)
 
