@@ -135,13 +135,13 @@ def _start_error(core: Core, run: RunState, call: ChildScheduled) -> FuseeError 
 
 
 def _child_depth(core: Core, run: RunState, call: ChildScheduled) -> int:
-    """Return how deeply a child is nested. By default, an abandoned one is not at all (CH-9)."""
+    """Return how deeply a child is nested. By default, an abandoned one begins at 1 (CH-9)."""
     if (
         call.close_policy == ClosePolicy.ABANDON
         and not core.child_limits.counts_abandoned
         and core.log.format_level >= FormatLevel.CHILD_CHAINS
     ):
-        return 0
+        return 1
     parent = run.facts().parent
     return 1 if parent is None else parent.depth + 1
 

@@ -52,9 +52,9 @@ async def nests(ctx: Context, number: int, abandons: int) -> int:
         return number
 
 
-@pytest.mark.parametrize(("abandons", "last"), [(-1, 64), (10, 75), (64, 129)])
+@pytest.mark.parametrize(("abandons", "last"), [(-1, 64), (10, 74), (64, 128)])
 @in_loop
-async def test_an_abandoned_child_may_nest_as_deeply_as_a_run_without_parent(abandons, last):
+async def test_an_abandoned_child_may_nest_as_deeply_as_any_child_of_a_root(abandons, last):
     async with opened(nests) as world:
         assert await world.engine.run(nests, "n-0", 0, abandons) == last
 
