@@ -64,7 +64,7 @@ class FleetMoves:
     def plan(self) -> set[Fleet]:
         """Make the moves that are safe now. Return the fleets that must release their shards."""
         fleets, has_leases = self._fleets, self._leases.has_leases
-        self._note_code()
+        self.note_code()
         moves = self.pending = self._wanted()
         if not fleets.is_divided:
             # Its workers may be executing calls of which the server does not know (FL-3).
@@ -78,7 +78,7 @@ class FleetMoves:
                 self._move(workflow, moves.pop(workflow))
         return {*moves.values(), *map(fleets.home_of, moves)}
 
-    def _note_code(self) -> None:
+    def note_code(self) -> None:
         """Remember each fleet's code. That of a build which may never get work does not count."""
         for fleet in self._fleets:
             if serving := [one for one in fleet.staff() if one.has_passed or one.leases]:

@@ -363,6 +363,7 @@ class LeaseTable:
         """Return the fleets that must have no leases, because workflows move between them."""
         fleets = self.fleets
         if len(fleets.by_number) == 1:
+            self.moves.note_code()  # The first other fleet may join while this one restarts.
             return set()
         before = fleets.is_divided, dict(fleets.homes)
         paused = self.moves.plan()

@@ -327,6 +327,23 @@ async def test_a_start_says_which_fleet_it_waits_for_or_that_none_has_the_workfl
             await in_time(client.start(mail, "m"))
 
 
+@with_manual_time
+async def test_calls_wait_for_the_default_fleet_if_the_first_other_joins_meanwhile(
+    tmp_path,
+):
+    async with deployed(tmp_path) as site:
+        await in_time((await join(site, None, mail)).close())
+        await join(site, "billing", bill)
+        client = await site.join()
+
+        await in_time(client.schedules.put("daily", fusee.Every("1d"), mail))
+        start = asyncio.ensure_future(client.start(mail, "m"))
+        await pass_time(1)
+        assert not start.done()
+        await join(site, None, mail)
+        assert (await in_time(start)).id == "m"
+
+
 @KEYS
 @with_manual_time
 async def test_the_server_controls_the_runs_of_a_fleet_without_workers(tmp_path, keys):
