@@ -84,7 +84,8 @@ class MessageSender:
                 await asyncio.sleep(RETRY_S)
             del self._tasks[channel]
             self._core.log.now_us()
-            self._outbox.finish(channel, receipts, fleet)
+            channel.unavailable_fleet = fleet
+            self._outbox.finish(channel, receipts)
         except Exception as error:
             self._on_bug(error)
 

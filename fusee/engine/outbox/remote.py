@@ -61,6 +61,8 @@ class Channel:
     entries: deque[_Entry] = field(default_factory=deque[_Entry])
     in_call: list[_Entry] = field(default_factory=list[_Entry])
     is_active: bool = False
+    unavailable_fleet: str = ""
+    """The receiver's fleet, if that could not take the last call."""
 
     @property
     def is_repeat(self) -> bool:
@@ -188,10 +190,10 @@ class RemoteOutbox:
                 size_bytes += size_of(message)
         return messages
 
-    def finish(self, channel: Channel, receipts: Sequence[Receipt] | None, fleet: str = "") -> None:
+    def finish(self, channel: Channel, receipts: Sequence[Receipt] | None) -> None:
         """End a channel's call with the receipts of its first messages, or None if it was lost.
 
-        If its receiver's `fleet` could not take the call, the channel is set aside.
+        If its receiver's fleet could not take the call, the channel is set aside.
         """
         sent, channel.in_call = channel.in_call, []
         left: list[_Entry] = []
@@ -208,7 +210,7 @@ class RemoteOutbox:
             left.append(entry)
         channel.entries.extendleft(reversed(left))
         channel.is_active = False
-        lane, channel.lane = channel.lane, fleet or channel.receiver_shard
+        lane, channel.lane = channel.lane, channel.unavailable_fleet or channel.receiver_shard
         self._active[lane] -= 1
         if channel.entries:
             self._queued[channel.lane].append(channel)
