@@ -70,6 +70,25 @@ EXCLUSIONS = {
             Reason.LIFTED_REFUSAL,
             "`@step` with both `pool` and `process=True`, which an engine can serve",
         ),
+        Exclusion(
+            "tests/embed/steps/test_pools.py",
+            "test_a_step_worker_gets_the_key_and_the_arguments_and_its_value_is_the_result",
+            Reason.PINNED,
+            "the fields of a step worker's call, which have gained `workflow`",
+        ),
+        *(
+            Exclusion(
+                "tests/embed/replay/test_holds.py",
+                f"{test}_holds_only_its_run[{case}changed_class-{moment}-standalone]",
+                Reason.LIFTED_REFUSAL,
+                "the hold for a stored dataclass whose hook raises, which now only warns",
+            )
+            for test, case, moments in (
+                ("test_a_fault_in_a_new_turn", "continues_with_a_", ("live", "replay", "eviction")),
+                ("test_a_cause_outside_the_code", "", ("replay", "eviction")),
+            )
+            for moment in moments
+        ),
         Exclusion("go/session_test.go", None, Reason.PRIVATE_NAME, "the type `session`"),
         Exclusion("typescript/test/attempt.test.ts", None, Reason.PRIVATE_NAME, "`Attempt`"),
         Exclusion("typescript/test/cpus.test.ts", None, Reason.PRIVATE_NAME, "`usableCpus`"),

@@ -3,9 +3,9 @@
 import asyncio
 import re
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass
 from typing import ClassVar, get_args
 
+import msgspec
 import pytest
 
 from fusee import Context, Engine, RunHeld, Stream, workflow
@@ -38,8 +38,9 @@ in_each_mode = pytest.mark.parametrize(
 )
 
 
-@dataclass
-class Parcel:
+class Parcel(msgspec.Struct):
+    """Unlike a dataclass, a Struct cannot be read without its hook."""
+
     weight: int
     is_refused: ClassVar[bool] = False
 

@@ -130,6 +130,7 @@ async def test_a_step_worker_gets_the_key_and_the_arguments_and_its_value_is_the
             "attempt": 1,
             "arguments": {"text": "tea"},
             "timeout": 30,
+            "workflow": (await run.describe()).workflow,
         }
         assert (status, await run.result()) == ("recorded", [1.5])
 
