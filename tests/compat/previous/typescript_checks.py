@@ -20,6 +20,8 @@ def tree(tmp_path):
     sdk = tree.root / "typescript"
     for path in (*tree.excluded_files, *(sdk / "test" / name for name in NOT_OF_BEHAVIOUR)):
         path.unlink()
+    # The examples in today's doc comments may use names that the release's prelude does not import.
+    plant(sdk / "test/extract-manual.js", "examples += `", "void `")
     for modules in ("node_modules", "tools/runners/node_modules"):
         (sdk / modules).symlink_to(ROOT / "typescript" / modules)
     return tree
