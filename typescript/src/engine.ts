@@ -132,7 +132,10 @@ export class Engine extends Client {
     session.stopped.promise.then(release, release);
   }
 
-  /** Opens an engine, which continues its open runs. It keeps the process alive until `close`. */
+  /**
+   * Opens an engine, which continues its open runs. It keeps the process alive until `close`.
+   * No step begins before the code that awaits this call has had its turn.
+   */
   static async open(options: EngineOptions): Promise<Engine> {
     return new Engine(await openSession(options), options);
   }

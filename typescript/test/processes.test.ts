@@ -6,9 +6,19 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { ConfigError, DirectoryLocked, Engine, EngineStopped, signal, step, workflow } from "fusee";
+import {
+  ConfigError,
+  DirectoryLocked,
+  Engine,
+  EngineStopped,
+  type StepContext,
+  signal,
+  step,
+  workflow,
+} from "fusee";
 import { replay } from "fusee/testing";
 import { FUSEE, Program, pending, temporaryDirectory, until } from "./support.js";
 
@@ -204,6 +214,60 @@ test("an attempt that has waited past the engine's right to act does not begin",
   const late = workflow("late", (ctx) => ctx.step("charge", () => calls++));
   const engine = await Engine.open({ workflows: [late], command: [process.execPath, "-e", host] });
   await engine.close();
+  assert.equal(calls, 0);
+});
+
+/** Plays a host that recovers a step. It writes the attempt and the `rest` in one chunk. */
+function recoveringHost(rest: object[]): string[] {
+  const script = `
+    const send = (...all) => console.log(all.map((one) => JSON.stringify(one)).join("\\n"));
+    const event = { type: "begin", id: "a", ordinal: 1, workflow: "recovered", version: "1" };
+    const attempt = { type: "attempt", token: 1, run: 1, id: 1, input: null };
+    const rest = ${JSON.stringify(rest)};
+    send({ type: "hello", protocol: 1 });
+    require("node:readline").createInterface(process.stdin).on("line", (line) => {
+      const { type } = JSON.parse(line);
+      if (type === "open") send({ type: "turn", run: 1, now: 0, event });
+      if (type === "commands") send(attempt, ...rest);
+      if (type === "close" || (type === "commands" && rest.length === 0)) process.exit(0);
+    });`;
+  return [process.execPath, "-e", script];
+}
+
+test("a recovered step begins after the code that awaits the opening", async (t) => {
+  const order: string[] = [];
+  const recovered = workflow("recovered", (ctx) => ctx.step("scan", () => order.push("step")));
+  const command = recoveringHost([{ type: "opened" }]);
+  const openInHelper = async () => await Engine.open({ workflows: [recovered], command });
+  const engine = await openInHelper();
+  t.after(() => engine.close());
+  order.push("opened");
+  await until(() => order.length === 2);
+  assert.deepEqual(order, ["opened", "step"]);
+});
+
+test("a recovered step gets a stop that has come during the opening", async (t) => {
+  let context: StepContext | undefined;
+  const scan = step("scan", async (_: null, s) => {
+    context = s;
+    await once(s.signal, "abort");
+  });
+  const recovered = workflow("recovered", (ctx) => ctx.step(scan, null));
+  const command = recoveringHost([
+    { type: "stop", token: 1, reason: "timeout" },
+    { type: "opened" },
+  ]);
+  const engine = await Engine.open({ workflows: [recovered], command });
+  t.after(() => engine.close());
+  assert.equal((await until(() => context)).cancelReason, "timeout");
+});
+
+test("no recovered step begins if the opening fails", async () => {
+  let calls = 0;
+  const recovered = workflow("recovered", (ctx) => ctx.step("scan", () => calls++));
+  const opening = Engine.open({ workflows: [recovered], command: recoveringHost([]) });
+  await assert.rejects(opening, EngineStopped);
+  await setImmediate();
   assert.equal(calls, 0);
 });
 

@@ -36,11 +36,24 @@ export class Attempts {
   readonly #running = new Map<number, Running>();
   readonly #threads: ThreadPool;
   #error: Error | undefined;
+  /** The attempts that wait for `release`, and the news about them, in their order. */
+  #held: (() => void)[] | undefined = [];
 
   constructor(send: (message: ProgramMessage) => void, losses: AttemptLosses, threads?: number) {
     this.#losses = losses;
     this.#send = send;
     this.#threads = new ThreadPool(threads);
+  }
+
+  /** Lets functions begin. Until then, only an attempt that calls no function gets its answer. */
+  release(): void {
+    const held = this.#held ?? [];
+    this.#held = undefined;
+    for (const resume of held) resume();
+  }
+
+  #hold(...parameters: Parameters<Attempts["run"]>): void {
+    this.#held?.push(() => void this.run(...parameters));
   }
 
   async run(
@@ -60,6 +73,7 @@ export class Attempts {
       );
       return;
     }
+    if (this.#held) return this.#hold(message, code, values, take);
     const writes: Deferred<void>[] = [];
     // Only a workflow in TypeScript can read `undefined` and instances of classes.
     const isForPython = message.run === 0 && !message.hosted;
@@ -118,8 +132,9 @@ export class Attempts {
 
   receive(news: AttemptNews): void {
     const running = this.#running.get(news.token);
-    if (!running) return;
-    if (news.type === "written") {
+    if (!running) {
+      this.#held?.push(() => this.receive(news));
+    } else if (news.type === "written") {
       const write = running.writes.shift();
       if (news.error) write?.reject(errorOf(news.error));
       else write?.resolve();
@@ -133,6 +148,7 @@ export class Attempts {
   /** Asks all functions to stop, because the host has ended. */
   fail(error: Error): void {
     this.#error = error;
+    this.#held = undefined;
     for (const { attempt, writes } of this.#running.values()) {
       attempt.stop("shutdown");
       for (const write of writes) write.reject(error);

@@ -13,7 +13,7 @@ import { type ContextPropagator, inContext, type Propagating } from "../propagat
 import { storable } from "../schema.js";
 import { ServedSteps } from "../steps/served.js";
 import { callStep } from "../steps/threads/pool.js";
-import { now } from "../timers.js";
+import { now, setImmediate } from "../timers.js";
 import { inTrace } from "../tracing.js";
 import { decode, encode, type Json } from "../values.js";
 import { capture, contextOf, hasValues } from "../workflow/async-context.js";
@@ -254,6 +254,9 @@ export class Session {
       case "opened":
         this.#actions = message.actions ?? {};
         this.ready.resolve(undefined);
+        // A recovered step may use the variable that gets the engine, so the code after
+        // `await Engine.open()` runs first. The host sends `opened` without waiting for a step.
+        setImmediate(() => this.#attempts.release());
         break;
       case "replayed":
         this.ready.resolve(message);
