@@ -39,8 +39,8 @@ type attempt struct {
 	run      *execution // It is nil on a step worker, and for a served step.
 	turns    int        // The run's turns before the attempt. Another withdraws the offer of an early turn.
 	ctx      context.Context
-	deadline time.Time
 	cancel   context.CancelCauseFunc
+	deadline *deadline // It is nil without a timeout.
 
 	reason atomic.Pointer[CancelReason] // That of the first request to stop.
 
@@ -61,10 +61,11 @@ type attempt struct {
 func (s *session) beginAttempt(m *wire.HostMessage) {
 	a := &attempt{session: s, codec: s.config.Codec, message: m, written: make(chan error, 1)}
 	code := s.pooled[wire.PoolStepFields{Pool: m.Pool, Name: m.Name}]
+	var call stepCall
 	s.turnLock.Lock()
 	a.run = s.runs[m.Run]
 	if a.run != nil {
-		call := a.run.callOf(m.ID)
+		call = a.run.callOf(m.ID)
 		code, a.turns, m.Workflow = call.code, a.run.turns, a.run.info.Workflow
 		if m.Kept {
 			m.Input = call.input
@@ -80,6 +81,11 @@ func (s *session) beginAttempt(m *wire.HostMessage) {
 		if stub := s.test.Stub(m, code != nil); stub != nil {
 			code = stub
 		}
+	}
+	if m.Timeout > 0 && m.Timeout < (Forever/2).Seconds() {
+		a.deadline = newDeadline(ctx, time.Duration(m.Timeout*float64(time.Second)))
+		a.deadline.hasHeartbeat, a.deadline.isInPool = call.hasHeartbeat, a.run == nil
+		ctx = a.deadline
 	}
 	a.ctx, a.cancel = context.WithCancelCause(ctx)
 	s.attempts.Store(m.Token, a)
@@ -99,9 +105,18 @@ func (a *attempt) receive(m *wire.HostMessage) {
 }
 
 func (a *attempt) stop(reason CancelReason) {
-	a.reason.CompareAndSwap(nil, &reason)
+	if !a.reason.CompareAndSwap(nil, &reason) {
+		return
+	}
 	text := "the engine has asked step " + a.message.Key + " to stop"
-	a.cancel(&Error{Kind: ErrStepCancelled, Message: text, Cause: context.Canceled})
+	cause := &Error{Kind: ErrStepCancelled, Message: text, Cause: context.Canceled}
+	if a.deadline == nil || !a.deadline.explains(reason) {
+		a.cancel(cause)
+		return
+	}
+	cause.Message += ", because its deadline has passed"
+	cause.Cause = errors.Join(context.DeadlineExceeded, context.Canceled) // The cause of every stop matches the second.
+	a.deadline.expire(cause)
 }
 
 func (a *attempt) call(code stepCode) {
@@ -115,9 +130,8 @@ func (a *attempt) call(code stepCode) {
 		a.finish(finish, time.Since(began))
 	}()
 	ctx := a.ctx
-	if m.Timeout > 0 && m.Timeout < (Forever/2).Seconds() {
-		a.deadline = began.Add(time.Duration(m.Timeout * float64(time.Second)))
-		ctx = withDeadline{ctx, a.deadline}
+	if a.deadline != nil {
+		ctx = withDeadline{ctx, a.deadline.at}
 	}
 	if s.config.Propagator != nil && len(m.Trace) > 0 {
 		ctx = s.config.Propagator.Extract(ctx, m.Trace)
@@ -134,15 +148,6 @@ func (a *attempt) call(code stepCode) {
 		finish = a.outcomeOf(code(ctx, m.Input))
 	}
 }
-
-// withDeadline tells libraries of a step's timeout. It has no timer, because the host decides when
-// that has passed.
-type withDeadline struct {
-	context.Context
-	at time.Time
-}
-
-func (c withDeadline) Deadline() (time.Time, bool) { return c.at, true }
 
 func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessage {
 	if err == nil { // A step whose items are lost must not count as a success.
@@ -180,7 +185,7 @@ func (a *attempt) outcomeOf(value json.RawMessage, err error) *wire.FinishMessag
 
 // hasGivenUp reports whether an error is only the result of a request to stop, or of a shutdown.
 func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
-	if !a.deadline.IsZero() && time.Until(a.deadline) < deadlineSlack {
+	if a.deadline != nil && time.Until(a.deadline.at) < deadlineSlack {
 		_ = pause(a.ctx, signalGrace) // A library has kept the deadline, and the host is about to as well.
 	}
 	if a.ctx.Err() == nil {
@@ -194,7 +199,7 @@ func (a *attempt) hasGivenUp(err error, failure *wire.Error) bool {
 		defer cancel()
 		return a.awaitClosing(ctx) && isOfSignal
 	}
-	if a.isClosing.Load() || errors.Is(err, context.Canceled) {
+	if a.isClosing.Load() || errors.Is(err, context.Canceled) || errors.Is(err, a.ctx.Err()) {
 		return true
 	}
 	// Many libraries report the end of a context with an error of their own, so only one that the

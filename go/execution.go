@@ -256,7 +256,7 @@ func (x *execution) begin(command operation, code stepCode) *promise {
 	if code != nil {
 		call := stepCall{code: code}
 		if step, ok := command.(*wire.StepCommand); ok {
-			call.input = step.Input
+			call.input, call.hasHeartbeat = step.Input, step.Heartbeat != ""
 		}
 		x.mu.Lock()
 		x.steps[p.id] = call

@@ -8,7 +8,7 @@ import (
 // StepOptions are the options of a step. Without any, it has one attempt and no time limit.
 type StepOptions struct {
 	Retry      *Retry
-	Timeout    time.Duration // For each attempt. It cancels the function's context.
+	Timeout    time.Duration // For each attempt. It ends the function's context with context.DeadlineExceeded.
 	Heartbeat  time.Duration // The longest time between two calls of [Heartbeat].
 	Limits     []Limit       // An attempt begins once it has a permit of each.
 	ReadOnly   bool          // The step has no effect, so it may begin before its call is durable.

@@ -16,6 +16,8 @@ type stepCode = bridge.StepCode
 type stepCall struct {
 	code  stepCode
 	input json.RawMessage
+
+	hasHeartbeat bool
 }
 
 // Step calls a function outside the workflow, records its input and its outcome, and returns a copy
