@@ -16,6 +16,7 @@ pub mod queues;
 pub mod replay;
 pub mod schedules;
 pub mod services;
+pub mod step_runs;
 pub mod steps;
 pub mod streams;
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod engines;
 mod from_temporal;
 mod guide;
+mod step_runs;
 
 use crate::workflows::Order;
 use std::cell::RefCell;
