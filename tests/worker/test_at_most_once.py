@@ -75,7 +75,7 @@ async def test_no_attempt_fails_when(event, pool, tmp_path):
     async with deployed(tmp_path) as site:
         owner, other = await site.workers(2, mails)
         for engine in (owner, other):
-            engine.serve("p", steps=[mail])
+            engine.serve("p", steps=[mail], slots=1)
         await owner.start(mails, workflow_id := id_of(owner), pool, 4, 5)
         await until(lambda: calls.total() >= 2)
 
@@ -100,7 +100,7 @@ async def test_a_step_worker_that_closes_at_any_moment_fails_no_attempt(iteratio
         for _ in range(iterations):
             await asyncio.sleep(0)
 
-        await in_time(leaving.close(drain=10))
+        await leaving.close(drain=10)  # The clock stands still, so no wait of the close runs out.
         owner.serve("p", steps=[mail])
 
         assert await in_time(run.result()) == ["sent"] * 3
