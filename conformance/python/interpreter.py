@@ -220,6 +220,9 @@ class Interpreter:
         self._handles[it["handle"]].cancel()
         return _NOTHING
 
+    def _do_outcome(self, it: Json, branch: Branch) -> Any:
+        return self._handles[it["handle"]].outcome()
+
     # ------------------------------------------------------------ calls that end at once
 
     def _do_now(self, it: Json, branch: Branch) -> str:

@@ -2,7 +2,7 @@
 
 use crate::fields::{Fields, Program, Value, json};
 use crate::{control, steps, values};
-use fusee::operation::Child;
+use fusee::operation::{Child, StepCall};
 use fusee::options::Limit;
 use fusee::{Ctx, Error, Level, Payload, Query, RemoteStep, Result, Signal, Update, Workflow};
 use futures_util::FutureExt;
@@ -33,14 +33,18 @@ pub struct RunState {
     branches: Cell<u32>,
 }
 
+const NO_STEP: &str = "`outcome` needs the handle of a step, and must be its last use";
+
 type Poller = Box<dyn Fn(&mut Context) -> Poll<Result<Value>>>;
 
 /// An operation of any type, which a program may await many times.
 struct Handle {
     poll: Poller,
     cancel: Box<dyn Fn()>,
-    outcome: OnceCell<Result<Value>>,
+    result: OnceCell<Result<Value>>,
     child: Option<Rc<RefCell<Child<Value>>>>,
+    /// The instruction `outcome` takes the call out, because `StepCall::outcome` consumes it.
+    step: Rc<RefCell<Option<StepCall<Value>>>>,
 }
 
 macro_rules! handle {
@@ -54,19 +58,32 @@ macro_rules! handle {
         Handle {
             poll,
             cancel: Box::new(move || cancelled.borrow().cancel()),
-            outcome: OnceCell::new(),
+            result: OnceCell::new(),
             child,
+            step: Rc::default(),
         }
     }};
 }
 
 impl Handle {
+    fn of_step(call: StepCall<Value>) -> Self {
+        let step = Rc::new(RefCell::new(Some(call)));
+        let (polled, cancelled) = (step.clone(), step.clone());
+        Self {
+            poll: Box::new(move |cx| polled.borrow_mut().as_mut().expect(NO_STEP).poll_unpin(cx)),
+            cancel: Box::new(move || cancelled.borrow().as_ref().expect(NO_STEP).cancel()),
+            result: OnceCell::new(),
+            child: None,
+            step,
+        }
+    }
+
     async fn get(&self) -> Result<Value> {
         poll_fn(|cx| {
-            if self.outcome.get().is_none() {
-                _ = self.outcome.set(ready!((self.poll)(cx)));
+            if self.result.get().is_none() {
+                _ = self.result.set(ready!((self.poll)(cx)));
             }
-            Poll::Ready(self.outcome.get().unwrap().clone())
+            Poll::Ready(self.result.get().unwrap().clone())
         })
         .await
     }
@@ -132,6 +149,7 @@ impl Branch {
                 self.begin(it).get().await?
             }
             "await" => self.handle(it, "handle").get().await?,
+            "outcome" => self.handle(it, "handle").step.take().expect(NO_STEP).outcome().await?,
             "condition" => {
                 let size = self.run.seen.borrow().len() + it.get::<usize>("more");
                 let condition = ctx.condition(|| self.run.seen.borrow().len() >= size);
@@ -263,6 +281,6 @@ impl Branch {
         let step = with_options!(step, given, [timeout heartbeat: duration, retry: retry, read_only on_cancel: get],
             |step| "pool" => step,
             "limits" => given.get::<Program>("limits").iter().fold(step, |step, one| step.limit(limit_of(one))));
-        handle!(it, step, json)
+        Handle::of_step(if it.has("as") { step.start() } else { step })
     }
 }

@@ -1,7 +1,7 @@
 """Each SDK of each release since 0.4.0 passes the conformance suite on this host.
 
-The scenarios cover every operation, with kills. Only `make test-released-sdks` runs this file,
-because it needs Node, Go, Maven and Cargo.
+The scenarios cover every operation that the release has, with kills. Only `make test-released-sdks`
+runs this file, because it needs Node, Go, Maven and Cargo.
 """
 
 import json
@@ -14,6 +14,8 @@ from tests.compat.trees import output_of
 from tests.support.release import FIVE_LANGUAGES_RELEASE, ROOT, releases_since, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
+RELEASES_WITHOUT_OUTCOME = (FIVE_LANGUAGES_RELEASE, "dc66346a")
+"""Their SDKs cannot wait for the outcome of a cancelled step."""
 
 
 def typescript(sdk):
@@ -52,6 +54,8 @@ def test_the_released_sdk_writes_the_journals_that_python_writes(tmp_path, build
     sdk = unpack_release(tmp_path / commit, commit, build.__name__) / build.__name__
     check = sys.executable, "-m", "conformance", "check", "--mode", "standalone"
     check += "--without", "the diagnostic"  # The interpreters of those releases may log nothing.
+    if commit in RELEASES_WITHOUT_OUTCOME:
+        check += "--without", "waits for the outcome of a cancelled step"
     if build is typescript:  # It writes a bigint as a tag, so its own test skips this one too.
         check += "--without", "64-bit integers go to Python"
 

@@ -32,6 +32,7 @@ type handle struct {
 	get    func() (value, error)
 	cancel func()
 	child  fusee.AnyChild
+	step   *fusee.Future[value]
 }
 
 func interpret(ctx *fusee.Context, code program, input value) (value, error) {
@@ -109,6 +110,8 @@ func (b branch) do(it fields) (value, error) {
 		return h.get()
 	case "cancel":
 		b.handles[it.text("handle")].cancel()
+	case "outcome":
+		return b.handles[it.text("handle")].step.Outcome()
 	case "condition":
 		size := len(b.seen) + get[int](it, "more")
 		err := ctx.Condition(func() bool { return len(b.seen) >= size }, it.duration("timeout"))
@@ -180,7 +183,7 @@ func (b branch) begin(it fields) handle {
 	case "completion":
 		options := optionsOf[fusee.CompletionOptions](get[fields](it, "options"))
 		f := fusee.StartCompletion[value](b.ctx, it.text("name"), it.handOut, options)
-		return handle{f.Get, f.Cancel, nil}
+		return handle{get: f.Get, cancel: f.Cancel}
 	}
 	if it.has("input") {
 		return beginWith(b, it, b.value(it, "input"))
@@ -194,7 +197,7 @@ func beginWith[I any](b branch, it fields, input I) handle {
 	if it.text("do") == "child" {
 		c := fusee.Workflow[I, value](it.text("workflow")).
 			StartChild(b.ctx, b.id(it), input, fusee.ChildOptions{Version: "1"}, optionsOf[fusee.ChildOptions](given))
-		return handle{c.Get, c.Cancel, c}
+		return handle{get: c.Get, cancel: c.Cancel, child: c}
 	}
 	options := optionsOf[fusee.StepOptions](given)
 	for i := range options.Limits {
@@ -202,13 +205,13 @@ func beginWith[I any](b branch, it fields, input I) handle {
 	}
 	if given.has("pool") {
 		f := fusee.RemoteStep[I, value]{Pool: given.text("pool"), Name: it.text("name")}.Start(b.ctx, input, options)
-		return handle{f.Get, f.Cancel, nil}
+		return handle{get: f.Get, cancel: f.Cancel, step: f}
 	}
 	f := fusee.StartStep(b.ctx, it.text("name"), func(ctx context.Context, input I) (value, error) {
 		raw, _ := any(input).(value)
 		return it.runStep(ctx, raw)
 	}, input, options)
-	return handle{f.Get, f.Cancel, nil}
+	return handle{get: f.Get, cancel: f.Cancel, step: f}
 }
 
 func (b branch) register(it fields) {

@@ -189,6 +189,8 @@ export class Interpreter {
         return ctx.external(this.#id(it)).cancel(it.reason);
       case "await":
         return this.#await(it.handle, branch);
+      case "outcome":
+        return ctx.outcome(this.#handles.get(it.handle)?.result as Promise<unknown>);
       case "now":
         return `<${ctx.now().getTime()}>`;
       case "random":

@@ -146,6 +146,7 @@ final class Interpreter {
                 yield null;
             }
             case "await" -> resultOf(state.handles.get(it.text("handle")));
+            case "outcome" -> json(state.handles.get(it.text("handle")).outcome());
             case "condition" -> {
                 int size = state.seen.size() + it.number("more");
                 if (it.has("timeout")) {
