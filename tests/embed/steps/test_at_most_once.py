@@ -207,7 +207,8 @@ async def test_a_reset_calls_the_step_again(tmp_path):
 
         await run.reset(to=1, repeat_effects=True)
 
-        await until(lambda: attempts_in(tmp_path) == [1, 1])
+        await until(lambda: len(attempts_in(tmp_path)) > 1)
+    assert attempts_in(tmp_path) == [1, 1]
 
 
 @in_loop
