@@ -64,7 +64,10 @@ def next_step(state: State) -> Step | None:
 
 
 def workers_step(
-    deployments: Sequence[Any], workers: Iterable[WorkerInfo], build: str, fleet_pods: Iterable[Any]
+    deployments: Sequence[Any],
+    workers: Iterable[WorkerInfo],
+    build: str,
+    fleet_pods: Iterable[Any] = (),
 ) -> Step | None:
     """Return why the Deployments, which Kubernetes rolls out, are not done; None if they are.
 
