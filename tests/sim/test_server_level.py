@@ -43,7 +43,7 @@ def test_seeds_with_fleets_are_clean_and_move_open_runs():
 @pytest.mark.slow
 @pytest.mark.parametrize("level", [pools, pools_server, pools_cluster])
 def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
-    outcomes = [level.run_seed(seed) for seed in range(5)]
+    outcomes = [level.run_seed(seed) for seed in range(10)]
 
     assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     marks = {mark for outcome in outcomes for mark in outcome.marks}
