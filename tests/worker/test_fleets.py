@@ -323,7 +323,8 @@ async def test_a_start_says_which_fleet_it_waits_for_or_that_none_has_the_workfl
 
         with pytest.raises(fusee.UnknownWorkflow, match="no fleet has the workflow 'parent'"):
             await client.start(parent, "p", "", "")
-        with pytest.raises(fusee.NoQuorum, match="fleet 'mail' has no worker"):
+        errors = fusee.NoQuorum, fusee.OutcomeUnknown  # The time may end during one of its tries.
+        with pytest.raises(errors, match="fleet 'mail' has no worker"):
             await in_time(client.start(mail, "m"))
 
 
