@@ -89,6 +89,15 @@ EXCLUSIONS = {
             )
             for moment in moments
         ),
+        *(
+            Exclusion(
+                "tests/web/test_parity.py",
+                test,
+                Reason.PINNED,
+                "the methods of `Engine`, which have gained `serve`",
+            )
+            for test in ("test_the_two_apis_are_equal", "test_a_new_call_or_argument_is_noticed")
+        ),
         Exclusion("go/session_test.go", None, Reason.PRIVATE_NAME, "the type `session`"),
         Exclusion("typescript/test/attempt.test.ts", None, Reason.PRIVATE_NAME, "`Attempt`"),
         Exclusion("typescript/test/cpus.test.ts", None, Reason.PRIVATE_NAME, "`usableCpus`"),
