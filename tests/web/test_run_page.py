@@ -259,7 +259,7 @@ def test_a_wrong_signal_is_accepted_with_a_warning(served, name, value, problem)
     assert served.api.post(f"/runs/{name}/signals/paid", True).json == {"input_differs": False}
 
 
-def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, caplog):
+def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, own_log):
     with serve(tmp_path, key=KEY) as it:
         failed = it.engine.start(incident.plain, "failed")
         retrying = it.engine.start(incident.retrying, "retrying", None, "secret")
@@ -276,8 +276,8 @@ def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, ca
         assert "parse_row" in str(failed.describe().failure)
 
     assert "cannot read the value of signal 'paid', which" in warning
-    assert "keeps failing" in caplog.text
-    for text in (*shown, caplog.text):
+    assert "keeps failing" in own_log.text
+    for text in (*shown, own_log.text):
         assert not re.search("parse_row|KeyError|ConnectionError|secret|Expected", text)
 
 

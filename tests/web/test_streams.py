@@ -210,7 +210,7 @@ def test_encrypted_items_need_the_setting(decrypt, tmp_path):
             assert (reply.status, b"secret" in reply.data) == (200 if decrypt else 403, decrypt)
 
 
-def test_an_engine_closes_while_streams_are_open(caplog):
+def test_an_engine_closes_while_streams_are_open(own_log):
     with ExitStack() as clients:
         with serving() as (engine, api):
             run = engine.start(talk.recite, new_id(), {"words": ["a"]})
@@ -218,7 +218,7 @@ def test_an_engine_closes_while_streams_are_open(caplog):
             next(events)
 
         assert list(events) == []
-    assert [line for line in caplog.records if line.levelno >= logging.WARNING] == []
+    assert [line for line in own_log.records if line.levelno >= logging.WARNING] == []
 
 
 @pytest.mark.real
@@ -296,7 +296,7 @@ async def test_an_idle_stream_gets_comments():
     assert chunks[1:5] == [b"retry: 1000\nid: 00\n\n", *[b": keep-alive\n\n"] * 3]
 
 
-def test_a_client_that_never_reads_gets_a_bounded_amount_and_is_dropped(caplog):
+def test_a_client_that_never_reads_gets_a_bounded_amount_and_is_dropped(own_log):
     counted, taken = OpenResponses(), []
 
     async def endless():
@@ -311,7 +311,7 @@ def test_a_client_that_never_reads_gets_a_bounded_amount_and_is_dropped(caplog):
         wait_until(lambda: taken and not counted.responses)
 
     assert len(taken) < 40  # The rest is in the buffers of the two sockets.
-    assert [line for line in caplog.records if line.levelno >= logging.WARNING] == []
+    assert [line for line in own_log.records if line.levelno >= logging.WARNING] == []
 
 
 # ---------------------------------------------------------------- EventSourceResponse
