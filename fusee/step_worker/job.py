@@ -55,7 +55,6 @@ _read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 class Job(ObservedStep):
     """One attempt on this step worker, and what `current_step()` returns to its function."""
 
-    stop_reason: CancelReason
     records_errors_on_close = False
     """The step worker's setting `record_errors_on_close`."""
     is_undecodable = False
