@@ -6,6 +6,7 @@ from cluster.local.ports import free_ports
 from tests.host.driver import Failure
 from tests.host.test_groups import command, wait_until_it_waits
 from tests.support.probes import probe
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -36,9 +37,12 @@ def test_the_tools_show_hosted_runs_and_a_restored_run_goes_on(open_host, tmp_pa
     wait_until_it_waits(program, "open")
     program.end("failed")
 
-    metrics = probe(health, "/metrics")[1]
-    assert 'fusee_runs_started_total{workflow="order"} 2' in metrics
-    assert 'fusee_runs_finished_total{outcome="failed",workflow="order"} 1' in metrics
+    counts = (
+        'fusee_runs_started_total{workflow="order"} 2',
+        'fusee_runs_finished_total{outcome="failed",workflow="order"} 1',
+    )
+    # The engine counts its commits in the background, shortly after it has answered.
+    wait_until(lambda: all(count in probe(health, "/metrics")[1] for count in counts))
     pages = {
         "/": "order",
         "/overview": "order",
