@@ -452,6 +452,32 @@ async def test_an_operator_moves_a_workflow_between_two_fleets_that_have_it(tmp_
             await change(client, "c", "mail")
 
 
+@KEYS
+@pytest.mark.parametrize("turns", [0, 3, 10])
+@with_manual_time
+async def test_runs_are_reset_and_forked_while_their_workflow_moves(tmp_path, turns, keys):
+    async with deployed(tmp_path) as site:
+        await join(site, "a", mail, bill, keys=keys)
+        await join(site, "b", mail, keys=keys)
+        client = await site.join(keys=keys)
+        runs = [await client.start(mail, f"m{n}", "signal") for n in range(12)]
+        await until(lambda: len(calls) == len(runs))
+        await spin(30)
+
+        moving = asyncio.ensure_future(change(client, "b", "mail"))
+        await spin(turns)
+        resets = [run.reset(to=2) for run in runs[:6]]
+        forks = [run.reset(to=2, new_id=f"fork-{run.id}") for run in runs[6:]]
+        _, *new_runs = await in_time(asyncio.gather(moving, *resets, *forks))
+        await settled(site)
+        await in_time(asyncio.gather(*(run.signal("go") for run in (*new_runs, *runs[6:]))))
+
+        assert await results([*new_runs, *runs[6:]]) == {"mail": 18}
+        assert list(calls.values()) == [1] * 12
+        assert (await fleets_of(client))["a"].elsewhere == {"mail": "b"}
+        assert_nothing_refused(site)
+
+
 @with_manual_time
 async def test_a_fleet_retires_once_nothing_needs_it(tmp_path):
     async with deployed(tmp_path) as site:
