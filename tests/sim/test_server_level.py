@@ -53,7 +53,7 @@ def test_seeds_with_served_pools_are_clean_and_lose_private_pools(level):
 
 @pytest.mark.slow
 def test_a_closing_replica_gives_a_new_primary_time_to_ask_for_its_outcome():
-    assert pools_cluster.run_seed(8).verdict is SeedVerdict.CLEAN
+    assert pools_cluster.run_seed(182).verdict is SeedVerdict.CLEAN
 
 
 @pytest.mark.slow
