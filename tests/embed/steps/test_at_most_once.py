@@ -213,10 +213,13 @@ async def test_a_reset_calls_the_step_again(tmp_path):
 
 @in_loop
 async def test_a_step_that_is_cancelled_before_its_call_is_not_called():
+    async def at_once():
+        """End in the turn in which the other step records its begin."""
+
     @workflow
     async def impatient(ctx: Context) -> str:
         step = ctx.options(at_most_once=True).step(quick_task)
-        await ctx.step(str)
+        await ctx.step(at_once)
         step.cancel()
         try:
             await step.outcome()
@@ -227,6 +230,7 @@ async def test_a_step_that_is_cancelled_before_its_call_is_not_called():
     async with Engine.open(":memory:", workflows=[impatient]) as engine:
         assert await engine.run(impatient, "r") == "cancelled"
         assert not engine.runtime.runner.running
+    assert calls == []
 
 
 @in_loop
