@@ -10,11 +10,13 @@ import (
 var orderIDs atomic.Int64
 
 // An Order has about 1 KB of JSON for every ten lines. Left counts the steps that its run has left.
+// Coupon is always null, because real values have nulls, and those can cost a decoder more.
 type Order struct {
-	ID    string `json:"id"`
-	Note  string `json:"note"`
-	Left  int    `json:"left"`
-	Lines []Line `json:"lines"`
+	ID     string  `json:"id"`
+	Coupon *string `json:"coupon"`
+	Note   string  `json:"note"`
+	Left   int     `json:"left"`
+	Lines  []Line  `json:"lines"`
 }
 
 // A Line is one product of an order.
@@ -44,7 +46,7 @@ func PassOrder(size Size, step func(Order) (Order, error)) (steps int, err error
 	for ; order.Left > 0 && err == nil; steps++ {
 		order, err = step(order)
 	}
-	if len(order.Lines) != size.Lines {
+	if len(order.Lines) != size.Lines || order.Coupon != nil {
 		return 0, err // The trial then fails, whereas an engine might retry an error.
 	}
 	return steps, err

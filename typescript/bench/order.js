@@ -10,8 +10,9 @@ export const advanceWith = (countDown) => async (order) => ({
 });
 
 /**
- * Passes a new order through an engine's steps. Returns their number, or 0 if lines were lost.
- * An order has about 1 KB of JSON for every ten lines.
+ * Passes a new order through an engine's steps. Returns their number, or 0 if it came back wrong.
+ * An order has about 1 KB of JSON for every ten lines. Its coupon is always null, because real
+ * values have nulls, and those can cost a decoder more.
  */
 export async function passOrder(size, step) {
   const lines = Array.from({ length: size.lines }, (_, quantity) => ({
@@ -20,8 +21,9 @@ export async function passOrder(size, step) {
     quantity,
     price: 9.95,
   }));
-  let order = { id: "order-7", note: "n".repeat(12 * size.lines), left: size.steps, lines };
+  const note = "n".repeat(12 * size.lines);
+  let order = { id: "order-7", coupon: null, note, left: size.steps, lines };
   let steps = 0;
   for (; order.left > 0; steps++) order = await step(order);
-  return order.lines.length === size.lines ? steps : 0;
+  return order.lines.length === size.lines && order.coupon === null ? steps : 0;
 }

@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Order {
     id: String,
+    /// Always null, because real values have nulls, and those can cost a decoder more.
+    coupon: Option<String>,
     note: String,
     /// The steps that its run has left.
     pub left: u32,
@@ -32,7 +34,7 @@ impl Order {
             price: 9.95,
         };
         let note = "n".repeat(12 * lines as usize);
-        Self { id: "order-7".into(), note, left: steps, lines: (0..lines).map(line).collect() }
+        Self { id: "order-7".into(), coupon: None, note, left: steps, lines: (0..lines).map(line).collect() }
     }
 
     /// The step function for orders. No two results are equal, so that no cache can serve them.
@@ -42,8 +44,8 @@ impl Order {
         Self { id, left: crate::count_down(self.left), ..self }
     }
 
-    /// Returns the result of a run: its number of steps, or 0 if lines were lost.
+    /// Returns the result of a run: its number of steps, or 0 if the order came back wrong.
     pub fn result(&self, steps: u32, lines: u32) -> u32 {
-        if self.lines.len() == lines as usize { steps } else { 0 }
+        if self.lines.len() == lines as usize && self.coupon.is_none() { steps } else { 0 }
     }
 }
