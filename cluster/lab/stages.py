@@ -155,6 +155,16 @@ def second_run(lab: Lab) -> str:
     return "changed=0; refused: another user, data directory, port and mode"
 
 
+def chain(lab: Lab) -> str:
+    """The manual's commands measure a chain of steps on the deployed group."""
+    host, name = lab.hosts[0], f"chain-{secrets.token_hex(4)}"
+    host.run(f"fusee runs start measure_chain {name} && fusee runs watch {name}")
+    shown = host.run(f"fusee runs show {name}")
+    times_us = [int(time) for time in re.findall(r'"p(?:50|99)_us": ?(\d+)', shown)]
+    require(len(times_us) == 2 and 0 < times_us[0] <= times_us[1], f"no p50 and p99 in: {shown}")
+    return "a step took {} µs at p50, and {} µs at p99".format(*times_us)
+
+
 def upgrade(lab: Lab) -> str:
     """A new workflow version is rolled out in one pass, and no request fails."""
     lab.controller.shop_version = 2
@@ -407,6 +417,7 @@ STAGES: dict[str, Callable[[Lab], str]] = {
         check_mode,
         deploy,
         second_run,
+        chain,
         upgrade,
         rollback,
         broken_release,

@@ -15,6 +15,7 @@ from pydantic import BaseModel
 
 from fusee import AlreadyFinished, Engine, EngineError, RunNotFound, WorkflowFinished
 
+from .chain import measure_chain
 from .workflows import WORKFLOWS, Order, Receipt, approval, checkout
 
 
@@ -23,7 +24,7 @@ async def lifespan(app: FastAPI) -> AsyncGenerator[dict[str, Engine]]:
     """Keep an engine open while the server runs. fusee.toml supplies its directory and group."""
     logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
     async with Engine.open(
-        workflows=WORKFLOWS,
+        workflows=[*WORKFLOWS, measure_chain],
         strict=True,
         deploy_check=True,  # A release that cannot continue the open orders gets none of them.
         diagnostics={"start-input-differs": "warn"},  # The first order under an ID stands.
