@@ -1,7 +1,8 @@
 """Measure Fusee and check each figure against its bound.
 
-By default this compares the working tree with another commit, in about 20 minutes. `--only scale`
-measures the engine with a long log and very many runs. The exit code is 1 if a bound is missed.
+By default this compares the working tree with another commit, in about 30 minutes. `--only scale`
+measures the engine with a long log and very many runs. The exit code is 1 if a bound is missed, and
+otherwise 3 if a gain is still undecided at its time limit.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from time import perf_counter
@@ -23,8 +25,9 @@ import msgspec
 
 from bench import code_cache, cpu, ratios, store_bytes, zones
 from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit, resolve_commit
-from bench.gains import REFERENCE
+from bench.gains import BEFORE_NATIVE, REFERENCE
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
+from bench.rounds import Plan
 from bench.rows import Row, checked, exit_code, failed_row, progress, table
 from bench.shapes import measures as shapes
 from bench.tails import measures as tails
@@ -85,10 +88,12 @@ def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any])
         baseline = extract_commit(commit, place / "baseline")
         for tree in (ROOT, baseline):
             compile_tree(tree)
+        has_native_targets = facts.get("native", False) and commit.startswith(BEFORE_NATIVE)
+        plan = Plan(baseline, place, options.quick, options.time_limit, has_native_targets)
         measure_tails = partial(tails.measure, seconds=options.seconds)
         measures = cpu.measure, store_bytes.measure, ratios.measure, measure_tails, shapes.measure
         for measure in measures:
-            rows += measure(names, baseline, place, quick=options.quick)
+            rows += measure(names, plan)
     if code_cache.NAME in names:
         rows += code_cache.measure(place, quick=options.quick)
     rows += zones.measure(names, place, quick=options.quick)
@@ -123,6 +128,8 @@ def _run_in(place: Path, options: argparse.Namespace, measure: Measure) -> int:
         "quick": options.quick,
     }
     print(table(rows))
+    if any(row.verdict == "undecided" for row in rows):
+        print("\nTo decide an undecided row, measure it with --only and a higher --time-limit.")
     print(
         f"\n{facts['seconds']:.0f} s; meanwhile others used "
         f"{facts['foreign_cpu_during']:.0%} of the CPUs"
@@ -166,6 +173,23 @@ def new_parser(module: str, description: str | None, names: list[str]) -> argpar
     return parser
 
 
+def _positive(text: str) -> float:
+    with suppress(ValueError):
+        if 0 < float(text) < math.inf:
+            return float(text)
+    raise argparse.ArgumentTypeError("must be a positive number")
+
+
+def add_time_limit(parser: argparse.ArgumentParser) -> None:
+    """Add the option of a command that takes rounds until its gains are decided."""
+    parser.add_argument(
+        "--time-limit",
+        type=_positive,
+        metavar="MINUTES",
+        help="how long each set of rows may take rounds (default: 1 to 9, by set)",
+    )
+
+
 def main() -> int:
     parser = new_parser("bench", __doc__, [*SETS, *GAINS, code_cache.NAME, *zones.LAYOUTS, *SCALE])
     parser.add_argument(
@@ -175,12 +199,11 @@ def main() -> int:
         help=f"compare with this commit (default: {REFERENCE})",
     )
     parser.add_argument(
-        "--seconds", type=float, help="the length of a trial under load (default: 12)"
+        "--seconds", type=_positive, help="the length of a trial under load (default: 12)"
     )
+    add_time_limit(parser)
     parser.add_argument("--child", choices=SCALE, help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if options.seconds is not None and not 0 < options.seconds < math.inf:
-        parser.error("--seconds must be positive")
     if options.child is not None:
         child(options.child, options.dir, quick=options.quick)
         return 0

@@ -3,28 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import cache
-from pathlib import Path
+from functools import cache, partial
 from statistics import fmean
 
 from msgspec.structs import replace
 
-from bench.deployment import ROOT, BenchmarkError
-from bench.gains import Gain
+from bench.deployment import BenchmarkError
+from bench.gains import Gain, Pair
 from bench.loads import Load, Sample
 from bench.paired import QUICK, Side, Window, mean_cpu_us, measure_pair, shortened
+from bench.rounds import Plan, Series, take_rounds
 from bench.rows import Limit, Row, failed_row, progress
+from bench.stats import p50
 
-WINDOW = Window(seconds=3.5, samples=2)
-ROUNDS = 3
-"""Each round has new processes, because two processes of one commit can differ by a twentieth."""
+WINDOW = Window(seconds=2.5, samples=2)
+MINUTES = 6.5
 AGENT = Load(step="agent", steps=300)
 PROCESS = "{:,.0f} µs"
 
 LOADS = {
     Gain("pydantic", "CPU of a step with the pydantic order"):
         Load(step="pydantic", runs=60),
-    Gain("retry", "CPU of that step with a retry policy"): Load(step="retry", runs=60),
+    Gain("order_tuned_gc", "CPU of a suspending step with the order, advised collector setting"):
+        Load(step="order", runs=200, has_advised_gc=True),
+    Gain("retry", "CPU of a step with the order and a retry policy"):
+        Load(step="retry", runs=60),
     Gain("shipment", "CPU of a step with another pydantic model"):
         Load(step="shipment", runs=40),
     Gain("dataclass", "CPU of a step with the dataclass"):
@@ -54,23 +57,18 @@ MEMORY_LOAD_FLOOR = 0.95
 NAMES = (*LOAD_OF, *GROWTHS, MEMORY.name)
 
 
-def median_round(rounds: Sequence[list[list[Sample]]]) -> list[list[Sample]]:
-    """Return the samples of both sides from the round with the median gain."""
-    ordered = sorted(rounds, key=lambda pair: mean_cpu_us(pair[1]) / mean_cpu_us(pair[0]))
-    return ordered[len(ordered) // 2]
+def peaks_mib(current: Sequence[Sample], baseline: Sequence[Sample]) -> Pair:
+    """Return both sides' peaks after equal work, although the faster side went on for longer."""
+    last = min(len(current), len(baseline)) - 1
+    return current[last].peak_mib, baseline[last].peak_mib
 
 
-def memory_row(pairs: Mapping[str, Sequence[Sequence[Sample]]]) -> Row:
-    """Compare each load's peaks after equal work, although the faster side went on for longer."""
-    peaks: dict[str, tuple[float, float]] = {}
-    for name, (current, baseline) in pairs.items():
-        last = min(len(current), len(baseline)) - 1
-        peaks[name] = current[last].peak_mib, baseline[last].peak_mib
-    row = MEMORY.row(*map(fmean, zip(*peaks.values(), strict=True)))
-    row.figures["lowest"] = min(MEMORY.of(*pair) for pair in peaks.values())
+def add_memory_loads(row: Row, peaks: Mapping[str, Sequence[Pair]]) -> None:
+    """Bound each load's median gain as well, because the mean of the loads could hide a loss."""
+    gains = {name: p50([MEMORY.of(*pair) for pair in pairs]) for name, pairs in peaks.items()}
+    row.figures["lowest"] = min(gains.values())
     row.limits.append(Limit("lowest", "each load", at_least=MEMORY_LOAD_FLOOR))
-    row.notes.append(", ".join(f"{name} {MEMORY.of(*pair):.2f}" for name, pair in peaks.items()))
-    return row
+    row.notes.append(", ".join(f"{name} {gain:.2f}" for name, gain in gains.items()))
 
 
 def growth_row(name: str, long_us: float, short_us: float) -> Row:
@@ -85,33 +83,42 @@ def growth_row(name: str, long_us: float, short_us: float) -> Row:
     )
 
 
-def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
+def measure(names: Sequence[str], plan: Plan) -> list[Row]:
     """Measure the named rows. If a process fails, only the rows that need it fail."""
-    window = QUICK if quick else WINDOW
-    gains = {gain.name: gain for gain in LOADS}
-    loads = {name: shortened(load) if quick else load for name, load in LOAD_OF.items()}
+    window = QUICK if plan.is_quick else WINDOW
+    loads = {name: shortened(load) if plan.is_quick else load for name, load in LOAD_OF.items()}
+    peaks: dict[str, list[Pair]] = {name: [] for name in MEMORY_LOADS}
 
     @cache
-    def samples(name: str) -> list[list[Sample]]:
-        sides = [Side(loads[name], tree) for tree in (ROOT, baseline)]
-        rounds = 1 if quick else ROUNDS
-        return median_round([measure_pair(sides, place, window) for _ in range(rounds)])
+    def samples(name: str, _round: int) -> list[list[Sample]]:
+        """Start new processes, because two processes of one commit can differ by a twentieth."""
+        theirs = Side(replace(loads[name], has_advised_gc=False), plan.baseline)
+        return measure_pair([Side(loads[name]), theirs], plan.place, window)
 
-    def row(name: str) -> Row:
-        if name == MEMORY.name:
-            pairs = {load: samples(load) for load in MEMORY_LOADS}
-            return memory_row(pairs)
-        if name in GROWTHS:
-            load = loads[name.removesuffix("_growth")]
-            sides = [Side(load), Side(replace(load, steps=load.steps // 3))]
-            return growth_row(name, *map(mean_cpu_us, measure_pair(sides, place, window)))
-        return gains[name].row(*map(mean_cpu_us, samples(name)))
+    def cpu_round(gain: Gain, number: int, _wanted: list[Gain]) -> dict[Gain, Pair]:
+        current, baseline = map(mean_cpu_us, samples(gain.name, number))
+        return {gain: (current, baseline)}
 
-    rows: list[Row] = []
-    for name in filter(names.__contains__, NAMES):
+    def memory_round(number: int, _wanted: list[Gain]) -> dict[Gain, Pair]:
+        for name, pairs in peaks.items():
+            pairs.append(peaks_mib(*samples(name, number)))
+        current, baseline = map(fmean, zip(*(pairs[-1] for pairs in peaks.values()), strict=True))
+        return {MEMORY: (current, baseline)}
+
+    gains = [plan.gain(gain) for gain in LOADS if gain.name in names]
+    series = [Series(gain.name, [gain], partial(cpu_round, gain)) for gain in gains]
+    if MEMORY.name in names:
+        series.append(Series(MEMORY.name, [MEMORY], memory_round))
+    rows = take_rounds(series, plan, MINUTES)
+    if MEMORY.name in names and not rows[-1].problem:
+        add_memory_loads(rows[-1], peaks)
+    for name in filter(names.__contains__, GROWTHS):
+        load = loads[name.removesuffix("_growth")]
+        sides = [Side(load), Side(replace(load, steps=load.steps // 3))]
         with progress(name):
             try:
-                rows.append(row(name))
+                long_us, short_us = map(mean_cpu_us, measure_pair(sides, plan.place, window))
+                rows.append(growth_row(name, long_us, short_us))
             except BenchmarkError as error:
                 rows.append(failed_row(name, str(error)))
     return rows

@@ -5,16 +5,34 @@ A gain is the other commit's cost over the working tree's, so more than 1 is bet
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
 from bench.rows import Limit, Row
+from bench.stats import median_interval, p50
 
 BASELINES = ("dbf1cead", "dc66346a")
 """The releases that have been the baseline. Only gains over one of them are published."""
 REFERENCE = BASELINES[-1]
 """The default baseline, which is the previous release."""
-CPU_FLOOR, ELAPSED_FLOOR = 0.97, 0.9
-"""The usual bounds: a loss of 3 %, and that loss plus the noise of a row that varies more."""
+FLOOR, TAIL_FLOOR = 0.97, 0.8
+"""The usual bound, and that of a p99 or of the longest block."""
+BEFORE_NATIVE = "dc66346a"
+"""The last release without the native module."""
+NATIVE_TARGETS: dict[str, tuple[float, float | None]] = {
+    "model-1k": (1.15, None),
+    "model-10k": (1.4, None),
+    "model-100k": (1.3, None),
+    "dict-10k": (1.3, None),
+    "shared-model-100k": (1.25, None),
+    "cold-update-1k": (1.2, None),
+    "order_tuned_gc": (1.3, 1.5),
+}
+"""The bounds and aims of a tree that uses the native module, against that release."""
+
+Pair = tuple[float, float]
+"""The figures of the working tree and of the other commit in one round."""
 
 
 @dataclass(frozen=True)
@@ -23,7 +41,7 @@ class Gain:
 
     name: str
     title: str
-    bound: float | None = CPU_FLOOR
+    bound: float | None = FLOOR
     """The least gain, or None if the gain is only reported."""
     template: str = "{:,.1f} µs"
     """Formats a side's figure with its unit."""
@@ -35,9 +53,35 @@ class Gain:
         """Return the gain that two figures show."""
         return current / baseline if self.is_rate else baseline / current
 
+    def for_native(self) -> Gain:
+        """Return this gain with the bound and the aim that it has in `NATIVE_TARGETS`, if any."""
+        bound, aim = NATIVE_TARGETS.get(self.name, (self.bound, self.aim))
+        return replace(self, bound=bound, aim=aim)
+
+    def is_undecided(self, pairs: Sequence[Pair]) -> bool:
+        """Return whether the interval of the median has values on both sides of the bound."""
+        low, high = median_interval([self.of(*pair) for pair in pairs])
+        return self.bound is not None and low < self.bound <= high
+
     def row(self, current: float, baseline: float) -> Row:
-        """Make the row from the figures of the working tree and of the other commit."""
-        gain = self.of(current, baseline)
+        """Make the row of a figure that needs no rounds, from its value in both trees."""
+        return self._row(self.of(current, baseline), current, baseline)
+
+    def median_row(self, pairs: Sequence[Pair]) -> Row:
+        """Make the row of the rounds' median gain, with its interval and each side's median."""
+        gains = [self.of(*pair) for pair in pairs]
+        row = self._row(p50(gains), *map(p50, zip(*pairs, strict=True)))
+        row.figures["rounds"] = len(pairs)
+        low, high = median_interval(gains)
+        if math.isfinite(low):
+            row.figures |= {"low": low, "high": high}
+            row.text += f" [{low:.2f}-{high:.2f}]"
+            row.notes[0] += f"; {len(pairs)} rounds"
+        if self.is_undecided(pairs):
+            row.undecided.append("gain")
+        return row
+
+    def _row(self, gain: float, current: float, baseline: float) -> Row:
         figures = {"gain": gain, "current": current, "baseline": baseline}
         note = f"{self.template.format(current)} against {self.template.format(baseline)}"
         if self.aim is not None:

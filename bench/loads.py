@@ -37,7 +37,8 @@ from bench.deployment import FUSEE_COMMAND, BenchmarkError
 from bench.payloads import Message, Order, PlainOrder, Priority, Shipment, State
 from fusee import Context, Engine, Query, Signal, workflow
 
-GC_THRESHOLDS = (50_000, 20, 100)
+BATCH_GC_THRESHOLDS, ADVISED_GC_THRESHOLDS = (50_000, 20, 100), (10_000, 1, 100)
+"""The manual's settings of the garbage collector: for batch work, and for all other programs."""
 
 
 class Load(msgspec.Struct, frozen=True):
@@ -55,6 +56,8 @@ class Load(msgspec.Struct, frozen=True):
     """The lines of the order, if the step takes one."""
     has_uvloop: bool = False
     has_tuned_gc: bool = False
+    """Whether the collector has the settings for batch work."""
+    has_advised_gc: bool = False
 
 
 class Sample(msgspec.Struct, frozen=True):
@@ -91,6 +94,11 @@ async def pay_model(order: Order) -> Order:
     return order.model_copy(update={"state": State.PAID})
 
 
+async def pay_suspending(order: Order) -> Order:
+    await asyncio.sleep(0)
+    return order.model_copy(update={"state": State.PAID})
+
+
 @fusee.step(retry=fusee.Retry())
 async def pay_with_retries(order: Order) -> Order:
     return order.model_copy(update={"state": State.PAID})
@@ -117,6 +125,7 @@ STEPS: dict[str, tuple[Callable[[Any], Any], Callable[[int], Any]]] = {
     "suspends": (suspend, lambda _: 0),
     "thread": (in_thread, lambda _: 0),
     "pydantic": (pay_model, payloads.order),
+    "order": (pay_suspending, payloads.order),
     "retry": (pay_with_retries, payloads.order),
     "dataclass": (pay_dataclass, payloads.plain_order),
     "dict": (pay_dict, payloads.order_dict),
@@ -307,7 +316,9 @@ def main() -> None:
         from uvloop import new_event_loop as new_loop
     if load.has_tuned_gc:
         gc.freeze()
-        gc.set_threshold(*GC_THRESHOLDS)
+        gc.set_threshold(*BATCH_GC_THRESHOLDS)
+    if load.has_advised_gc:
+        gc.set_threshold(*ADVISED_GC_THRESHOLDS)
     with asyncio.Runner(loop_factory=new_loop) as runner:
         runner.run(serve(load, Path(sys.argv[1])))
 

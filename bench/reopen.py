@@ -43,6 +43,7 @@ TAIL_MIB, TAIL_MIB_QUICK = 1024, 64
 STEPS = 10
 PARKED = 1000
 OPENINGS = 3
+ACCEPTED_STEPS_PER_S = 50_700
 FRAME_MAGIC = b"FsFr"
 
 _random = random.Random(1)  # The same documents in each run.
@@ -224,7 +225,6 @@ class Tail:
         assert all(one["runs"] * STEPS == self.steps for one in opened), "all of it is tail"
         self.s = p50([one["s"] for one in opened])
         self.best_s = min(one["s"] for one in opened)
-        self.rate = self.mib / self.s
         self.peak_mib = opened[0]["peak_mib"]
         size, raw_s = read_raw(directory)
         self.raw_rate = size / MIB / raw_s
@@ -238,13 +238,8 @@ def tail_row(place: Path, *, quick: bool) -> Row:
     fixed_s = min(_process("open", bare)["s"] for _ in range(OPENINGS + 1))
     half, full = Tail(directory, mib // 2, wave), Tail(directory, mib, wave)
     linear = (full.best_s - fixed_s) / (half.best_s - fixed_s) / (full.mib / half.mib)
-    return Row(
-        "reopen",
-        f"rate of reading {full.mib:,.0f} MiB of log when opening, in MiB/s",
-        f"{full.rate:,.0f}",
+    return opening_row(
         {
-            "mib_a_second": full.rate,
-            "mib_a_second_half": half.rate,
             "linearity": linear,
             "open_empty_s": fixed_s,
             "open_s": full.s,
@@ -254,19 +249,31 @@ def tail_row(place: Path, *, quick: bool) -> Row:
             "raw_read_mib_a_second": full.raw_rate,
             "peak_mib": full.peak_mib,
             "build_s": full.build_s,
-        },
+        }
+    )
+
+
+def opening_row(figures: dict[str, float]) -> Row:
+    """Report steps a second. A rate in bytes would fall whenever the log becomes more compact."""
+    rate = figures["steps"] / figures["open_s"]
+    notes = (
+        "{steps:,.0f} steps in {open_s:.2f} s, about half as many in {open_s_half:.2f} s, "
+        "none in {open_empty_s:.3f} s",
+        "the disk alone, O_DIRECT reads of 1 MiB: {raw_read_mib_a_second:,.0f} MiB/s; "
+        "peak memory {peak_mib:,.0f} MiB; built in {build_s:.0f} s",
+    )
+    return Row(
+        "reopen",
+        f"rate of reading {figures['tail_mib']:,.0f} MiB of log when opening, in steps a second",
+        f"{rate:,.0f}",
+        figures | {"steps_per_s": rate},
         [
-            no_worse("mib_a_second", 132, "MiB/s", is_rate=True),
+            no_worse("steps_per_s", ACCEPTED_STEPS_PER_S, "steps/s", is_rate=True),
             # Time over time by length over length, without what an empty directory takes: 1 is
             # linear, 2 would be quadratic here.
             Limit("linearity", "linear within", at_most=1.25, at_least=0.8),
         ],
-        [
-            f"{half.mib:,.0f} MiB in {half.s:.2f} s ({half.rate:,.0f} MiB/s), {full.mib:,.0f} MiB "
-            f"in {full.s:.2f} s, empty {fixed_s:.3f} s; {full.s / full.steps * 1e6:.1f} µs a step",
-            f"the disk alone, O_DIRECT reads of 1 MiB: {full.raw_rate:,.0f} MiB/s; "
-            f"peak memory {full.peak_mib:,.0f} MiB; built in {full.build_s:.0f} s",
-        ],
+        [note.format_map(figures) for note in notes],
     )
 
 

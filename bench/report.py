@@ -23,6 +23,7 @@ from bench.engines.results import Results
 from bench.engines.verdicts import p99_rows
 from bench.gains import BASELINES, REFERENCE
 from bench.machine import warning
+from bench.reopen import opening_row
 from bench.rows import Row
 from bench.stats import p50
 
@@ -79,6 +80,11 @@ def load(path: Path) -> Results | Rows:
         raise ReportError(f"{path} has no engine with figures")
     if text := warning(document.machine["foreign_cpu_during"]):
         print(f"{path}: {text}", file=sys.stderr)
+    if isinstance(document, Rows):  # A saved row may give the rate of opening in bytes.
+        document.rows = [
+            opening_row(row.figures) if "mib_a_second" in row.figures else row
+            for row in document.rows
+        ]
     return document
 
 
@@ -104,7 +110,7 @@ def headline(results: Results, saved: summary.SavedRows) -> str:
     floors = [one.figures.floor_us.median for one in results.engines if one.figures]
     machine = (
         f"Python was measured on {results.machine['cpu']}, with a disk that flushes in "
-        f"{tables.duration(p50(floors))}."
+        f"{tables.duration(p50(floors))}. {summary.conditions(results)}"
     )
     table = tables.headline_table(results, summary.languages_line(saved))
     return "\n\n".join([table, machine, CHAIN_PLOT.format("docs/")])

@@ -15,12 +15,14 @@ from typing import Literal
 
 from msgspec import Struct, field
 
-Verdict = Literal["reached", "NOT REACHED", "DISTURBED", "reported", "FAILED"]
+Verdict = Literal["reached", "NOT REACHED", "undecided", "DISTURBED", "reported", "FAILED"]
 
 UNREST = "raw_unrest"
 """The figure that shows a disturbed floor: the median of the raw writes over their fastest."""
 UNREST_MAX = 2.0
 NO_WORSE, NOISE = "no worse:", 0.1
+EXIT_UNDECIDED = 3
+"""Exit code 2 means that nothing could be measured."""
 
 
 class Limit(Struct, frozen=True):
@@ -70,10 +72,13 @@ class Row(Struct):
     """What a reader needs beside the figure; printed below it."""
     problem: str = ""
     """Why there is no figure: the measurement itself broke."""
+    undecided: list[str] = field(default_factory=list)
+    """The figures whose confidence interval has values on both sides of their bound."""
 
     @property
     def missed(self) -> list[Limit]:
-        return [limit for limit in self.limits if not limit.holds(self.figures)]
+        decided = (limit for limit in self.limits if limit.figure not in self.undecided)
+        return [limit for limit in decided if not limit.holds(self.figures)]
 
     @property
     def verdict(self) -> Verdict:
@@ -86,6 +91,8 @@ class Row(Struct):
             return "DISTURBED"
         if self.missed:
             return "NOT REACHED"
+        if self.undecided:
+            return "undecided"
         return "reported" if any(limit.label == NO_WORSE for limit in self.limits) else "reached"
 
 
@@ -110,8 +117,9 @@ def checked(row: Row) -> Row:
 
 
 def exit_code(rows: list[Row]) -> int:
-    """1 when a row that must reach something did not, or was not measured in peace."""
-    return int(any(row.verdict not in ("reached", "reported") for row in rows))
+    """Return 1 if a row missed, failed or was disturbed, and otherwise 3 if one is undecided."""
+    verdicts = {row.verdict for row in rows} - {"reached", "reported"}
+    return EXIT_UNDECIDED if verdicts == {"undecided"} else int(bool(verdicts))
 
 
 def table(rows: list[Row]) -> str:

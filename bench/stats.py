@@ -7,6 +7,9 @@ from collections.abc import Sequence
 from itertools import pairwise
 from statistics import median
 
+ROUNDS_MIN = 5
+"""The fewest values for which `median_interval` is finite."""
+
 
 def p50(values: Sequence[float]) -> float:
     """The median; NaN without values, which no limit accepts."""
@@ -16,6 +19,31 @@ def p50(values: Sequence[float]) -> float:
 def p99(values: Sequence[float]) -> float:
     """The 99th percentile by nearest rank; NaN without values."""
     return float(sorted(values)[math.ceil(len(values) * 99 / 100) - 1]) if values else math.nan
+
+
+def median_interval(values: Sequence[float]) -> tuple[float, float]:
+    """Return a distribution-free confidence interval for the median of independent values.
+
+    Its ends are the k-th lowest and the k-th highest value, so it contains their median. Each value
+    is below the true median with a probability of one half, which gives the binomial risk that an
+    end is on the wrong side. That risk may be 1 / (6 n): 3 % for five values, and less for more,
+    because a caller that looks after each new value has many chances to be wrong.
+    """
+    count, dropped, outcomes = len(values), -1, 0
+    for below in range(count):
+        outcomes += math.comb(count, below)
+        if 6 * count * outcomes > 2**count:
+            break
+        dropped = below
+    if dropped < 0:
+        return -math.inf, math.inf
+    ordered = sorted(values)
+    return ordered[dropped], ordered[-1 - dropped]
+
+
+def median_ratio(over: Sequence[float], under: Sequence[float]) -> float:
+    """Return the median of the ratios of paired rounds, in which a drift of speed cancels out."""
+    return p50([one / other for one, other in zip(over, under, strict=True)])
 
 
 def unrest(took: Sequence[float]) -> float:

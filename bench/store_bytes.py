@@ -16,20 +16,19 @@ from pathlib import Path
 
 import fusee
 from bench.deployment import ROOT, BenchmarkError, ChildProcess, check_source
-from bench.gains import ELAPSED_FLOOR, Gain
+from bench.gains import Gain, Pair
 from bench.loads import chain
 from bench.payloads import ORDER_LINES
 from bench.preload import preloading
+from bench.rounds import Plan, Series, take_rounds
 from bench.rows import Row, failed_row, progress
 
 NAME = "store_bytes"
 WAVES, WAVE_RUNS, STEPS = 20, 100, 10
 _BYTES = "{:,.0f} B a step"
-GAINS = (
-    # How often a page is written again depends on the timing of the transactions.
-    Gain("store_written", "bytes that the store writes for the order", ELAPSED_FLOOR, _BYTES),
-    Gain("store_kept", "bytes that the store keeps for the order", template=_BYTES),
-)
+WRITTEN = Gain("store_written", "bytes that the store writes for the order", template=_BYTES)
+KEPT = Gain("store_kept", "bytes that the store keeps for the order", template=_BYTES)
+MINUTES = 1.0
 
 
 async def run_waves(directory: Path, waves: int, wave_runs: int) -> None:
@@ -58,24 +57,26 @@ def bytes_per_step(tree: Path, place: Path, waves: int, wave_runs: int = WAVE_RU
     return [total / (waves * wave_runs * STEPS) for total in (written, kept)]
 
 
-def _side(tree: Path, place: Path, waves: int) -> tuple[float, float]:
-    written, _ = bytes_per_step(tree, place, waves)
-    # A run that spans two transactions compresses less, and timing decides how many runs of a wave
-    # do. With one run at a time, each transaction divides at most one.
-    _, kept = bytes_per_step(tree, place, waves * WAVE_RUNS, wave_runs=1)
-    return written, kept
-
-
-def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
+def measure(names: Sequence[str], plan: Plan) -> list[Row]:
     """Return both rows if they are selected."""
     if NAME not in names:
         return []
-    with progress(NAME):
+    trees, waves = (ROOT, plan.baseline), 1 if plan.is_quick else WAVES
+
+    def written(_number: int, _wanted: list[Gain]) -> dict[Gain, Pair]:
+        current, baseline = (bytes_per_step(tree, plan.place, waves)[0] for tree in trees)
+        return {WRITTEN: (current, baseline)}
+
+    # How often a page is written again depends on the timing of the transactions.
+    rows = take_rounds([Series(WRITTEN.name, [WRITTEN], written)], plan, MINUTES)
+    # A run that spans two transactions compresses less, and timing decides how many runs of a wave
+    # do. With one run at a time, each transaction divides at most one, so this needs no rounds.
+    with progress(KEPT.name):
         try:
-            sides = [_side(tree, place, 1 if quick else WAVES) for tree in (ROOT, baseline)]
+            kept = [bytes_per_step(tree, plan.place, waves * WAVE_RUNS, 1)[1] for tree in trees]
         except BenchmarkError as error:
-            return [failed_row(NAME, str(error))]
-    return [gain.row(ours, theirs) for gain, ours, theirs in zip(GAINS, *sides, strict=True)]
+            return [*rows, failed_row(KEPT.name, str(error))]
+    return [*rows, KEPT.row(*kept)]
 
 
 if __name__ == "__main__":

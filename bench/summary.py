@@ -51,6 +51,14 @@ def _span(ratios: Sequence[float]) -> str:
     return " to ".join(dict.fromkeys(f"{ratio:.1f}" for ratio in (min(ratios), max(ratios))))
 
 
+def conditions(results: Results) -> str:
+    """Say how Fusee ran in the main comparison, and what limits its figures for three nodes."""
+    count = results.machine["cpu"].partition(" x ")[0]
+    cores = {"1": "one core", "2": "two cores"}.get(count, f"{count} cores")
+    native = ", and its native module is in use" if results.machine.get("native") else ""
+    return f"Fusee has its default settings{native}. The three nodes share {cores} and one disk."
+
+
 def languages_line(saved: SavedRows) -> list[str]:
     """Return the cells of the README's line for the languages other than Python."""
 
@@ -113,7 +121,8 @@ def wins_and_losses(engines: Results | None, saved: SavedRows) -> str:
         if one.ratio < BEHIND
     ]
     ties = sum(BEHIND <= one.ratio <= AHEAD for one in found)
-    parts = ["**Where Fusee wins**", "\n".join(wins), "**Where it still loses to Restate**"]
+    parts = ["**Where Fusee wins**", "\n".join(wins), *([conditions(engines)] if engines else [])]
+    parts.append("**Where it still loses to Restate**")
     if losses:
         parts.append(markdown(["in", "workload", "Fusee takes"], losses))
     parts.append(

@@ -1,7 +1,7 @@
 """The gains of the host and the TypeScript SDK over the reference commit.
 
-Each side is the SDK and the host of one tree, with this checkout's driver. Both sides stay open,
-and take turns for each load, so that a change in the machine's speed reaches both.
+Each side is the SDK and the host of one tree, with this checkout's driver. A round starts new
+processes of both sides, which take turns, so that a change in the machine's speed reaches both.
 """
 
 from __future__ import annotations
@@ -19,14 +19,16 @@ from pathlib import Path
 from time import perf_counter
 from typing import Any, NamedTuple
 
-from bench.__main__ import new_parser, run
+from bench.__main__ import add_time_limit, new_parser, run
 from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit
 from bench.engines.sdk_trial import Ask, running
 from bench.engines.shapes_trial import TYPESCRIPT_SHAPES, Side, take_turns
 from bench.engines.typescript import build, node
 from bench.engines.usage import process_cpu_us
-from bench.gains import REFERENCE, Gain
-from bench.rows import Row, progress
+from bench.gains import REFERENCE, Gain, Pair
+from bench.ratios import alternate
+from bench.rounds import Plan, Series, take_rounds
+from bench.rows import Row
 from bench.shapes.catalog import TYPESCRIPT
 from bench.stats import p50
 
@@ -63,7 +65,9 @@ LOADS = (
 OBJECTS = ("dict-1k", "dict-10k", "dict-100k")
 """The shapes whose gain is in the CPU time of the program and its host."""
 SETS = ("objects", "host")
-ROUNDS, QUICK_ROUNDS = 7, 1
+MINUTES = 9.0
+TURNS = 3
+"""The turns of each side in a round. The first warms up."""
 QUICK_SIZE = 20
 """The most runs, and steps of a run, in a smoke test."""
 
@@ -79,7 +83,7 @@ def build_reference(directory: Path) -> Path:
     return directory
 
 
-async def _round(ask: Ask, load: Load) -> Cost:
+async def _turn(ask: Ask, load: Load) -> Cost:
     pid = await ask("prepare", load.method, load.steps)
     before_us, began_s = process_cpu_us(pid), perf_counter()
     steps = await ask(load.method, load.runs, load.steps)
@@ -90,10 +94,11 @@ async def _round(ask: Ask, load: Load) -> Cost:
 
 
 @asynccontextmanager
-async def _both(driver: str, trees: list[Path], place: Path) -> AsyncGenerator[list[Side]]:
+async def _both(driver: str, plan: Plan) -> AsyncGenerator[list[Side]]:
     async with AsyncExitStack() as stack:
+        place = stack.enter_context(tempfile.TemporaryDirectory(dir=plan.place))
         sides: list[Side] = []
-        for tree in trees:
+        for tree in (ROOT, plan.baseline):
             command = ["env", f"PYTHONPATH={tree}", sys.executable, "-P", "-m", "fusee.cli"]
             data = Path(tempfile.mkdtemp(dir=place), "data")
             program = running(
@@ -104,55 +109,60 @@ async def _both(driver: str, trees: list[Path], place: Path) -> AsyncGenerator[l
         yield sides
 
 
-async def _object_row(trees: list[Path], place: Path, name: str, rounds: int) -> Row:
-    async with _both("shapes", trees, place) as sides:
+async def _object_round(plan: Plan, gain: Gain, number: int) -> dict[Gain, Pair]:
+    async with _both("shapes", plan) as sides:
         for side in sides:
             await side.ask("prepare")  # After this, the host exists.
-        (current_us, _), (baseline_us, _) = await take_turns(sides, name, rounds + 1)
-    title = f"CPU of the program and its host for {TYPESCRIPT[name].title}"
-    return Gain(name, title).row(current_us, baseline_us)
+        order = alternate(number)
+        found = await take_turns([sides[side] for side in order], gain.name, TURNS)
+    current, baseline = (p50([cpu_us for cpu_us, _ in found[side]]) for side in order)
+    return {gain: (current, baseline)}
 
 
-async def _compare(trees: list[Path], place: Path, load: Load, rounds: int) -> list[Cost]:
-    async with _both("host", trees, place) as sides:
+def _object_series(plan: Plan, name: str) -> Series:
+    gain = Gain(name, f"CPU of the program and its host for {TYPESCRIPT[name].title}")
+    return Series(name, [gain], lambda number, _: asyncio.run(_object_round(plan, gain, number)))
+
+
+async def _host_round(plan: Plan, load: Load, number: int) -> list[Cost]:
+    async with _both("host", plan) as sides:
         found: list[list[Cost]] = [[] for _ in sides]
-        for number in range(rounds + 1):
-            for side in (0, 1) if number % 2 else (1, 0):
-                found[side].append(await _round(sides[side].ask, load))
-    # The first round warms up.
+        for turn in range(TURNS):
+            for side in alternate(number + turn):
+                found[side].append(await _turn(sides[side].ask, load))
     return [Cost(*map(p50, zip(*costs[1:], strict=True))) for costs in found]
 
 
-def _host_rows(trees: list[Path], place: Path, load: Load, rounds: int) -> list[Row]:
-    current, baseline = asyncio.run(_compare(trees, place, load, rounds))
+def _host_series(plan: Plan, load: Load) -> Series:
+    if plan.is_quick:
+        load = load._replace(runs=min(load.runs, QUICK_SIZE), steps=min(load.steps, QUICK_SIZE))
     name, title = load.gain.name, load.gain.title
     cpu = replace(load.gain, title=f"The host's CPU for {title}")
-    rows = [cpu.row(current.host_cpu_us, baseline.host_cpu_us)]
-    if load.has_elapsed_row:
-        elapsed = Gain(f"{name}_elapsed", f"The time of {title}")
-        rows.append(elapsed.row(current.elapsed_us, baseline.elapsed_us))
-    return rows
+    elapsed = Gain(f"{name}_elapsed", f"The time of {title}")
+
+    def take(number: int, _wanted: list[Gain]) -> dict[Gain, Pair]:
+        current, baseline = asyncio.run(_host_round(plan, load, number))
+        return {
+            cpu: (current.host_cpu_us, baseline.host_cpu_us),
+            elapsed: (current.elapsed_us, baseline.elapsed_us),
+        }
+
+    return Series(name, [cpu, elapsed] if load.has_elapsed_row else [cpu], take)
 
 
 def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> list[Row]:
     """Build both SDKs, and return the selected gains."""
     facts |= build([], place) | {"against": REFERENCE}
-    trees = [ROOT, build_reference(place / "reference")]
-    for tree in trees:
+    plan = Plan(build_reference(place / "reference"), place, options.quick, options.time_limit)
+    for tree in (ROOT, plan.baseline):
         compile_tree(tree)
-    rows: list[Row] = []
-    only, rounds = set(options.only or SETS), QUICK_ROUNDS if options.quick else ROUNDS
-    for name in OBJECTS:
-        if only & {"objects", name}:
-            with progress(name):
-                rows.append(asyncio.run(_object_row(trees, place, name, rounds)))
-    for load in LOADS if "host" in only else ():
-        short = load._replace(runs=min(load.runs, QUICK_SIZE), steps=min(load.steps, QUICK_SIZE))
-        with progress(load.gain.name):
-            rows += _host_rows(trees, place, short if options.quick else load, rounds)
-    return rows
+    only = set(options.only or SETS)
+    series = [_object_series(plan, name) for name in OBJECTS if only & {"objects", name}]
+    series += [_host_series(plan, load) for load in LOADS if "host" in only]
+    return take_rounds(series, plan, MINUTES)
 
 
 if __name__ == "__main__":
     parser = new_parser("bench.engines.host_gains", __doc__, [*SETS, *OBJECTS])
+    add_time_limit(parser)
     sys.exit(run(parser.parse_args(), measure))

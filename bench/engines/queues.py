@@ -17,7 +17,7 @@ from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import CONTENDERS, Contender
 from bench.engines.command import main
 from bench.rows import Limit, Row, progress
-from bench.stats import p50
+from bench.stats import median_ratio, p50
 
 NAMES = FUSEE, *_ = "fusee-local", "dbos-sqlite", "dbos-postgresql"
 ENGINES = [one for one in CONTENDERS if one.name in NAMES]
@@ -55,7 +55,8 @@ def measure(
                 rates[engine].append(trial_rate(engine.name, place, cache, runs))
     rows = [rate_row(*item) for item in rates.items()]
     if len(rows) > 1 and rows[0].name == FUSEE:
-        ratio = rows[0].figures["rate"] / max(row.figures["rate"] for row in rows[1:])
+        ours, *theirs = rates.values()
+        ratio = median_ratio(ours, max(theirs, key=p50))
         text = "Fusee's rate, relative to DBOS on its faster database"
         limits = [Limit("ratio", "", at_least=10)]
         rows.append(Row("queue_rate", text, f"{ratio:.1f}", {"ratio": ratio}, limits))

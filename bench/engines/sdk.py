@@ -19,7 +19,7 @@ from bench.engines.catalog import PYTHON, Contender
 from bench.engines.schedule import TRIAL_TIMEOUT_S, TrialRunner, rotated
 from bench.engines.sdk_trial import ORDERS_KB, Memory, Speed, runs_with
 from bench.rows import Limit, Row, progress
-from bench.stats import p50, p99
+from bench.stats import median_ratio, p50, p99
 from bench.tables import duration
 
 MEMORY = Contender("parked", "Fusee", PYTHON.durability)
@@ -39,7 +39,8 @@ class Target(NamedTuple):
 
 OVER_RESTATE = {
     "throughput_over_restate": Target(3, at_least=1.15),
-    "order_1kb_over_restate": Target(3, at_least=1),
+    "order_1kb_over_restate": Target(2, at_least=1.2),
+    "order_10kb_over_restate": Target(1.5, at_least=0.9),
 }
 """The targets of every language."""
 TARGETS = {
@@ -136,46 +137,50 @@ def _rate_row(name: str, load: str, engine: Contender, rates: list[float]) -> Ro
     )
 
 
-def ratio_rows(language: Language, rows: list[Row]) -> Iterator[Row]:
-    """Yield the ratios of Fusee in the language to each other engine that has rows."""
-    figures = {row.name: row.figures for row in rows}
+def ratio_rows(language: Language, trials: Mapping[Contender, Sequence[Speed]]) -> Iterator[Row]:
+    """Yield the ratios of Fusee in the language to each other engine that has trials.
+
+    Each is the median of the ratios of the two engines' trials in the same round.
+    """
     fusee, *rivals = language.contenders
-    if f"chain_{fusee.name}" not in figures:
+    if fusee not in trials:
         return
-    our_us, our_rate = _speed_of(figures, fusee)
-    for other in (one for one in (PYTHON, *rivals) if f"chain_{one.name}" in figures):
-        their_us, their_rate = _speed_of(figures, other)
+    our_us, our_rates = _speed_of(trials[fusee])
+    for other in (one for one in (PYTHON, *rivals) if one in trials):
+        their_us, their_rates = _speed_of(trials[other])
+        rate_ratio = median_ratio(our_rates, their_rates)
         chain, throughput = f"chain_over_{other.name}", f"throughput_over_{other.name}"
         if other is PYTHON:
             text = f"Time of a step in {language.title}, relative to Python"
-            yield language.row("chain", chain, text, our_us / their_us)
+            yield language.row("chain", chain, text, median_ratio(our_us, their_us))
             text = f"Throughput in {language.title}, relative to Python"
-            yield language.row("throughput", throughput, text, our_rate / their_rate)
+            yield language.row("throughput", throughput, text, rate_ratio)
         else:
             text = f"Time of a step with {other.title}, relative to Fusee"
-            yield language.row("chain_lead", chain, text, their_us / our_us)
+            yield language.row("chain_lead", chain, text, median_ratio(their_us, our_us))
             text = f"Fusee's throughput, relative to {other.title}"
             target = f"throughput_over_{other.driver}"
-            yield language.row(target, throughput, text, our_rate / their_rate)
+            yield language.row(target, throughput, text, rate_ratio)
         for kb in ORDERS_KB:
-            if theirs := figures.get(f"order_{kb}kb_{other.name}"):
-                ratio = figures[f"order_{kb}kb_{fusee.name}"]["rate"] / theirs["rate"]
+            if all(kb in trials[one][0].order_steps_per_s for one in (fusee, other)):
+                rates = ([t.order_steps_per_s[kb] for t in trials[one]] for one in (fusee, other))
+                ratio = median_ratio(*rates)
                 text = f"Fusee's throughput with an order of {kb} KB, relative to {other.title}"
                 over = f"order_{kb}kb_over_"
                 yield language.row(over + other.driver, over + other.name, text, ratio)
 
 
-def _speed_of(figures: dict[str, dict[str, float]], engine: Contender) -> tuple[float, float]:
-    return figures[f"chain_{engine.name}"]["p50_us"], figures[f"throughput_{engine.name}"]["rate"]
+def _speed_of(trials: Sequence[Speed]) -> tuple[list[float], list[float]]:
+    return [p50(one.chain.gaps_us) for one in trials], [one.steps_per_s for one in trials]
 
 
 def cpu_rows(language: Language, trials: list[Speed]) -> Iterator[Row]:
     """Yield the CPU time of the SDK's process over that of its host, for both loads."""
     for load, step in (("chain", "a step of a chain"), ("burst", "a step in concurrent runs")):
-        sdk_us, host_us = (p50([one.cpu_us[load][side] for one in trials]) for side in (0, 1))
+        sdk_us, host_us = ([one.cpu_us[load][side] for one in trials] for side in (0, 1))
         text = f"The SDK's CPU for {step}, relative to its host's"
-        note = f"{duration(sdk_us)} against {duration(host_us)}"
-        yield language.row("cpu", f"cpu_{load}", text, sdk_us / host_us, note)
+        note = f"{duration(p50(sdk_us))} against {duration(p50(host_us))}"
+        yield language.row("cpu", f"cpu_{load}", text, median_ratio(sdk_us, host_us), note)
 
 
 def memory_rows(language: Language, memory: Memory, few: int, many: int) -> Iterator[Row]:
@@ -229,9 +234,10 @@ def measure(
             facts.setdefault("settings", {})[engine.name] = speed.settings
     lists = [engine_rows(engine, found, size.runs_of(engine)) for engine, found in trials.items()]
     rows = [row for alike in zip_longest(*lists) for row in alike if row]
-    rows += list(ratio_rows(language, rows))
+    speeds = {engine: [speed for speed, _ in found] for engine, found in trials.items()}
+    rows += ratio_rows(language, speeds)
     if fusee in trials:
-        rows += cpu_rows(language, [speed for speed, _ in trials[fusee]])
+        rows += cpu_rows(language, speeds[fusee])
     if MEMORY in engines:
         runtime, *arguments = language.command(fusee.driver, cache)
         trial = ["memory", *size.parked, runtime, *language.memory_options, *arguments]

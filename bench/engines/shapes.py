@@ -22,6 +22,7 @@ from bench.engines.schedule import TrialRunner
 from bench.engines.shapes_trial import Costs
 from bench.rows import Limit, Row, failed_row, progress
 from bench.shapes.catalog import ENCRYPTED, PYTHON, ROUNDS, TYPESCRIPT, WAKES
+from bench.stats import median_ratio, p50
 from bench.tables import duration
 
 MODES = {
@@ -51,14 +52,18 @@ BEHIND_MAX = 12
 TIMEOUT_S = 600.0
 
 
-def shape_row(mode: str, name: str, ours: Sequence[float], theirs: Sequence[float]) -> Row:
-    """Make a row from the CPU time and the elapsed time of each engine."""
+def shape_row(
+    mode: str, name: str, ours: Sequence[Sequence[float]], theirs: Sequence[Sequence[float]]
+) -> Row:
+    """Make a row from the CPU time and the elapsed time of each engine in each round."""
     title = (TYPESCRIPT if mode == "typescript" else PYTHON)[name].title
     figures: dict[str, float] = {}
     notes: list[str] = []
-    for time, our_us, their_us in zip(("cpu", "elapsed"), ours, theirs, strict=True):
+    for index, time in enumerate(("cpu", "elapsed")):
+        our_rounds, their_rounds = ([one[index] for one in side] for side in (ours, theirs))
+        our_us, their_us = p50(our_rounds), p50(their_rounds)
         figures |= {
-            time: their_us / our_us,
+            time: median_ratio(their_rounds, our_rounds),
             f"fusee_{time}_us": our_us,
             f"restate_{time}_us": their_us,
         }

@@ -12,7 +12,6 @@ import sys
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from functools import partial
-from statistics import fmean
 from typing import NamedTuple
 
 from bench.deployment import FUSEE_COMMAND, ROOT, run_fusee
@@ -23,7 +22,6 @@ from bench.engines.servers import Servers, start_restate
 from bench.engines.trial import run_trial, settle
 from bench.engines.typescript import node
 from bench.shapes.catalog import TYPESCRIPT
-from bench.stats import p50
 from bench.tls_group import TlsGroup
 
 BACKGROUND_S = 0.1
@@ -40,9 +38,9 @@ class Side(NamedTuple):
 
 @dataclass
 class Costs:
-    """By shape, and then for Fusee and for Restate: the CPU and elapsed time of an operation."""
+    """By shape, engine and round: the CPU and elapsed time of an operation. Fusee is first."""
 
-    us: dict[str, list[tuple[float, float]]]
+    us: dict[str, list[list[tuple[float, float]]]]
 
 
 async def _round(side: Side, name: str) -> tuple[float, float]:
@@ -54,13 +52,12 @@ async def _round(side: Side, name: str) -> tuple[float, float]:
     return cpu_us / answer["operations"], 1e6 * answer["seconds"] / answer["operations"]
 
 
-async def take_turns(sides: Sequence[Side], name: str, rounds: int) -> list[tuple[float, float]]:
-    """Return each side's mean CPU time and median elapsed time, without a first round."""
+async def take_turns(
+    sides: Sequence[Side], name: str, rounds: int
+) -> list[list[tuple[float, float]]]:
+    """Return each side's CPU time and elapsed time in each round, without a first round."""
     found = [[await _round(side, name) for side in sides] for _ in range(rounds)]
-    return [
-        (fmean(cpu_us for cpu_us, _ in side), p50([elapsed_us for _, elapsed_us in side]))
-        for side in zip(*found[1:] or found, strict=True)
-    ]
+    return [list(side) for side in zip(*found[1:] or found, strict=True)]
 
 
 def _start_fusee(mode: str, servers: Servers) -> dict[str, object]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import chain
 from pathlib import Path
 
@@ -14,7 +14,7 @@ import msgspec
 from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import Contender
 from bench.rows import Row, checked, failed_row, progress
-from bench.stats import p50, p99
+from bench.stats import median_ratio, p50, p99
 
 SERVED = "fusee-served"
 TRIALS = 3
@@ -63,15 +63,19 @@ def wait_row(rates: Row) -> Row:
     return Row(f"{rates.name}_wait", "  its time from enqueue to start: p50, p99", text, waits)
 
 
-def comparison(rows: Mapping[str, Row]) -> list[Row]:
-    """Compare each figure of the served pool with Celery's best, if both were measured."""
-    measured = {name: row.figures for name, row in rows.items() if not row.problem}
-    theirs = [figures for name, figures in measured.items() if name.startswith("celery-")]
-    if SERVED not in measured or not theirs:
+def comparison(trials: Mapping[str, Sequence[Trial]]) -> list[Row]:
+    """Compare each figure of the served pool with Celery's best, in the trials of each round."""
+    theirs = [found for name, found in trials.items() if name.startswith("celery-")]
+    if SERVED not in trials or not theirs:
         return []
-    ours = measured[SERVED]
-    rate = ours["per_s"] / max(one["per_s"] for one in theirs)
-    median, tail = (ours[key] / min(one[key] for one in theirs) for key in ("p50_us", "p99_us"))
+
+    def ratios(figure: Callable[[Trial], float]) -> list[float]:
+        ours = list(map(figure, trials[SERVED]))
+        return [median_ratio(ours, list(map(figure, pool))) for pool in theirs]
+
+    rate = min(ratios(lambda trial: trial.per_s))
+    median = max(ratios(lambda trial: p50(trial.waits_us)))
+    tail = max(ratios(lambda trial: p99(trial.waits_us)))
     return [
         Row(
             "task_rate",
@@ -104,4 +108,5 @@ def measure(engines: Sequence[Contender], place: Path, cache: Path, *, quick: bo
             except BenchmarkError as error:
                 rows[engine.name] = failed_row(engine.name, str(error))
     shown = ([row] if row.problem else [row, wait_row(row)] for row in rows.values())
-    return [*chain.from_iterable(shown), *comparison(rows)]
+    complete = {one.name: found for one, found in trials.items() if not rows[one.name].problem}
+    return [*chain.from_iterable(shown), *comparison(complete)]

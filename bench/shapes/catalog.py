@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 ROUNDS = 3
-"""The measured rounds of a shape. One more round before them warms up."""
+"""The measured rounds of a shape beside Restate. One more round before them warms up."""
 HISTORY_STEPS = 200
 
 

@@ -4,30 +4,31 @@ from __future__ import annotations
 
 import json
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, closing
+from functools import partial
 from itertools import groupby
 from pathlib import Path
-from statistics import fmean
 from typing import Any
 
-from bench.deployment import ROOT, BenchmarkError, ChildProcess, run_fusee
-from bench.gains import Gain
+from bench.deployment import ROOT, ChildProcess, run_fusee
+from bench.gains import Gain, Pair
 from bench.paired import on_last_core
-from bench.rows import Row, failed_row, progress
-from bench.shapes.catalog import ENCRYPTED, PYTHON, ROUNDS, WAKES
+from bench.rounds import Plan, Series, take_rounds
+from bench.rows import Row
+from bench.shapes.catalog import ENCRYPTED, PYTHON, WAKES
 
 WITH_KEY = "encrypted-"
 NAMES = (*PYTHON, *(WITH_KEY + name for name in ENCRYPTED))
-FLOOR, BUSY_FLOOR = 0.9, 0.8
-"""A loss of 3 % plus the noise, which is larger beside a busy load."""
+MINUTES = 7.0
+PASSES = 2
+"""A round executes each shape once to warm up, and once to measure."""
 
 
 def gain_of(name: str) -> Gain:
     """Return what a row compares, and what it must reach."""
-    bound = BUSY_FLOOR if name.startswith("cold-busy") else FLOOR
     title = PYTHON[name.removeprefix(WITH_KEY)].title + ", encrypted" * name.startswith(WITH_KEY)
-    return Gain(name, f"CPU of {title}", bound, "{:,.0f} µs")
+    return Gain(name, f"CPU of {title}", template="{:,.0f} µs")
 
 
 def _family(name: str) -> str:
@@ -51,34 +52,29 @@ def _ask(sides: Sequence[ChildProcess], method: str, *arguments: object) -> list
     return [side.receive() for side in sides]
 
 
-def _costs_us(names: list[str], baseline: Path, place: Path, rounds: int) -> Iterator[list[float]]:
-    """Yield the CPU time of an operation in both trees, for each shape of a family."""
-    shapes = [name.removeprefix(WITH_KEY) for name in names]
+def _round(plan: Plan, _number: int, gains: list[Gain]) -> dict[Gain, Pair]:
+    """Return the CPU time of an operation in new processes of both trees, for a family's shapes."""
+    shapes = [gain.name.removeprefix(WITH_KEY) for gain in gains]
+    has_key = gains[0].name.startswith(WITH_KEY)
+    pairs: dict[Gain, Pair] = {}
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=place)))
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=plan.place)))
         sides = [
-            stack.enter_context(closing(_start(tree, directory / side, has_key=shapes != names)))
-            for side, tree in (("current", ROOT), ("baseline", baseline))
+            stack.enter_context(closing(_start(tree, directory / side, has_key=has_key)))
+            for side, tree in (("current", ROOT), ("baseline", plan.baseline))
         ]
-        _ask(sides, "prepare", shapes, rounds)
-        for shape in shapes:
-            answers = [_ask(sides, "round", shape) for _ in range(rounds)][-ROUNDS:]
-            yield [
-                fmean(1e6 * one["cpu_s"] / one["operations"] for one in side)
-                for side in zip(*answers, strict=True)
-            ]
+        _ask(sides, "prepare", shapes, PASSES)
+        for gain, shape in zip(gains, shapes, strict=True):
+            *_, answers = (_ask(sides, "round", shape) for _ in range(PASSES))
+            current, baseline = (1e6 * one["cpu_s"] / one["operations"] for one in answers)
+            pairs[gain] = current, baseline
+    return pairs
 
 
-def measure(names: Sequence[str], baseline: Path, place: Path, *, quick: bool) -> list[Row]:
-    """Measure the named shapes. If a process fails, only the rest of its family fails."""
-    rows: dict[str, Row] = {}
-    for family, members in groupby(filter(names.__contains__, NAMES), _family):
-        chosen = list(members)
-        with progress(family):
-            try:
-                costs = _costs_us(chosen, baseline, place, 1 if quick else ROUNDS + 1)
-                for name, pair in zip(chosen, costs, strict=True):
-                    rows[name] = gain_of(name).row(*pair)
-            except BenchmarkError as error:
-                rows |= {name: failed_row(name, str(error)) for name in chosen if name not in rows}
-    return list(rows.values())
+def measure(names: Sequence[str], plan: Plan) -> list[Row]:
+    """Measure the named shapes. If a process fails, only its family fails."""
+    series = [
+        Series(family, [plan.gain(gain_of(name)) for name in members], partial(_round, plan))
+        for family, members in groupby(filter(names.__contains__, NAMES), _family)
+    ]
+    return take_rounds(series, plan, MINUTES)

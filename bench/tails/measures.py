@@ -5,21 +5,19 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from bench.deployment import BenchmarkError
 from bench.engines.phases import arrivals
-from bench.gains import ELAPSED_FLOOR, Gain
+from bench.gains import FLOOR, TAIL_FLOOR, Gain, Pair
 from bench.ratios import disk_unrest
+from bench.rounds import Plan, Series, take_rounds
 from bench.rows import UNREST, Limit, Row, failed_row, progress
-from bench.stats import p99
+from bench.stats import median_ratio, p50, p99
 from bench.tails.open_loop import floor_ms
 from bench.tails.trials import FULL, QUICK, Setup, Trials
 from bench.tails.worker import Figures
 
-P50_BOUND = 0.85
-TAIL_FLOOR = 0.5
-"""The bound of a p99 or a block. Both vary much between equal trials."""
+MINUTES = 9.0
 SATURATED_CORES = 0.9
 BACKGROUND_PERCENT = 15
 """The load beside a replay or an export."""
@@ -30,9 +28,18 @@ Target = tuple[float, float] | tuple[None, None]
 REPORTED = (None, None)
 
 
-def lowest(rounds: Sequence[Figures]) -> Figures:
-    """Return the lowest value of each figure, because a disturbance can only add time."""
-    return {name: min(one[name] for one in rounds) for name in rounds[0]}
+Sides = tuple[Figures, ...]
+"""One round's figures of the working tree, and then those of the other commit if it took part."""
+
+
+def medians(rounds: Sequence[Figures]) -> Figures:
+    """Return the median of each figure that the first round has."""
+    return {name: p50([one[name] for one in rounds if name in one]) for name in rounds[0]}
+
+
+def ratio_of(rounds: Sequence[Figures], over: str, under: str) -> float:
+    """Return the median of the rounds' ratios of two figures."""
+    return median_ratio([one[over] for one in rounds], [one[under] for one in rounds])
 
 
 @dataclass(frozen=True)
@@ -51,49 +58,51 @@ class Tail:
     def title(self) -> str:
         return f"{self.where}, {self.percent} % load"
 
-    def measure(self, name: str, trials: Trials) -> list[Row]:
-        rate, seconds = trials.rate(self.setup, self.percent), trials.sizes.seconds
-        current: list[Figures] = []
-        baseline: list[Figures] = []
-        for seed in range(trials.sizes.rounds):
-            call = ("open_loop", rate, seconds, seed)
-            if self.setup.has_stored_runs:
-                ours = trials.current(self.setup, *call)
-            else:
-                ours, theirs = trials.pair(seed, self.setup, *call)
-                baseline.append(theirs)
-            floor = p99(floor_ms(trials.place, arrivals(rate, seconds / 4, seed)))
-            current.append(ours | {"runs_per_s": rate, "floor_p99": floor})
-        return self.rows(name, current, baseline)
-
-    def rows(self, name: str, current: list[Figures], baseline: list[Figures]) -> list[Row]:
-        """Make the rows from each side's rounds. Without a baseline there are no gains."""
-        rows = [self._spread_row(name, current)]
-        if any(lowest(side)["cores"] > SATURATED_CORES for side in (current, baseline) if side):
-            rows[0].notes.append("an engine was saturated, so the machine may have slowed down")
-        if not baseline:
-            return rows
-        ours, theirs = lowest(current), lowest(baseline)
-        bounds = {"p50": P50_BOUND} | dict.fromkeys(self.bounded, TAIL_FLOOR)
+    def gains(self, name: str) -> dict[Gain, str]:
+        """Return the gains, each with its figure. The other commit cannot open stored runs."""
+        if self.setup.has_stored_runs:
+            return {}
+        bounds = {"p50": FLOOR} | dict.fromkeys(self.bounded, TAIL_FLOOR)
+        gains: dict[Gain, str] = {}
         for figure, label in (("p50", "p50"), ("p99", "p99"), ("block", "the longest block")):
             title = f"{self.title}: gain of {label}"
-            gain = Gain(f"{name}_{figure}", title, bounds.get(figure), "{:,.2f} ms")
-            rows.append(gain.row(ours[figure], theirs[figure]))
-        return rows
+            gains[Gain(f"{name}_{figure}", title, bounds.get(figure), "{:,.2f} ms")] = figure
+        return gains
+
+    def take(self, trials: Trials, earlier: Sequence[Sides]) -> Sides:
+        """Measure a round. The first one also finds the rate, and the latency of raw writes."""
+        seed, seconds = len(earlier), trials.sizes.seconds
+        rate = earlier[0][0]["runs_per_s"] if earlier else trials.rate(self.setup, self.percent)
+        call = ("open_loop", rate, seconds, seed)
+        if self.setup.has_stored_runs:
+            sides: Sides = (trials.current(self.setup, *call),)
+        else:
+            sides = trials.pair(seed, self.setup, *call)
+        sides[0]["runs_per_s"] = rate
+        if not earlier:
+            sides[0]["floor_p99"] = p99(floor_ms(trials.place, arrivals(rate, seconds / 4, seed)))
+        return sides
+
+    def rows(self, name: str, rounds: Sequence[Sides], gains: list[Row]) -> list[Row]:
+        """Return the row of the working tree's own figures, and then those of the gains."""
+        row = self._spread_row(name, [sides[0] for sides in rounds])
+        if any(medians(side)["cores"] > SATURATED_CORES for side in zip(*rounds, strict=True)):
+            row.notes.append("an engine was saturated, so the machine may have slowed down")
+        return [row, *gains]
 
     def _spread_row(self, name: str, rounds: list[Figures]) -> Row:
-        best, (bound, aim) = lowest(rounds), self.spread
-        spread = best["p99"] / best["p50"]
+        usual, (bound, aim) = medians(rounds), self.spread
+        spread = ratio_of(rounds, "p99", "p50")
         notes = [
-            "{p99:,.2f} ms over {p50:,.2f} ms at {runs_per_s:,.0f} runs/s".format_map(best)
+            "{p99:,.2f} ms over {p50:,.2f} ms at {runs_per_s:,.0f} runs/s".format_map(usual)
             + (f"; aim {aim:g}" if aim else ""),
             f"p99 {max(one['p99'] for one in rounds):,.2f} ms in the worst round, and"
-            f" {best['floor_p99']:.2f} ms for raw writes; longest block {best['block']:,.2f} ms",
-            f"{best['cores']:.0%} of a core;"
+            f" {usual['floor_p99']:.2f} ms for raw writes; longest block {usual['block']:,.2f} ms",
+            f"{usual['cores']:.0%} of a core;"
             f" full collections: {sum(one['full_collections'] for one in rounds):.0f}",
         ]
         limits = [Limit("spread", "", at_most=bound)] if bound else []
-        figures = best | {"spread": spread}
+        figures = usual | {"spread": spread}
         return Row(name, f"{self.title}: p99 / p50", f"{spread:.2f}", figures, limits, notes)
 
 
@@ -103,34 +112,40 @@ class Background:
 
     setup: Setup
 
-    def measure(self, name: str, trials: Trials) -> list[Row]:
-        sizes, rate = trials.sizes, trials.rate(self.setup, BACKGROUND_PERCENT)
-        if self.setup.has_backup:
-            what, method, more = f"an export of {sizes.stored_runs:,} runs", "during_export", []
-        else:
-            steps = sizes.replayed_steps
-            what, method, more = f"a replay of {steps:,} steps", "during_replay", [steps]
-        rounds = [
-            trials.current(self.setup, method, rate, sizes.seconds, seed, *more)
-            for seed in range(sizes.rounds)
-        ]
-        return [self.row(name, what, lowest(rounds) | {"runs_per_s": rate})]
+    def gains(self, _name: str) -> dict[Gain, str]:
+        """Return nothing, because only the working tree is measured."""
+        return {}
 
-    @staticmethod
-    def row(name: str, what: str, figures: Figures) -> Row:
-        ratio = figures["p50"] / figures["p50_without"]
+    def take(self, trials: Trials, earlier: Sequence[Sides]) -> Sides:
+        """Measure a round. The first one also finds the rate."""
+        sizes, setup = trials.sizes, self.setup
+        rate = earlier[0][0]["runs_per_s"] if earlier else trials.rate(setup, BACKGROUND_PERCENT)
+        call = (rate, sizes.seconds, len(earlier))
+        if setup.has_backup:
+            size, found = sizes.stored_runs, trials.current(setup, "during_export", *call)
+        else:
+            size = sizes.replayed_steps
+            found = trials.current(setup, "during_replay", *call, size)
+        return (found | {"runs_per_s": rate, "size": size},)
+
+    def rows(self, name: str, rounds: Sequence[Sides], _gains: list[Row]) -> list[Row]:
+        """Return the row of the p50 during the work, relative to the p50 without it."""
+        current = [sides[0] for sides in rounds]
+        figures, ratio = medians(current), ratio_of(current, "p50", "p50_without")
+        what = "an export of {:,.0f} runs" if self.setup.has_backup else "a replay of {:,.0f} steps"
         notes = (
             "{p50:,.2f} ms against {p50_without:,.2f} ms at {runs_per_s:,.0f} runs/s; aim 1.2",
             "p99 {p99:,.2f} ms; longest block {block:,.2f} ms; the work took {job_s:.1f} s",
         )
-        return Row(
+        row = Row(
             name,
-            f"standalone, during {what}: p50 / p50 without",
+            f"standalone, during {what.format(figures['size'])}: p50 / p50 without",
             f"{ratio:.2f}",
             figures | {"ratio": ratio},
             [Limit("ratio", "", at_most=2)],
             [note.format_map(figures) for note in notes],
         )
+        return [row]
 
 
 @dataclass(frozen=True)
@@ -141,17 +156,21 @@ class FullLoad:
     setup: Setup
     note_bytes: int = 0
 
-    def measure(self, name: str, trials: Trials) -> list[Row]:
+    def gains(self, name: str) -> dict[Gain, str]:
+        """Return the gain, with its figure."""
+        title = f"{self.where}: gain of the rate at full load"
+        return {Gain(name, title, template="{:,.0f} runs/s", is_rate=True): "stored_per_s"}
+
+    def take(self, trials: Trials, earlier: Sequence[Sides]) -> Sides:
+        """Measure a round."""
         # Large orders fill the disk quickly.
         seconds = trials.sizes.seconds / (3 if self.note_bytes else 1)
         call = ("closed_loop", FULL_LOAD_RUNS, seconds, self.note_bytes)
-        pairs = [trials.pair(number, self.setup, *call) for number in range(trials.sizes.rounds)]
-        sides = [
-            max(side, key=lambda one: one["stored_per_s"]) for side in zip(*pairs, strict=True)
-        ]
-        title = f"{self.where}: gain of the rate at full load"
-        gain = Gain(name, title, ELAPSED_FLOOR, "{:,.0f} runs/s", is_rate=True)
-        row = gain.row(*(side["stored_per_s"] for side in sides))
+        return trials.pair(len(earlier), self.setup, *call)
+
+    def rows(self, _name: str, rounds: Sequence[Sides], gains: list[Row]) -> list[Row]:
+        """Return the row of the gain, with the medians of further figures as notes."""
+        (row,), sides = gains, [medians(side) for side in zip(*rounds, strict=True)]
         for figure, note in (
             ("slowest", "slowest run {:,.0f} ms against {:,.0f} ms"),
             ("lag_s", "the store caught up in {:.2f} s against {:.2f} s"),
@@ -192,28 +211,50 @@ SETS: dict[str, dict[str, Tail | Background | FullLoad]] = {
 MEASURES = {name: one for members in SETS.values() for name, one in members.items()}
 
 
-def measure(
-    names: Sequence[str],
-    baseline: Path,
-    place: Path,
-    *,
-    quick: bool,
-    seconds: float | None = None,
-) -> list[Row]:
-    """Measure the named loads. If one fails, the others are still measured."""
-    sizes = QUICK if quick else FULL
-    trials = Trials(baseline, place, replace(sizes, seconds=seconds or sizes.seconds))
-    rows: list[Row] = []
-    for name in filter(names.__contains__, MEASURES):
-        with progress(name):
-            try:
-                found = MEASURES[name].measure(name, trials)
-            except BenchmarkError as error:
-                found = [failed_row(name, str(error))]
+class Rounds:
+    """The rounds of one load."""
+
+    def __init__(self, name: str, trials: Trials) -> None:
+        self._name, self._load, self._trials = name, MEASURES[name], trials
+        self._figure_of = self._load.gains(name)
+        self._rounds: list[Sides] = []
+        self._unrests: list[float] = []
+        self.series = Series(name, list(self._figure_of), lambda *_: self._take())
+
+    def rows(self) -> list[Row]:
+        """Return the rows, after `take_rounds`. A load without gains is measured only now."""
+        if self.series.problem:
+            return [failed_row(self._name, self.series.problem)]
+        if not self.series.gains:
+            with progress(self._name):
+                try:
+                    for _ in range(self._trials.sizes.rounds):
+                        self._take()
+                except BenchmarkError as error:
+                    return [failed_row(self._name, str(error))]
+        rows = self._load.rows(self._name, self._rounds, self.series.rows())
+        for row in rows:
+            row.figures[UNREST] = p50(self._unrests)
+        return rows
+
+    def _take(self) -> dict[Gain, Pair]:
+        try:
+            sides = self._load.take(self._trials, self._rounds)
             os.sync()
-            unrest = disk_unrest(place)
-            trials.delete_directories()
-        for row in found:
-            row.figures[UNREST] = unrest
-        rows += found
+            self._unrests.append(disk_unrest(self._trials.place))
+        finally:
+            self._trials.delete_directories()
+        self._rounds.append(sides)
+        return {gain: (sides[0][name], sides[1][name]) for gain, name in self._figure_of.items()}
+
+
+def measure(names: Sequence[str], plan: Plan, *, seconds: float | None = None) -> list[Row]:
+    """Measure the named loads. If one fails, the others are still measured."""
+    sizes = QUICK if plan.is_quick else FULL
+    trials = Trials(plan.baseline, plan.place, replace(sizes, seconds=seconds or sizes.seconds))
+    rows: list[Row] = []
+    for members in SETS.values():
+        loads = [Rounds(name, trials) for name in members if name in names]
+        take_rounds([load.series for load in loads], plan, MINUTES)
+        rows += [row for load in loads for row in load.rows()]
     return rows

@@ -29,6 +29,7 @@ class Sizes:
     """How much a run measures."""
 
     rounds: int
+    """The rounds of a load that measures only the working tree."""
     seconds: float
     """The length of a trial."""
     capacity_s: float
@@ -36,7 +37,7 @@ class Sizes:
     stored_runs: int
 
 
-FULL = Sizes(rounds=2, seconds=12, capacity_s=2, replayed_steps=10_000, stored_runs=500_000)
+FULL = Sizes(rounds=3, seconds=12, capacity_s=2, replayed_steps=10_000, stored_runs=500_000)
 QUICK = Sizes(rounds=1, seconds=1, capacity_s=0.2, replayed_steps=300, stored_runs=2000)
 
 
@@ -83,7 +84,7 @@ class Trials:
         return found[0], found[1]
 
     def delete_directories(self) -> None:
-        """Free the disk. That can stall it, so do not call this between the trials of one row."""
+        """Free the disk. That can stall it, so do not call this between the trials of one round."""
         while self._directories:
             shutil.rmtree(self._directories.pop())
         os.sync()

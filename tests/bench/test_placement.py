@@ -6,13 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from bench.engines.catalog import TASK_CONTENDERS
 from bench.placement.measures import busy
-from bench.placement.tasks import Trial, comparison, engine_row
-from bench.rows import failed_row
+from bench.placement.tasks import Trial, comparison
 from tests.support.children import run
-
-ENGINES = {engine.name: engine for engine in TASK_CONTENDERS}
 
 
 def test_busy_counts_the_gaps_between_steps() -> None:
@@ -27,12 +23,21 @@ def test_each_figure_is_compared_with_the_better_pool_of_celery() -> None:
         "celery-prefork": Trial(200, 1, [2, 2, 32]),
         "celery-solo": Trial(300, 1, [3, 3, 16]),
     }
-    rows = {name: engine_row(ENGINES[name], [trial]) for name, trial in trials.items()}
+    rounds = {name: [trial] for name, trial in trials.items()}
 
-    rate, wait = comparison(rows)
+    rate, wait = comparison(rounds)
 
     assert (rate.figures, wait.figures) == ({"ratio": 2}, {"p50_ratio": 2, "p99_ratio": 0.5})
-    assert comparison(rows | {"fusee-served": failed_row("fusee-served", "broke")}) == []
+    del rounds["fusee-served"]
+    assert comparison(rounds) == []
+
+
+def test_the_rate_is_compared_round_by_round() -> None:
+    rates = {"fusee-served": (100, 200, 900), "celery-solo": (50, 400, 300)}
+
+    rate, _ = comparison({name: [Trial(n, 1, [1]) for n in found] for name, found in rates.items()})
+
+    assert rate.figures == {"ratio": 2}
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")

@@ -13,8 +13,10 @@ import pytest
 from bench import costs, cpu, paired, ratios
 from bench.__main__ import GAINS as NAMES
 from bench.deployment import ROOT, BenchmarkError, ChildProcess, Deployment, resolve_commit
+from bench.gains import NATIVE_TARGETS
 from bench.loads import Load, Sample
 from bench.paired import Side, Window, measure_pair
+from bench.rounds import Plan
 
 GAINS = {gain.name: gain for gain in cpu.LOADS}
 RATIOS = {ratio.gain.name: ratio for ratio in (*ratios.LOCAL, *ratios.REPLICATED)}
@@ -26,38 +28,40 @@ def test_cpu_time_may_not_grow_beyond_the_noise(baseline_us, verdict) -> None:
     assert GAINS["retry"].row(100, baseline_us).verdict == verdict
 
 
-def test_a_ratio_divides_the_medians_and_shows_the_range_of_the_rounds() -> None:
-    current, baseline = [[100] * 3, [100] * 3], [[110, 120, 900], [120, 130, 140]]
-
-    row = RATIOS["local_chain"].row(current, baseline, 1.1)
-
-    assert row.text == "1.25 [1.20-1.30]"
-    assert row.verdict == "reached"
-
-
 def test_more_throughput_is_a_gain_and_more_latency_is_a_loss() -> None:
     def verdict(name, current) -> str:
-        return RATIOS[name].row([[current]], [[100]], 1.1).verdict
+        return RATIOS[name].gain.median_row([(current, 100)] * 5).verdict
 
-    assert verdict("replicated_throughput", 89) == "NOT REACHED"
-    assert verdict("replicated_throughput", 91) == "reached"
-    assert verdict("local_chain", 112) == "NOT REACHED"
+    assert verdict("replicated_throughput", 96) == "NOT REACHED"
+    assert verdict("replicated_throughput", 97) == "reached"
+    assert verdict("local_chain", 104) == "NOT REACHED"
 
 
 def test_memory_is_compared_after_equal_work_and_for_each_load() -> None:
     def verdict(*current_mib) -> str:
         current, baseline = [Sample(1, peak) for peak in current_mib], [Sample(1, 100)]
-        pairs = {"one": [current, baseline], "other": [[Sample(1, 90)], baseline]}
-        return cpu.memory_row(pairs).verdict
+        row = cpu.MEMORY.median_row([(98, 100)] * 5)
+        cpu.add_memory_loads(row, {"one": [cpu.peaks_mib(current, baseline)], "other": [(90, 100)]})
+        return row.verdict
 
     assert verdict(100, 200) == "reached", "only the faster side did the second repetition"
     assert verdict(106) == "NOT REACHED", "the other load's saving must not hide this"
 
 
-def test_a_cpu_row_reports_the_round_with_the_median_gain() -> None:
-    rounds = [[[Sample(now, 1)], [Sample(before, 1)]] for now, before in ((9, 9), (2, 4), (1, 0.5))]
+@pytest.mark.parametrize(("is_native", "verdict"), [(False, "reached"), (True, "NOT REACHED")])
+def test_only_the_working_tree_gets_the_advised_collector(monkeypatch, is_native, verdict) -> None:
+    def measure_pair(sides, _place, _window):
+        return [[Sample(100 if side.load.has_advised_gc else 125, 1)] for side in sides]
 
-    assert cpu.median_round(rounds) is rounds[0]
+    monkeypatch.setattr(cpu, "measure_pair", measure_pair)
+
+    (row,) = cpu.measure(["order_tuned_gc"], Plan(ROOT, ROOT, has_native_targets=is_native))
+
+    assert (row.text, row.verdict) == ("1.25 [1.25-1.25]", verdict)
+
+
+def test_each_target_of_the_native_module_names_a_row() -> None:
+    assert NATIVE_TARGETS.keys() <= set(NAMES)
 
 
 @pytest.mark.manual

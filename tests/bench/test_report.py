@@ -17,6 +17,7 @@ from bench.engines.results import Results, engine_result
 from bench.engines.shapes import count_row, shape_row
 from bench.gains import BASELINES, REFERENCE
 from bench.plots import LogAxis
+from bench.reopen import opening_row
 from bench.rows import Limit, Row, failed_row
 from bench.tables import duration
 from tests.bench.samples import trial
@@ -64,7 +65,7 @@ ROWS = {
 }
 
 
-def save_engines(folder: Path, *, quick: bool = False) -> None:
+def save_engines(folder: Path, **facts: bool) -> None:
     fusee, missing, failed, overloaded, faster = CONTENDERS[:5]
     engines = [
         engine_result(fusee, [trial([150], {10: [900], 20: [2500]})], [], is_missing=False),
@@ -73,7 +74,7 @@ def save_engines(folder: Path, *, quick: bool = False) -> None:
         engine_result(overloaded, [trial([60_000])], ["trial 2 failed"], is_missing=False),
         engine_result(faster, [trial([100], steps_per_s=800)], [], is_missing=False),
     ]
-    results = Results(MACHINE | {"quick": quick}, engines)
+    results = Results(MACHINE | facts, engines)
     (folder / "engines.json").write_bytes(msgspec.json.encode(results))
 
 
@@ -110,6 +111,24 @@ def test_the_headline_has_the_best_other_engine_of_each_column(tmp_path: Path) -
 
     assert "one node | **300 µs** | **617** | **150 µs** | **1,230** |" in readme
     assert "| 200 µs (Restate) | 617 (Absurd) | 100 µs (Restate) | 1,230 (Absurd) |" in readme
+
+
+@pytest.mark.parametrize("facts", [{}, {"native": False}, {"native": True}])
+def test_the_headline_states_its_conditions(tmp_path: Path, facts: dict[str, bool]) -> None:
+    save_engines(tmp_path, **facts)
+    native = ", and its native module is in use" if facts.get("native") else ""
+    text = f"Fusee has its default settings{native}. The three nodes share two cores and one disk."
+
+    assert [name for name, page in rewrite(tmp_path).items() if text in page] == ["README.md", PAGE]
+
+
+@pytest.mark.parametrize(("open_s", "verdict"), [(10, "reported"), (10.1, "NOT REACHED")])
+def test_opening_is_bounded_in_steps_a_second(open_s: float, verdict: str) -> None:
+    saved = report.load(report.RESULTS / "scale.json").rows[0].figures
+
+    row = opening_row(saved | {"steps": 456_300, "open_s": open_s, "linearity": 1})
+
+    assert row.verdict == verdict
 
 
 def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
@@ -163,9 +182,9 @@ def test_the_default_baseline_is_the_previous_release() -> None:
 
 def test_the_page_opens_with_wins_and_losses_even_from_some_results(tmp_path: Path) -> None:
     rows = [
-        shape_row("local", "update", (10, 10), (20, 30)),
-        shape_row("local", "signal", (10, 10), (10, 10)),
-        shape_row("typescript", "one-step", (10, 40), (10, 10)),
+        shape_row("local", "update", [(10, 10)], [(20, 30)]),
+        shape_row("local", "signal", [(10, 10)], [(10, 10)]),
+        shape_row("typescript", "one-step", [(10, 40)], [(10, 10)]),
         failed_row("servers/http", "no space"),
     ]
     save(tmp_path / "rival_shapes.json", MACHINE, [*rows, count_row(rows)])

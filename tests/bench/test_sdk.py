@@ -12,12 +12,11 @@ from tests.support.aio import in_loop
 
 def missed(language, steps_us, rates):
     """Return the ratios that miss their bounds, for Python, the language and its rivals."""
-    rows = [
-        row
+    trials = {
+        engine: [Speed({}, Chain([step_us], 1), rate)]
         for engine, step_us, rate in zip(language.choices, steps_us, rates, strict=False)
-        for row in engine_rows(engine, [(Speed({}, Chain([step_us], 1), rate), 50)], 1000)
-    ]
-    return [row.name for row in ratio_rows(language, rows) if row.missed]
+    }
+    return [row.name for row in ratio_rows(language, trials) if row.missed]
 
 
 @pytest.mark.parametrize(
@@ -48,14 +47,39 @@ def test_go_has_bounds_for_the_chain(steps_us, names):
     assert missed(GO, steps_us, (100, 2, 1, 100)) == names
 
 
-@pytest.mark.parametrize(("rate", "names"), [(100, []), (99, ["order_1kb_over_restate-go"])])
-def test_only_the_small_order_has_a_bound(rate, names):
-    ours = Speed({}, Chain([1], 1), 2, {}, {1: rate, 10: 1})
-    theirs = Speed({}, Chain([9], 1), 1, {}, {1: 100, 10: 100})
-    fusee, restate, _ = GO.contenders
-    rows = engine_rows(fusee, [(ours, 50)], 10) + engine_rows(restate, [(theirs, 50)], 10)
+@pytest.mark.parametrize("language", [GO, TYPESCRIPT], ids=lambda language: language.title)
+@pytest.mark.parametrize(
+    ("rates", "loads"),
+    [({1: 120, 10: 90}, []), ({1: 119, 10: 90}, ["order_1kb"]), ({1: 120, 10: 89}, ["order_10kb"])],
+)
+def test_each_order_has_its_bound(language, rates, loads):
+    restate = next(one for one in language.contenders if one.driver == "restate")
+    trials = {
+        language.contenders[0]: [Speed({}, Chain([1], 1), 2, {}, rates)],
+        restate: [Speed({}, Chain([9], 1), 1, {}, {1: 100, 10: 100})],
+    }
 
-    assert [row.name for row in ratio_rows(GO, rows) if row.missed] == names
+    names = [row.name for row in ratio_rows(language, trials) if row.missed]
+
+    assert names == [f"{load}_over_{restate.name}" for load in loads]
+
+
+def test_a_ratio_is_the_median_of_the_rounds_ratios():
+    fusee, restate, _ = GO.contenders
+    trials = {
+        engine: [Speed({}, Chain([1 / rate], 1), rate, {}, {1: rate}) for rate in rates]
+        for engine, rates in ((fusee, (100, 200, 900)), (restate, (50, 400, 300)))
+    }
+
+    assert [row.text for row in ratio_rows(GO, trials)] == ["2.00"] * 3
+
+
+def test_an_engine_reports_the_median_and_the_range_of_its_trials():
+    trials = [(Speed({}, Chain([us], 1), 1000 / us, {}, {1: us}), 50) for us in (1, 2, 10)]
+
+    texts = [row.text for row in engine_rows(GO.contenders[0], trials, 10)]
+
+    assert texts == ["2 µs (1 µs to 10 µs)", "500 (100 to 1,000)", "2 (1 to 10)"]
 
 
 def test_the_sdk_may_use_as_much_cpu_as_its_host():

@@ -7,6 +7,7 @@ import pytest
 from bench import code_cache
 from bench.deployment import ROOT
 from bench.engines.shapes import NAMES, count_row, shape_row
+from bench.rounds import Plan
 from bench.shapes import measures
 from bench.shapes.driver import Driver
 from bench.shapes.program import Rounds, WrongResult
@@ -17,13 +18,13 @@ from tests.support.aio import in_loop
     ("name", "current_us", "verdict"),
     [
         ("parked-query", 100, "reached"),
-        ("shared-frozen-100k", 115, "NOT REACHED"),
-        ("cold-busy", 115, "reached"),
-        ("cold-busy", 130, "NOT REACHED"),
+        ("shared-frozen-100k", 104, "NOT REACHED"),
+        ("cold-busy", 103, "reached"),
+        ("cold-busy", 104, "NOT REACHED"),
     ],
 )
-def test_a_shape_needs_no_gain_and_may_lose_only_within_its_noise(name, current_us, verdict):
-    assert measures.gain_of(name).row(current_us, 100).verdict == verdict
+def test_a_shape_needs_no_gain_and_may_lose_only_three_percent(name, current_us, verdict):
+    assert measures.gain_of(name).median_row([(current_us, 100)] * 5).verdict == verdict
 
 
 @pytest.mark.parametrize(
@@ -31,10 +32,16 @@ def test_a_shape_needs_no_gain_and_may_lose_only_within_its_noise(name, current_
     [(12, 40, "reached"), (13, 39, "NOT REACHED"), (0, 51, "reported")],
 )
 def test_only_a_count_of_all_comparisons_can_reach_its_bound(behind, tied, verdict):
-    rows = [shape_row("local", "http", (1, 100), (1, us)) for us in [79] * behind + [80] * tied]
+    rows = [shape_row("local", "http", [(1, 100)], [(1, us)]) for us in [79] * behind + [80] * tied]
 
     assert len(set(NAMES)) == 52
     assert count_row(rows).verdict == verdict
+
+
+def test_a_ratio_to_restate_is_the_median_of_the_rounds_ratios():
+    ours, theirs = ([(us, us) for us in side] for side in ((50, 400, 300), (100, 200, 900)))
+
+    assert shape_row("local", "http", ours, theirs).text == "CPU 2.00, elapsed 2.00"
 
 
 @pytest.mark.parametrize("name", ["model-1m", "signal", "parked-query"])
@@ -56,7 +63,7 @@ async def test_a_wrong_result_fails_the_round(name):
 def test_shapes_and_the_cache_give_figures(tmp_path):
     names = ["http", "parked-update-1k", "cold-busy-1k"]
 
-    rows = measures.measure(names, ROOT, tmp_path, quick=False)
+    rows = measures.measure(names, Plan(ROOT, tmp_path, is_quick=True))
     rows += code_cache.measure(tmp_path, quick=True)
 
     assert [row.problem for row in rows] == [""] * 5

@@ -17,7 +17,7 @@ from bench import in_flight, store_bytes
 from bench.deployment import ROOT
 from bench.preload import preloading
 from bench.tables import tails_table
-from bench.tails.measures import MEASURES, Background
+from bench.tails.measures import MEASURES
 from bench.tails.open_loop import Timings, floor_ms, offer
 from bench.tails.trials import QUICK, Setup, Trials
 from bench.tails.worker import segments_in
@@ -29,10 +29,14 @@ ROUND = {"p50": 2, "p99": 6, "block": 5}
 FACTS = {"cores": 0.5, "runs_per_s": 50, "floor_p99": 1, "full_collections": 0}
 
 
-def rows_of(name, *rounds):
-    current = [ROUND | FACTS | one for one in rounds]
-    baseline = [FACTS | {"p50": 2, "p99": 3.1, "block": 2.5}]
-    return MEASURES[name].rows(name, current, baseline)
+def rows_of(name, *changes):
+    load, baseline = MEASURES[name], FACTS | {"p50": 2, "p99": 4.9, "block": 4}
+    rounds = [(ROUND | FACTS | one, baseline) for one in changes]
+    gains = [
+        gain.median_row([(ours[figure], theirs[figure]) for ours, theirs in rounds])
+        for gain, figure in load.gains(name).items()
+    ]
+    return load.rows(name, rounds, gains)
 
 
 @pytest.mark.parametrize(
@@ -40,23 +44,28 @@ def rows_of(name, *rounds):
     [
         ("local_5", {"p99": 6.1}, "local_5"),
         ("local_5", {"block": 5.1}, "local_5_block"),
-        ("local_50", {"p99": 6.3}, "local_50_p99"),
+        ("local_50", {"p99": 6.15}, "local_50_p99"),
         ("local_50", {"block": 5.1}, "local_50_block"),
-        ("group_5", {"p50": 2.2, "p99": 6.3}, "group_5_p99"),
-        ("group_50", {"p99": 6.3}, "group_50_p99"),
-        ("server_50", {"p50": 2.4}, "server_50_p50"),
+        ("group_5", {"p50": 2.06, "p99": 6.15}, "group_5_p99"),
+        ("group_50", {"p99": 6.15}, "group_50_p99"),
+        ("server_50", {"p50": 2.07}, "server_50_p50"),
     ],
 )
-def test_a_bound_is_missed_only_if_every_round_misses_it(name, worse, missed):
-    assert [row.name for row in rows_of(name, worse, worse) if row.missed] == [missed]
-    assert [row.name for row in rows_of(name, worse, {}) if row.missed] == []
+def test_one_good_round_does_not_hide_a_loss_and_one_bad_round_is_no_loss(name, worse, missed):
+    def misses(*changes):
+        return [row.name for row in rows_of(name, *changes) if row.missed]
+
+    assert misses(*[worse] * 9, {}) == [missed]
+    assert misses(*[{}] * 9, worse) == []
 
 
 @pytest.mark.parametrize(("p50", "verdict"), [(2, "reached"), (2.1, "NOT REACHED")])
 def test_background_work_may_double_the_median(p50, verdict):
-    figures = ROUND | FACTS | {"p50": p50, "p50_without": 1, "job_s": 1}
+    figures = ROUND | FACTS | {"p50": p50, "p50_without": 1, "job_s": 1, "size": 10}
 
-    assert Background.row("during_replay", "a replay", figures).verdict == verdict
+    (row,) = MEASURES["during_replay"].rows("during_replay", [(figures,)], [])
+
+    assert row.verdict == verdict
 
 
 def test_the_manual_gets_one_line_for_each_load():
