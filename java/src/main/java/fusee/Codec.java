@@ -69,9 +69,11 @@ import java.util.stream.Stream;
 
 /** Turns the application's values into JSON and back, and refuses those that would lose data. */
 final class Codec {
-    static final Codec DEFAULT = new Codec(mapper -> {});
+    /** Only this codec uses {@link Snapshots}, because a customizer may change how Jackson stores a plain type. */
+    static final Codec DEFAULT = new Codec(mapper -> {}, false, true, loss -> {});
 
-    private static final int DEPTH_MAX = 60;
+    static final int DEPTH_MAX = 60;
+
     private static final Set<Type> EXACT = Set.of(
             String.class,
             Integer.class,
@@ -82,7 +84,8 @@ final class Codec {
             boolean.class,
             JsonNode.class);
 
-    private record Binding(ObjectReader reader, ObjectWriter writer) {}
+    /** Only a plain type has snapshots. */
+    private record Binding(ObjectReader reader, ObjectWriter writer, Snapshots snapshots) {}
 
     private final ObjectMapper mapper;
     private final ObjectMapper withAllKeys;
@@ -90,6 +93,7 @@ final class Codec {
     private final Map<Type, Binding> bindings;
     private final RecentCopies copies;
     private final Consumer<ObjectMapper> customizer;
+    private final boolean usesSnapshots;
 
     /** Gets the text of each loss. It may throw, which refuses the value. */
     private final Consumer<String> reporter;
@@ -101,13 +105,14 @@ final class Codec {
     private Codec withExceptions;
 
     Codec(Consumer<ObjectMapper> customizer) {
-        this(customizer, false, loss -> {});
+        this(customizer, false, false, loss -> {});
     }
 
     /** Makes a codec that shares the mapper and the caches of another, and reports its losses. */
     Codec(Codec shared, Consumer<String> reporter) {
         this.reporter = reporter;
         customizer = shared.customizer;
+        usesSnapshots = shared.usesSnapshots;
         mapper = shared.mapper;
         withAllKeys = shared.withAllKeys;
         differences = shared.differences;
@@ -115,9 +120,11 @@ final class Codec {
         copies = shared.copies;
     }
 
-    private Codec(Consumer<ObjectMapper> customizer, boolean isFormer, Consumer<String> reporter) {
+    private Codec(
+            Consumer<ObjectMapper> customizer, boolean isFormer, boolean usesSnapshots, Consumer<String> reporter) {
         this.customizer = customizer;
         this.reporter = reporter;
+        this.usesSnapshots = usesSnapshots;
         bindings = new ConcurrentHashMap<>();
         copies = new RecentCopies();
         mapper = newMapper(isFormer);
@@ -136,7 +143,7 @@ final class Codec {
     /** Returns a codec that refuses the values that release 0.4.0 refuses, in the same words. */
     synchronized Codec former() {
         if (former == null) {
-            former = new Codec(customizer, true, reporter);
+            former = new Codec(customizer, true, false, reporter);
         }
         return former;
     }
@@ -145,7 +152,7 @@ final class Codec {
     private synchronized Codec withExceptions() {
         if (withExceptions == null) {
             Consumer<ObjectMapper> module = own -> own.registerModule(new PassedExceptions(() -> failures));
-            withExceptions = new Codec(module.andThen(customizer), false, reporter);
+            withExceptions = new Codec(module.andThen(customizer), false, false, reporter);
         }
         return withExceptions;
     }
@@ -170,8 +177,12 @@ final class Codec {
     }
 
     /** Reads what {@link #encodeStepInput} has written. */
-    @SuppressWarnings("TypeParameterUnusedInFormals")
+    @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"})
     <T> T decodeStepInput(Json json, Type type) {
+        Object copy = fromSnapshot(json, type);
+        if (copy != null) {
+            return (T) copy;
+        }
         if (json != null && json.text().contains(PassedExceptions.KEY)) {
             return withExceptions().decode(json, type);
         }
@@ -264,11 +275,14 @@ final class Codec {
         JavaType resolved = mapper.constructType(type);
         try {
             var blueprint = (DefaultDeserializationContext) mapper.getDeserializationContext();
-            requireReadable(
-                    resolved, blueprint.createDummyInstance(mapper.getDeserializationConfig()), new HashSet<>());
+            DeserializationContext readers = blueprint.createDummyInstance(mapper.getDeserializationConfig());
+            requireReadable(resolved, readers, new HashSet<>());
             // Jackson tells a serializer the declared type only for a field, and JdbcValues needs it.
-            return new Binding(
-                    mapper.readerFor(resolved), mapper.writerFor(resolved).withAttribute(JavaType.class, resolved));
+            ObjectWriter writer = mapper.writerFor(resolved).withAttribute(JavaType.class, resolved);
+            Shape shape = usesSnapshots && !EXACT.contains(type)
+                    ? Shape.of(resolved, readers, mapper.getSerializerProviderInstance())
+                    : null;
+            return new Binding(mapper.readerFor(resolved), writer, shape == null ? null : new Snapshots(shape, writer));
         } catch (JsonMappingException | RuntimeException e) {
             throw new EncodeException("cannot store the type " + resolved.toCanonical() + ": " + textOf(e), null);
         }
@@ -325,6 +339,12 @@ final class Codec {
         Binding binding = bindings.computeIfAbsent(type, this::bind);
         if (EXACT.contains(type)) {
             return write(binding.writer, value);
+        }
+        Json plain = binding.snapshots == null
+                ? null
+                : binding.snapshots.encode(value, (text, copy) -> copies.put(type, text, copy));
+        if (plain != null) {
+            return plain;
         }
         Json json = write(binding.writer, value, text -> copies.get(type, text) != null);
         if (isStepInput && json.text().contains("\"stackTrace\"")) {
@@ -430,7 +450,19 @@ final class Codec {
 
     @SuppressWarnings({"unchecked", "TypeParameterUnusedInFormals"}) // The caller's declaration pairs T with the type.
     <T> T decode(Json json, Type type) {
-        return (T) decode(json, type, new ArrayList<>(0));
+        Object copy = fromSnapshot(json, type);
+        return (T) (copy != null ? copy : decode(json, type, new ArrayList<>(0)));
+    }
+
+    /** Returns a new copy of a value that this process has written as the same type, or null. */
+    private Object fromSnapshot(Json json, Type type) {
+        Snapshots snapshots = snapshotsOf(type);
+        return snapshots == null ? null : snapshots.decode(json);
+    }
+
+    private Snapshots snapshotsOf(Type type) {
+        Binding binding = bindings.get(type);
+        return binding == null ? null : binding.snapshots;
     }
 
     /** Describes an object in the value that lacks an optional field and has an unknown key, or returns null. */
@@ -457,7 +489,8 @@ final class Codec {
 
     /** Decodes a value again, and returns how the two differ, or null. A random default of a missing field does. */
     String differenceOnRereading(Object decoded, Json json, Type type) {
-        if (EXACT.contains(type) || takesAnything(type)) {
+        Snapshots snapshots = snapshotsOf(type);
+        if (EXACT.contains(type) || takesAnything(type) || (snapshots != null && snapshots.isOf(decoded, json))) {
             return null;
         }
         Object known = json == null ? null : copies.get(type, json.text());

@@ -23,6 +23,7 @@ import fusee.errors.EncodeException;
 import fusee.errors.EngineException;
 import java.io.IOException;
 import java.io.StringWriter;
+import java.lang.ref.WeakReference;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
@@ -30,8 +31,12 @@ import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
-/** The text of a JSON value. It stays undecoded on its way, so that its numbers keep their digits. */
-record Json(String text) {
+/**
+ * The text of a JSON value. It stays undecoded on its way, so that its numbers keep their digits.
+ *
+ * @param snapshot null unless {@link Snapshots} has written the text; it does not count for equality
+ */
+record Json(String text, WeakReference<Snapshots.Snapshot> snapshot) {
     static final Json NULL = new Json("null");
 
     private static final int DIGITS_MAX = 100;
@@ -58,6 +63,20 @@ record Json(String text) {
             .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
             .enable(DeserializationFeature.READ_UNKNOWN_ENUM_VALUES_AS_NULL)
             .build();
+
+    Json(String text) {
+        this(text, null);
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof Json json && text.equals(json.text);
+    }
+
+    @Override
+    public int hashCode() {
+        return text.hashCode();
+    }
 
     /** By default, Jackson would allocate its buffers anew for the thread of each task. */
     static JsonFactoryBuilder newFactory() {
@@ -93,7 +112,10 @@ record Json(String text) {
      * {@link Codec} has checked its depth and its strings.
      */
     static boolean hasOrdinaryNumbers(Json value) {
-        String text = value == null ? "" : value.text;
+        if (value == null || value.snapshot != null) { // A snapshot has no large number.
+            return true;
+        }
+        String text = value.text;
         int digits = 0;
         int limit = DIGITS_MAX;
         boolean isQuoted = false;
