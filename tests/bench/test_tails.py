@@ -16,7 +16,9 @@ import pytest
 from bench import in_flight, store_bytes
 from bench.deployment import ROOT
 from bench.preload import preloading
+from bench.rounds import Plan
 from bench.tables import tails_table
+from bench.tails import measures
 from bench.tails.measures import MEASURES
 from bench.tails.open_loop import Timings, floor_ms, offer
 from bench.tails.trials import QUICK, Setup, Trials
@@ -57,6 +59,25 @@ def test_one_good_round_does_not_hide_a_loss_and_one_bad_round_is_no_loss(name, 
 
     assert misses(*[worse] * 9, {}) == [missed]
     assert misses(*[{}] * 9, worse) == []
+
+
+def test_all_rounds_of_a_load_have_the_same_rate_and_their_own_seed(tmp_path, monkeypatch):
+    rates, calls = iter(range(50, 99)), []
+
+    def trial(_self, tree, _setup, call):
+        calls.append(call)
+        return [ROUND | {"cores": 0.5, "full_collections": 0, "p99": 6 if tree == ROOT else 4}]
+
+    monkeypatch.setattr(Trials, "rate", lambda *_: next(rates))
+    monkeypatch.setattr(Trials, "_trial", trial)
+    monkeypatch.setattr(measures, "floor_ms", lambda *_: [1])
+    monkeypatch.setattr(measures, "disk_unrest", lambda _: 1)
+    monkeypatch.setattr(os, "sync", lambda: None)
+
+    rows = measures.measure(["local_50"], Plan(tmp_path, tmp_path))
+
+    assert calls[::2] == calls[1::2] == [("open_loop", 50, 12, seed) for seed in range(5)]
+    assert [row.verdict for row in rows] == ["reported", "reached", "NOT REACHED", "reached"]
 
 
 @pytest.mark.parametrize(("p50", "verdict"), [(2, "reached"), (2.1, "NOT REACHED")])
