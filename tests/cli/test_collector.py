@@ -48,6 +48,13 @@ def test_the_commands_for_production_tune_the_collector(command):
     assert words_from(AFTER_COMMAND, "--debug", command, "--help")[-1] == str(command != "dev")
 
 
+@pytest.mark.real
+def test_a_command_raises_the_first_threshold():
+    script = AFTER_COMMAND.replace("gc.get_freeze_count() > before + 1000", "gc.get_threshold()[0]")
+
+    assert words_from(script, "run", "--help")[-1] == "10000"
+
+
 def test_a_command_inside_another_program_leaves_the_collector_alone(fusee):
     before = gc.get_threshold()
 
