@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, cast
@@ -17,6 +18,7 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.embed.arguments import cluster_of, resolve_cipher
 from fusee.io.net.tls import TlsRefused
+from fusee.record.codec import native
 from fusee.runtime.cluster import certificate_mismatch
 from fusee.runtime.config import SETTINGS, check_backup, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN
@@ -59,6 +61,15 @@ def check() -> None:
         role = f"replica {cluster.me} of {len(cluster.replicas)} in cluster {cluster.name}"
     source = loaded.file or "no file; the environment and the defaults"
     click.echo(f"ok ({source}): {role}, directory {loaded.config.dir}")
+    click.echo(_describe_codec())
+
+
+def _describe_codec() -> str:
+    if native.take is not None:
+        return "values: copied and written by the native module"
+    is_off = native.MODULE in sys.modules and not sys.modules[native.MODULE]
+    why = "FUSEE_NATIVE turns it off" if is_off else "this installation lacks it (docs/install.md)"
+    return f"values: copied and written in Python, not by the native module: {why}"
 
 
 def _check_directory(loaded: LoadedConfig) -> None:

@@ -136,7 +136,7 @@ class RawCodec(Codec):
         payload = self._encode(value)
         return payload, self._decode(payload)
 
-    def _snapshot(self, value: Any) -> tuple[bytes, Raw] | None:
+    def _snapshot(self, value: Any, copies: bool = True) -> tuple[bytes, Raw] | None:
         if type(value) is not Raw:
             return None
         payload, copied = self._roundtrip(value)

@@ -65,6 +65,9 @@ class StepSignature(_RawSignature):
             raise too_large(len(data), self._limit, "the step's input")
         return data, (value,), kwargs
 
+    def uncopied_call(self, args: tuple[Any, ...]) -> None:
+        """See `CallSignature.uncopied_call`. `snapshot_call` makes no copy either."""
+
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:

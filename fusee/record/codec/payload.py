@@ -62,7 +62,7 @@ class Codec:
     `encode(value)` returns the payload, and raises `EncodeError` or `PayloadTooLarge`.
     `decode(data)` returns the value, and raises `DecodeError`. `roundtrip(value)` returns the
     payload and its decoded value, and raises the errors of `encode`. `snapshot(value)` returns
-    the JSON and the copy of a simple value, and None for any other.
+    the JSON and the copy of a simple value, and None for any other (see `Snapshotter.take`).
 
     `decode_stored(data)` is `decode` for a payload that Fusee has written from an instance. The
     validators of attrs do not refuse it, because they check only input. If it no longer fits, it
@@ -132,7 +132,7 @@ class Codec:
         """
         if not self.has_classes or value is None:
             return value
-        if (taken := self.snapshot(value)) is not None and taken[0] == data:
+        if (taken := self.snapshot(value, False)) is not None and taken[0] == data:
             return value
         varying_defaults.check_defaults(value, data, self.where)
         if (found := self._compare(data)) is None:
@@ -327,6 +327,11 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
 
     def read_tagged(view: bytes | memoryview) -> Any:
         data = bytes(view)
+        if isinstance(plan, PydanticPlan) and not is_constrained and data.startswith(EXACT_MARK):
+            try:
+                return plan.read_exact(data)
+            except Exception:  # The general path tries other readers, or names the fault.
+                pass
         if not is_open and _is_untyped_object(data) and writes_exactly():
             # An object was written without annotation, as for a signal that is sent by its name.
             # A class would take the tag for an unknown field, and give every field its default.

@@ -22,10 +22,11 @@ from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
 
 import msgspec
 
-from fusee.record.codec import hints
+from fusee.record.codec import hints, native
 from fusee.record.codec.containers import OBJECT
 from fusee.record.codec.exact import (
     EXACT_MARK,
+    KEY,
     may_have_tag,
     plain_tree,
     require_ordinary_values,
@@ -71,6 +72,7 @@ they write. "python" is the dump in Python mode with tags, for what JSON cannot 
 """
 _REPLACEMENT = "\N{REPLACEMENT CHARACTER}".encode()
 """Pydantic writes this for a lone surrogate in a key, so two keys may have become one."""
+_split_tag = msgspec.json.Decoder(dict[str, tuple[str, msgspec.Raw, dict[str, Any]]]).decode
 REASONS_MAX = 5
 """How many of a value's invalid fields an error names."""
 _SCHEMA_KINDS = {"string": "str", "integer": "int", "boolean": "bool", "array": "array"}
@@ -127,6 +129,14 @@ class PydanticPlan(Plan):
         return not self.simple and any(
             node["type"] in ("set", "frozenset") for node in self.schema_nodes()
         )
+
+    def node(self) -> native.Node:
+        """Return the node with which the native module does what `snapshot` does."""
+        simple, reader = self.simple, self._readers[0]
+        if simple is None or not simple.node or (simple.has_validators and reader != NO_VALIDATORS):
+            return ()
+        details_end = write({"reader": reader})[1:] if reader else b""
+        return native.TAGGED, simple.node, details_end, _write_fields
 
     def snapshot(self, value: Any) -> tuple[Any, Any]:
         """Return the lowered value and its copy. Raises if the schema or value is not simple."""
@@ -191,6 +201,18 @@ class PydanticPlan(Plan):
             else:
                 return self.patcher.apply(value, patch) if patch else value
         raise PlanError(f"expected {self.label}: {_reason_of(failures[0])}") from failures[0]
+
+    def read_exact(self, payload: bytes) -> Any:
+        """Do what `lift` does for a payload in an `exact` tag, but parse its plain form only once.
+
+        After any exception, call `lift`.
+        """
+        ((key, (_, plain, patch)),) = _split_tag(payload).items()
+        data = bytes(plain)
+        if key != KEY or may_have_tag(data) or json_source.get() is not JsonSource.PAYLOAD:
+            raise NotSimple
+        value = self._read(data, patch.get("form", "json"), patch.get("reader", ""))
+        return self.patcher.apply(value, patch) if patch else value
 
     def _check_keys(self, plain: Any) -> None:
         """Raise `PlanError` if pydantic would ignore a key of the JSON."""

@@ -344,6 +344,11 @@ class CallSignature:
         args, kwargs = _as_given(placed, kwargs)
         return data, _for_retries(args, placed, data) if is_retried and is_simple else args, kwargs
 
+    def uncopied_call(self, args: tuple[Any, ...]) -> bytes | None:
+        """Return the payload that `snapshot_call` would, if all arguments fit and are simple."""
+        simple = self._simple_call(args, copies=False)
+        return None if simple is None else simple[0]
+
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
@@ -501,27 +506,29 @@ class CallSignature:
         """Return the parameters that a record may name, in the order of a call."""
         return self._params
 
-    def _simple_call(self, args: Sequence[Any]) -> tuple[bytes, tuple[Any, ...]] | None:
+    def _simple_call(
+        self, args: Sequence[Any], copies: bool = True
+    ) -> tuple[bytes, tuple[Any, ...]] | None:
         """Return the payload and the copy of positional arguments, if all fit and are simple."""
         if not self._least <= len(args) <= self._most:
             return None
         lowered: dict[str, Any] = {}
-        copies: tuple[Any, ...] = ()
+        copied: tuple[Any, ...] = ()
         for value in args:
-            param = self._positional[len(copies)]
+            param = self._positional[len(copied)]
             if type(value) in param.plain:
                 lowered[param.key] = value
-                copies += (value,)
-            elif taken := _snapshot(param, value):
+                copied += (value,)
+            elif taken := _snapshot(param, value, copies):
                 lowered[param.key] = msgspec.Raw(taken[0])
-                copies += (taken[1],)
+                copied += (taken[1],)
             else:
                 return None
         try:
             data = write(lowered) if args else b""
         except Exception:  # The general path names the fault.
             return None
-        return (data, copies) if len(data) <= self._limit else None
+        return (data, copied) if len(data) <= self._limit else None
 
     def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed:
         if not kwargs and self._least <= len(args) <= self._most:
@@ -825,10 +832,10 @@ def _restored(
     return _as_given(placed, kwargs)
 
 
-def _snapshot(param: _Param, value: Any) -> tuple[bytes, Any] | None:
+def _snapshot(param: _Param, value: Any, copies: bool = True) -> tuple[bytes, Any] | None:
     """Return the JSON and the copy of a simple argument, and None for any other."""
-    taken = None if param.refusal else param.codec.snapshot(value)
-    if taken is None or param.annotated:
+    taken = None if param.refusal else param.codec.snapshot(value, copies)
+    if taken is None or param.annotated or not copies:
         return taken
     # Without annotation, a part that occurs twice stays one object, as with `deepcopy`.
     return taken[0], marshal.loads(marshal.dumps(value))
