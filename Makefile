@@ -220,6 +220,9 @@ test-floors: test-core-floors test-agent-floors ## test with the lowest supporte
 test-core-floors: $(DEV)
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
 
+test-native: $(DEV) ## test the native module under sanitizers and with the oldest pydantic, and on new seeds for NATIVE_MINUTES; needs cc
+	@.ci/native $(BIN)/python $(or $(NATIVE_MINUTES),0.3)
+
 test-agent-floors: $(DEV)
 	@.ci/agent-floors $(BIN)/python $(PYTEST_OPTIONS)
 
@@ -446,8 +449,8 @@ tag: $(PROJECT) ## give the present commit the tags of the release and of each G
 	@$(BIN)/python -m bundle.tag
 
 WHEELS ?= dist/wheels
-wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
-	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
+wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment; with FUSEE_NATIVE=1 for hosts like this one
+	@FUSEE_NATIVE=$(or $(FUSEE_NATIVE),0) $(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
 
 ##@ Benchmarks
 bench: $(BENCH) ## compare the working tree's speed, tail latency and memory with a commit's: ARGS="--against COMMIT"
@@ -471,9 +474,10 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 clean: typescript-clean java-clean rust-clean ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
+	rm -rf .venv-oldest-pydantic fusee/record/codec/_native.abi3.so
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
-$(PROJECT): pyproject.toml
+$(PROJECT): pyproject.toml fusee/record/codec/_native.c
 	@test -n "$(PYTHON)" || { echo "Fusee needs Python 3.11 to 3.15; name one: make PYTHON=..."; exit 1; }
 	@echo "environment: .venv on $$($(PYTHON) --version)"
 	@test "$$($(BIN)/python -VV 2>/dev/null)" = "$$($(PYTHON) -VV)" || $(PYTHON) -m venv --clear .venv \

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import hashlib
+import re
+import shutil
 import sys
 import tempfile
+import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bundle import archives, go, npm, target
+from bundle import archives, go, native, npm, target
 from bundle.names import NAMES
 from bundle.tools import ROOT, BuildFailed, run
 from fusee import __version__
@@ -19,6 +22,7 @@ if TYPE_CHECKING:
 DIST = ROOT / "dist"
 CHECKSUMS = "SHA256SUMS"
 WHEEL = f"{NAMES.wheel}-{__version__}-py3-none-any.whl"
+PLATFORM_WHEEL = f"{NAMES.wheel}-{__version__}-{native.ABI}-{target.WHEEL_PLATFORM}.whl"
 SOURCE = f"{NAMES.wheel}-{__version__}.tar.gz"
 CRATE = f"{NAMES.crate}-{__version__}.crate"
 COLLECTION = f"{NAMES.galaxy}-cluster-{__version__}.tar.gz"
@@ -27,7 +31,8 @@ MANUAL = f"fusee-manual-{__version__}.tar.gz"
 SDKS = ("typescript", "go", "java", "rust")
 HELM = ROOT / ".venv-conda-helm-3.19.0/bin/helm"
 PATTERNS = (
-    *(WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL, npm.SDK_FILE, npm.PLATFORM_FILE),
+    *(WHEEL, PLATFORM_WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL),
+    *(npm.SDK_FILE, npm.PLATFORM_FILE),
     *([] if NAMES.are_placeholders else [f"npm/{npm.SDK_FILE}"]),
     f"fusee-{__version__}-{target.OS}-{target.CPU}.tar.gz",
     f"maven/**/fusee/{__version__}/*",
@@ -55,6 +60,28 @@ def write_checksums(folder: Path, files: Iterable[Path]) -> None:
     (folder / CHECKSUMS).write_text("".join(lines))
 
 
+def build_wheels(source: Path, folder: Path) -> None:
+    """Build the pure wheel, and the one with the native module for the bundle's platform."""
+    pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
+    run(*pip_wheel, "--no-cache-dir", "--wheel-dir", folder, source, FUSEE_NATIVE="0")
+    with tempfile.TemporaryDirectory() as scratch:
+        run(*pip_wheel, "--no-cache-dir", "--wheel-dir", scratch, source, FUSEE_NATIVE="1")
+        (wheel,) = Path(scratch).glob("*.whl")
+        if not wheel.name.endswith(f"linux_{target.WHEEL_PLATFORM.partition('_')[2]}.whl"):
+            raise BuildFailed(f"{wheel.name} lacks the native module; install cc and Python.h")
+        with zipfile.ZipFile(wheel) as archive:
+            check_glibc(Path(archive.extract(native.MODULE, scratch)))
+        run(sys.executable, "-m", "wheel", "tags", "--platform-tag", target.WHEEL_PLATFORM, wheel)
+        shutil.copy(Path(scratch, PLATFORM_WHEEL), folder)
+
+
+def check_glibc(library: Path, newest: str = target.GLIBC) -> None:
+    """Raise `BuildFailed` if a library needs a later glibc than the wheel's tag promises."""
+    for version in re.findall(r"GLIBC_([\d.]+)", run("objdump", "-p", library)):
+        if [*map(int, version.split("."))] > [*map(int, newest.split("."))]:
+            raise BuildFailed(f"{library.name} needs glibc {version}; build it on an older system")
+
+
 def build() -> list[Path]:
     """Build the packages that `make bundle` does not, and return all files of the release."""
     # In the checkout, hatchling would follow the links in node_modules, and pack what they name.
@@ -62,9 +89,8 @@ def build() -> list[Path]:
         run("git", "checkout-index", "--all", f"--prefix={tree}/", cwd=ROOT)
         run(sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", DIST, cwd=Path(tree))
         go.pack(go.read_modules(Path(tree)), go.VERSION, DIST / "go")
-    # The wheel comes from the source package, so its checks show that both are complete.
-    pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
-    run(*pip_wheel, "--no-cache-dir", "--wheel-dir", DIST, DIST / SOURCE)
+    # The wheels come from the source package, so their checks show that it is complete too.
+    build_wheels(DIST / SOURCE, DIST)
     galaxy = ROOT / ".venv-ansible/bin/ansible-galaxy"
     run(galaxy, "collection", "build", "--force", "--output-path", DIST, ROOT / "ansible")
     run(HELM, "package", "--destination", DIST / "helm", ROOT / "cluster/helm/fusee")

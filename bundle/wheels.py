@@ -47,7 +47,8 @@ def install(python: Path, folder: Path, scratch: Path) -> list[Component]:
     Fusee's wheel gets a hash too, so pip refuses any requirement of it that `LOCK` does not meet.
     """
     site, own = folder / target.SITE_PACKAGES, scratch / "requirements.txt"
-    run(python, *_PIP, "wheel", "--no-deps", "--wheel-dir", scratch, ROOT)
+    # A host passes values on as bytes, so the native module would not help it.
+    run(python, *_PIP, "wheel", "--no-deps", "--wheel-dir", scratch, ROOT, FUSEE_NATIVE="0")
     (wheel,) = scratch.glob("*.whl")
     digest = hashlib.sha256(wheel.read_bytes()).hexdigest()
     own.write_text(f"./{wheel.name}[{EXTRAS}] --hash=sha256:{digest}")

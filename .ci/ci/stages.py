@@ -441,6 +441,14 @@ _PLATFORMS = (
     _loops("engine", 4.5),
     _loops("system", 5.5),
     Stage(
+        "native",
+        2.0,
+        "make test-native",
+        "fusee/record/codec tests/record bundle/native.py .ci/native",
+        "fusee pyproject.toml",
+        "cc .venv-oldest-pydantic",
+    ),
+    Stage(
         "floors",
         5.4,
         "make test-core-floors",
