@@ -88,7 +88,7 @@ def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any])
         baseline = extract_commit(commit, place / "baseline")
         for tree in (ROOT, baseline):
             compile_tree(tree)
-        has_native_targets = facts.get("native", False) and commit.startswith(BEFORE_NATIVE)
+        has_native_targets = facts["native"] and commit.startswith(BEFORE_NATIVE)
         plan = Plan(baseline, place, options.quick, options.time_limit, has_native_targets)
         measure_tails = partial(tails.measure, seconds=options.seconds)
         measures = cpu.measure, store_bytes.measure, ratios.measure, measure_tails, shapes.measure
