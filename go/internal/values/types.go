@@ -46,7 +46,13 @@ func writesItself(t reflect.Type) bool {
 	return implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t)
 }
 
+// scalarShape is that of each predeclared boolean, number and string type.
+var scalarShape shape
+
 func shapeOf(t reflect.Type) *shape {
+	if kind := t.Kind(); (kind <= reflect.Float64 || kind == reflect.String) && t.PkgPath() == "" {
+		return &scalarShape // Most parts of a value have such a type, and a look-up costs more.
+	}
 	if known, ok := shapes.Load(t); ok {
 		return known.(*shape)
 	}

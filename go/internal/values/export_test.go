@@ -1,0 +1,3 @@
+package values
+
+var ReadDirectly = readDirectly
