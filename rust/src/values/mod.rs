@@ -27,6 +27,7 @@ use std::any::{TypeId, type_name};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::mem::discriminant;
+use verified::Proof;
 
 const DEPTH_MAX: usize = 60;
 const DIGITS_MAX: usize = 100;
@@ -103,13 +104,21 @@ fn write<T: Payload>(value: &T) -> Result<(Json, Vec<String>), String> {
             doubts::read(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
         let mut doubts = Doubts::take();
         doubts.hides_variant |= has_null_in_some;
-        verify_written(&text, serde_json::to_string(&Sorted(&copy)).ok())?;
+        let rewritten = serde_json::to_string(&Sorted(&copy)).ok();
+        let is_same = rewritten.as_ref() == Some(&text);
+        verify_written(&text, rewritten.filter(|_| !is_same))?;
         if !doubts.is_empty() {
             // A panic in the user's `Debug` must not fail a value that can be stored.
             losses =
                 catch(|| losses::between(value, &copy, &text, &doubts, rewrite::<T>)).unwrap_or_default();
         }
-        Ok(!doubts.hides_variant && losses.is_empty())
+        Ok(if doubts.hides_variant || !losses.is_empty() {
+            Proof::Nothing
+        } else if is_same && doubts.is_empty() {
+            Proof::Stable
+        } else {
+            Proof::Storable
+        })
     };
     if has_null_in_some { verify().map(drop) } else { verified::once(TypeId::of::<T>(), &text, verify) }?;
     // A `RawValue` may have a line break, which would end the message.
@@ -134,9 +143,9 @@ pub(crate) fn within(json: Json, bytes_max: usize) -> Result<Json, Failure> {
     Err(Failure::new(kind::PAYLOAD_TOO_LARGE, text).non_retryable())
 }
 
-/// `rewritten` is the text of the value's copy, if that can be written.
+/// `rewritten` is the text of the value's copy, if that can be written and differs.
 fn verify_written(text: &str, rewritten: Option<String>) -> Result<(), String> {
-    if let Some(rewritten) = rewritten.filter(|rewritten| *rewritten != text)
+    if let Some(rewritten) = rewritten
         && let (Ok(original), Ok(copy)) = (text.parse(), rewritten.parse())
         && count_fields(&copy) < count_fields(&original)
     {
@@ -228,7 +237,8 @@ pub(crate) fn read<T: Payload>(json: &Json, refuses_renames: bool) -> Result<T, 
     let refusal =
         |why| Failure::new(kind::DECODE, format!("cannot read the value as {}: {why}", type_name::<T>()));
     let value: T = doubts::read(text).map_err(|error| refusal(error.to_string()))?;
-    if let Ok(rewritten) = serde_json::to_string(&Sorted(&value))
+    if !verified::is_stable(TypeId::of::<T>(), text)
+        && let Ok(rewritten) = serde_json::to_string(&Sorted(&value))
         && rewritten != text
     {
         verify_read(text, &rewritten, reread::<T>, refuses_renames).map_err(refusal)?;

@@ -11,18 +11,41 @@ const SLOTS: usize = 4096;
 static HASHES: [AtomicU64; SLOTS] = [const { AtomicU64::new(0) }; SLOTS];
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// Calls `verify`, unless it has recently returned true for the same type and text.
+/// What the reading of one value's text has shown about all values with that type and text.
+pub(super) enum Proof {
+    Nothing,
+    Storable,
+    /// They can be stored, the type reads each key, and it writes the copy as the same text.
+    Stable,
+}
+
+/// Returns the slot of a text, and its hash. The lowest bit is free, and marks a stable text in the slot.
+fn find(of: TypeId, text: &str) -> (&'static AtomicU64, u64) {
+    let hash = HASHER.hash_one((of, text));
+    (&HASHES[hash as usize % SLOTS], hash & !1)
+}
+
+/// Calls `verify`, unless it has recently proved something for the same type and text.
 pub(super) fn once(
     of: TypeId,
     text: &str,
-    verify: impl FnOnce() -> Result<bool, String>,
+    verify: impl FnOnce() -> Result<Proof, String>,
 ) -> Result<(), String> {
-    let hash = HASHER.hash_one((of, text));
-    let slot = &HASHES[hash as usize % SLOTS];
-    if slot.load(Relaxed) != hash && verify()? {
-        slot.store(hash, Relaxed);
+    let (slot, hash) = find(of, text);
+    if slot.load(Relaxed) & !1 != hash {
+        match verify()? {
+            Proof::Nothing => {}
+            Proof::Storable => slot.store(hash, Relaxed),
+            Proof::Stable => slot.store(hash | 1, Relaxed),
+        }
     }
     Ok(())
+}
+
+/// Reports whether a text has recently proved to be stable for a type.
+pub(super) fn is_stable(of: TypeId, text: &str) -> bool {
+    let (slot, hash) = find(of, text);
+    slot.load(Relaxed) == hash | 1
 }
 
 #[cfg(test)]
@@ -32,8 +55,8 @@ mod tests {
     #[test]
     fn a_success_covers_no_other_type_or_text_and_a_failure_is_repeated() {
         let (one, other, refuse) = (TypeId::of::<u8>(), TypeId::of::<i8>(), || Err(String::new()));
-        assert!(once(one, "first", || Ok(true)).is_ok());
-        assert!(once(one, "second", || Ok(false)).is_ok());
+        assert!(once(one, "first", || Ok(Proof::Storable)).is_ok());
+        assert!(once(one, "second", || Ok(Proof::Nothing)).is_ok());
         for (of, text) in [(other, "first"), (one, "second"), (one, "second")] {
             assert!(once(of, text, refuse).is_err());
         }

@@ -2,6 +2,7 @@
 
 use crate::support::*;
 use serde_json::value::RawValue;
+use std::cell::Cell;
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -273,6 +274,76 @@ fn a_missing_field_and_a_changing_default_are_refused_but_no_unknown_key() {
     );
     assert_has(read::<Price>(json!({"amount": 5})).unwrap_err(), &["missing field `cents`"]);
     assert_has(read::<Keyed>(json!({})).unwrap_err(), &["must be constant"]);
+}
+
+thread_local! {
+    static COUNTER: Cell<u64> = const { Cell::new(0) };
+    static WRITES: Cell<u64> = const { Cell::new(0) };
+}
+
+/// A default that differs in each reading.
+fn next_count() -> u64 {
+    COUNTER.replace(COUNTER.get() + 1)
+}
+
+fn counting_writes<S: serde::Serializer>(seed: &u64, out: S) -> Result<S::Ok, S::Error> {
+    WRITES.set(WRITES.get() + 1);
+    out.serialize_u64(*seed)
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Defaulted {
+    Constant,
+    Omitted {
+        #[serde(default = "next_count", skip_serializing_if = "is_even")]
+        count: u64,
+    },
+    Ignored {
+        #[serde(default = "next_count", skip_deserializing)]
+        count: u64,
+    },
+}
+
+fn is_even(count: &u64) -> bool {
+    count.is_multiple_of(2)
+}
+
+/// The SDK knows nothing about the texts of the twin that the test never writes.
+#[derive(Debug, Serialize, Deserialize)]
+struct Twin<const IS_WRITTEN: bool> {
+    #[serde(serialize_with = "counting_writes")]
+    seed: u64,
+    generated: Generated,
+    defaulted: Defaulted,
+}
+
+#[test]
+fn a_text_that_the_sdk_has_just_written_reads_like_any_other() {
+    /// Returns the outcome, and how often the SDK has written the value again.
+    fn read_twin<const IS_WRITTEN: bool>(stored: &Error) -> (Option<(Generated, Defaulted)>, u64) {
+        COUNTER.set(11);
+        WRITES.set(0);
+        let twin = stored.data::<Twin<IS_WRITTEN>>("Data").ok().flatten();
+        (twin.map(|twin| (twin.generated, twin.defaulted)), WRITES.get())
+    }
+
+    let (mut spared, mut refused) = (0, 0);
+    for seed in 0..3000 {
+        let count = seed / 3 % 4;
+        let defaulted = match seed % 3 {
+            0 => Defaulted::Constant,
+            1 => Defaulted::Omitted { count },
+            _ => Defaulted::Ignored { count },
+        };
+        COUNTER.set(1); // The copy of an ignored 1 has the same text, by chance.
+        let value = Twin::<true> { seed, generated: generate(seed, seed / 12 % 3), defaulted };
+        let stored = Error::new("Data", "").with_data(&value);
+        let ((short, writes), (general, _)) = (read_twin::<true>(&stored), read_twin::<false>(&stored));
+        assert_eq!(short, general, "seed {seed}: {value:?}");
+        spared += u32::from(writes == 0);
+        refused += u32::from(general.is_none());
+    }
+    assert!(spared > 100 && refused > 100, "{spared} were spared a writing, and {refused} were refused");
 }
 
 #[test]
