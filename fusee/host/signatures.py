@@ -54,7 +54,11 @@ class StepSignature(_RawSignature):
         self._params[0].codec.where = "the step's input"
 
     def snapshot_call(
-        self, args: tuple[Any, ...], kwargs: dict[str, Any], is_retried: bool = False
+        self,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        is_retried: bool = False,
+        copies: bool = True,
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
         """See `CallSignature.snapshot_call`. Nothing can change the input."""
         if not args:
@@ -64,9 +68,6 @@ class StepSignature(_RawSignature):
         if len(data) > self._limit:
             raise too_large(len(data), self._limit, "the step's input")
         return data, (value,), kwargs
-
-    def uncopied_call(self, args: tuple[Any, ...]) -> None:
-        """See `CallSignature.uncopied_call`. `snapshot_call` makes no copy either."""
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]

@@ -733,19 +733,17 @@ class Activation:
         data = None if machine.skipped is None else machine.skipped_input(name)
         if data is not None and spec.signature.has_small_arguments(data, args, kwargs):
             args, kwargs = (), {}  # The step has finished, and never runs again (J-16).
-        elif (
-            (history := machine.history) is not None
-            and (history.results or machine.inputs is not None)  # The run has large values.
-            and history.deliveries
-            and history.deliveries[0].position == machine.next_position
-            and not kwargs
-            and (data := spec.signature.uncopied_call(args)) is not None
-        ):
-            pass  # Its outcome is the next event, so no function ever gets these arguments (PV-9).
         else:
             is_retried = spec.retry is not None or options.retry is not None
+            # If its outcome is the next event, no function ever gets these arguments (PV-9).
+            history = machine.history
+            copies = not (
+                history is not None
+                and history.deliveries
+                and history.deliveries[0].position == machine.position + 1
+            )
             try:
-                data, args, kwargs = spec.signature.snapshot_call(args, kwargs, is_retried)
+                data, args, kwargs = spec.signature.snapshot_call(args, kwargs, is_retried, copies)
             except BaseException:
                 machine.refused_at = machine.next_position
                 raise

@@ -321,33 +321,33 @@ class CallSignature:
         return data
 
     def snapshot_call(
-        self, args: tuple[Any, ...], kwargs: dict[str, Any], is_retried: bool = False
+        self,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        is_retried: bool = False,
+        copies: bool = True,
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
         """Return the payload of a step's call, and a copy of the arguments to run it with.
 
-        `is_retried` says that each attempt will pass that copy through `copy_call`.
+        `is_retried` says that each attempt will pass that copy through `copy_call`. Without
+        `copies`, the result may have the arguments themselves (see `Snapshotter.take`).
         """
-        if not kwargs and (simple := self._simple_call(args)):
+        if not kwargs and (simple := self._simple_call(args, copies)):
             if is_retried:
                 placed = list(zip(self._positional, simple[1], strict=False))
                 return simple[0], _for_retries(simple[1], placed, simple[0]), kwargs
             return simple[0], simple[1], kwargs
         placed = self._place(args, kwargs)
-        copies: dict[str, Any] = {}
-        lowered = self._lower(placed, copies)
+        copied: dict[str, Any] = {}
+        lowered = self._lower(placed, copied)
         data, is_simple = self._write(lowered), True
         for param, value in placed:
-            if param.key not in copies:
-                copies[param.key] = self._decoded(param, value, lowered[param.key])
+            if param.key not in copied:
+                copied[param.key] = self._decoded(param, value, lowered[param.key])
                 is_simple = is_simple and type(value) in param.plain
-        placed = [(param, copies[param.key]) for param, _ in placed]
+        placed = [(param, copied[param.key]) for param, _ in placed]
         args, kwargs = _as_given(placed, kwargs)
         return data, _for_retries(args, placed, data) if is_retried and is_simple else args, kwargs
-
-    def uncopied_call(self, args: tuple[Any, ...]) -> bytes | None:
-        """Return the payload that `snapshot_call` would, if all arguments fit and are simple."""
-        simple = self._simple_call(args, copies=False)
-        return None if simple is None else simple[0]
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]

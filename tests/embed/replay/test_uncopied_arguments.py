@@ -14,11 +14,12 @@ from tests.support.aio import in_loop, until
 @in_loop
 async def test_a_step_that_is_still_open_does_not_see_later_changes(tmp_path, monkeypatch, key):
     seen, uncopied, may_end = [], [], asyncio.Event()
-    uncopied_call = CallSignature.uncopied_call
+    snapshot_call = CallSignature.snapshot_call
 
-    def note_call(self, args):
-        uncopied.append(args[0]["number"])
-        return uncopied_call(self, args)
+    def note_call(self, args, kwargs, is_retried, copies):
+        if not copies:
+            uncopied.append(args[0]["number"])
+        return snapshot_call(self, args, kwargs, is_retried, copies)
 
     async def advance(order: dict) -> dict:
         return order | {"number": order["number"] + 1}
@@ -37,7 +38,7 @@ async def test_a_step_that_is_still_open_does_not_see_later_changes(tmp_path, mo
         await ctx.step(advance, order)
         return await shipping
 
-    monkeypatch.setattr(CallSignature, "uncopied_call", note_call)
+    monkeypatch.setattr(CallSignature, "snapshot_call", note_call)
     async with Engine.open(tmp_path, workflows=[flow], key=key, drain=0) as engine:
         await engine.start(flow, "r")
         await until(lambda: seen)
