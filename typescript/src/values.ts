@@ -371,11 +371,23 @@ export function decode(json: unknown): unknown {
   if (typeof json !== "object" || json === null) return json;
   if (Array.isArray(json)) return json.map(decode);
   const fields = json as Record<string, unknown>;
+  if (isFlat(fields)) return { ...fields };
   if (TAG in fields && Object.hasOwn(fields, TAG)) return decodeTag(fields[TAG]);
   if (PYTHON_TAG in fields && Object.hasOwn(fields, PYTHON_TAG)) {
     return decodePythonTag(fields[PYTHON_TAG]);
   }
   return decodeFields(fields);
+}
+
+/** Most objects have neither a reserved key nor a nested object. One pass shows both. */
+function isFlat(fields: Record<string, unknown>): boolean {
+  for (const key in fields) {
+    const item = fields[key];
+    if (key === TAG || key === PYTHON_TAG || (typeof item === "object" && item !== null)) {
+      return false;
+    }
+  }
+  return true;
 }
 
 function decodeFields(fields: object): object {
