@@ -15,6 +15,7 @@ thread_local! {
     static HIDES_VARIANT: Cell<bool> = const { Cell::new(false) };
     /// A null has been written since the newest `Some` began and the newest collection ended.
     static IS_NULL: Cell<bool> = const { Cell::new(false) };
+    static OMITS_FIELD: Cell<bool> = const { Cell::new(false) };
     /// The keys of the struct that is being read.
     static KEYS: Cell<Names> = const { Cell::new(&[]) };
     static IGNORING: RefCell<Vec<Names>> = const { RefCell::new(Vec::new()) };
@@ -55,6 +56,17 @@ pub(super) fn note_some() {
     if IS_NULL.get() {
         HIDES_VARIANT.set(true);
     }
+}
+
+/// Notes a field that `skip_serializing_if` has left out.
+#[inline]
+pub(super) fn note_omission() {
+    OMITS_FIELD.set(true);
+}
+
+/// Returns whether this thread has left out a field since the last call.
+pub(super) fn take_omission() -> bool {
+    OMITS_FIELD.take()
 }
 
 /// Reads JSON as `serde_json::from_str` does, and notes doubts. Each reading of a user's type goes through

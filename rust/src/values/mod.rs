@@ -104,8 +104,11 @@ fn write<T: Payload>(value: &T) -> Result<(Json, Vec<String>), String> {
             doubts::read(&text).map_err(|error| format!("the type cannot read what it writes ({error})"))?;
         let mut doubts = Doubts::take();
         doubts.hides_variant |= has_null_in_some;
+        doubts::take_omission();
         let rewritten = serde_json::to_string(&Sorted(&copy)).ok();
         let is_same = rewritten.as_ref() == Some(&text);
+        // The default of an omitted field may be another one in the next reading.
+        let is_whole = !doubts::take_omission();
         verify_written(&text, rewritten.filter(|_| !is_same))?;
         if !doubts.is_empty() {
             // A panic in the user's `Debug` must not fail a value that can be stored.
@@ -114,7 +117,7 @@ fn write<T: Payload>(value: &T) -> Result<(Json, Vec<String>), String> {
         }
         Ok(if doubts.hides_variant || !losses.is_empty() {
             Proof::Nothing
-        } else if is_same && doubts.is_empty() {
+        } else if is_same && is_whole && doubts.is_empty() {
             Proof::Stable
         } else {
             Proof::Storable

@@ -3,9 +3,9 @@
 //! serde passes each standard collection to `collect_map` or `collect_seq`, where its type has a name.
 //! Every other collection keeps its order, which may have a meaning.
 //!
-//! The same pass tells the module `doubts` of each `Some` and each null.
+//! The same pass tells the module `doubts` of each `Some`, each null and each omitted field.
 
-use super::doubts::{note_null, note_some};
+use super::doubts::{note_null, note_omission, note_some};
 use serde::ser::{self, Serialize, Serializer};
 use std::any::type_name;
 
@@ -72,7 +72,12 @@ macro_rules! forward {
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, $($field: Name,)? value: &T) -> Result<(), S::Error> {
                 self.0.$method($($field,)? &Sorted(value))
-            })+
+            }
+
+            $(fn skip_field(&mut self, $field: Name) -> Result<(), S::Error> {
+                note_omission();
+                self.0.skip_field($field)
+            })?)+
 
             fn end(self) -> Result<S::Ok, S::Error> {
                 note_null(false);

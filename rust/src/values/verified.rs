@@ -15,7 +15,7 @@ static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 pub(super) enum Proof {
     Nothing,
     Storable,
-    /// They can be stored, the type reads each key, and it writes the copy as the same text.
+    /// They can be stored, the type reads each key, and it writes all fields of the copy as the same text.
     Stable,
 }
 

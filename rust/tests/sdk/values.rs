@@ -335,7 +335,7 @@ fn a_text_that_the_sdk_has_just_written_reads_like_any_other() {
             1 => Defaulted::Omitted { count },
             _ => Defaulted::Ignored { count },
         };
-        COUNTER.set(1); // The copy of an ignored 1 has the same text, by chance.
+        COUNTER.set(1 + seed / 36 % 2); // By chance, the copy may have the same text.
         let value = Twin::<true> { seed, generated: generate(seed, seed / 12 % 3), defaulted };
         let stored = Error::new("Data", "").with_data(&value);
         let ((short, writes), (general, _)) = (read_twin::<true>(&stored), read_twin::<false>(&stored));
