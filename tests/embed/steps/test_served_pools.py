@@ -14,6 +14,7 @@ import fusee
 from fusee import Context, Engine, Retry, current_step, workflow
 from fusee.executor import pools
 from tests.support.aio import in_loop, until
+from tests.support.virtual_time import run_in_virtual_time
 
 TOKENS = fusee.Stream[int]("tokens")
 calls = []
@@ -335,9 +336,14 @@ async def test_a_step_that_nothing_takes_fails_once_with_pool_timeout():
     assert time.monotonic() - began < 5
 
 
-@in_loop
-async def test_pool_timeout_does_not_count_while_the_function_runs():
-    assert await result_of(wait, 0.3, pool_timeout=0.1) == "done"
+def test_pool_timeout_does_not_count_while_the_function_runs(tmp_path):
+    flow = running(wait, pool_timeout=0.1)
+
+    async def work(engine):
+        engine.serve("heavy", steps=[wait])
+        return await engine.run(flow, "r", [0.3])
+
+    assert run_in_virtual_time(work, tmp_path, flow) == "done"
 
 
 @in_loop
@@ -395,15 +401,23 @@ async def test_closing_cuts_off_a_longer_step_in_time_and_it_runs_again(tmp_path
 
 @in_loop
 async def test_a_function_that_ignores_its_timeout_keeps_its_slot_and_the_engine_goes_on():
-    release = threading.Event()
+    began, release = threading.Event(), threading.Event()
 
     def hang() -> None:
-        release.wait(30)
+        began.set()
+        release.wait(300)
+
+    async def has_begun() -> bool:
+        return began.is_set()
 
     @workflow
     async def both(ctx: Context) -> int:
-        with pytest.raises(fusee.StepTimeout):
-            await ctx.options(pool="p", timeout=0.05).step(hang)
+        errors = []
+        while not await ctx.step(has_begun):  # On a busy machine, a timeout can precede the call.
+            with pytest.raises((fusee.StepTimeout, fusee.PoolTimeout)) as raised:
+                await ctx.options(pool="p", timeout=0.05, pool_timeout=0.2).step(hang)
+            errors.append(raised.type)
+        assert fusee.StepTimeout in errors
         with pytest.raises(fusee.PoolTimeout):
             await ctx.options(pool="p", pool_timeout=0.2).step(triple, 1)
         await ctx.wait_for("released")
