@@ -24,7 +24,14 @@ from typing import Any
 import msgspec
 
 from bench import code_cache, cpu, ratios, store_bytes, zones
-from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit, resolve_commit
+from bench.deployment import (
+    ROOT,
+    BenchmarkError,
+    compile_native,
+    compile_tree,
+    extract_commit,
+    resolve_commit,
+)
 from bench.gains import BEFORE_NATIVE, REFERENCE
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
 from bench.rounds import Plan
@@ -86,6 +93,8 @@ def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any])
         facts["against"] = commit[: len(REFERENCE)]
         print(f"Gains are over commit {facts['against']}: more than 1 is better.\n")
         baseline = extract_commit(commit, place / "baseline")
+        if facts["native"]:  # Otherwise its gain would hide a loss against a later commit.
+            compile_native(baseline)
         for tree in (ROOT, baseline):
             compile_tree(tree)
         has_native_targets = facts["native"] and commit.startswith(BEFORE_NATIVE)

@@ -62,6 +62,14 @@ def extract_commit(commit: str, directory: Path, *more: str) -> Path:
     return directory
 
 
+def compile_native(tree: Path) -> None:
+    """Build the native module of an extracted tree, if that commit has one."""
+    from bundle.native import MODULE, SOURCE, compile_module  # It needs hatchling.
+
+    if (tree / SOURCE).exists():
+        compile_module(tree / SOURCE, tree / MODULE)
+
+
 def compile_tree(tree: Path) -> None:
     """Cache a tree's bytecode, so that no measured process spends time or memory on compiling."""
     compileall.compile_dir(tree / "fusee", quiet=2, workers=0)
