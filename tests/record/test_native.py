@@ -293,9 +293,10 @@ def check_no_leaks():
         gc.collect()
         return sys.getallocatedblocks(), sum(map(sys.getrefcount, watched))
 
-    before, after = counts(20), counts(200)
-    assert after[0] - before[0] < 100
-    assert after[1] == before[1]
+    blocks, references = zip(*map(counts, (20, 200, 200, 200)), strict=True)
+    # A leak adds blocks each time, whereas the interpreter's caches soon stop growing.
+    assert min(after - before for before, after in itertools.pairwise(blocks)) < 100
+    assert len({*references}) == 1
 
 
 def test_no_outcome_leaks_memory_or_references():
