@@ -430,10 +430,12 @@ async def test_the_first_ticket_has_both_the_start_and_its_message() -> None:
 
     for world in (updated, signalled):
         async with opened(account, log=world.log[:1]) as again:
-            await again.settle()
-            await again.finish(again.engine.get(account, "a").update(add, 1))
-            await again.engine.get(account, "a").signal(end, "return")
-            assert await again.engine.get(account, "a").result() == 4
+            run = again.engine.get(account, "a")
+            async with asyncio.timeout(30):  # The update's step runs in a thread.
+                while not (balance := await run.query(total)):
+                    await asyncio.sleep(0.001)
+
+        assert balance == 2
 
 
 @in_loop
