@@ -14,7 +14,7 @@ from fusee.integrations import frameworks
 from tests.support.virtual_time import run_in_virtual_time
 
 ROOT = Path(__file__).parents[2]
-INTEGRATIONS = ("fingerprints", "frameworks", "pydantic_ai", "openai_agents")
+INTEGRATIONS = ("fingerprints", "frameworks", "long_chats", "pydantic_ai", "openai_agents")
 OWN_MODULES = tuple(f"fusee.integrations.{name}." for name in INTEGRATIONS)
 
 

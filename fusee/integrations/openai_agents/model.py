@@ -1,8 +1,8 @@
 """Runs each request of a model as a step.
 
-The step's arguments are the instructions and the history. It alone retries the request. The events
-of a streamed request reach workflow code when the step has ended, with adjacent deltas joined; the
-live text goes to a `fusee.Stream`.
+The step's arguments are the instructions and the history, or with `long_chats` their digest. It
+alone retries the request. The events of a streamed request reach workflow code when the step has
+ended, with adjacent deltas joined; the live text goes to a `fusee.Stream`.
 """
 
 # pyright: reportPrivateUsage=false
@@ -10,9 +10,11 @@ live text goes to a `fusee.Stream`.
 from __future__ import annotations
 
 import asyncio
+import copy
 import dataclasses
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import aclosing
+from functools import partial
 from importlib import import_module
 from typing import Any, cast
 
@@ -41,6 +43,7 @@ from pydantic_core import to_jsonable_python
 
 import fusee
 from fusee.integrations.frameworks import diagnose, is_transient_status, own_error, retry_after
+from fusee.integrations.long_chats import ADVICE, call_request, digest_of, is_digest
 from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.retry_policy import RetryPolicy
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
@@ -131,6 +134,9 @@ class StepModel(Model):
         prepare_tools(tool for tool in tools if not isinstance(tool, FunctionTool))
         definitions = (model_settings, tools, output_schema, handoffs, tracing)
         policy = RetryPolicy(scope.model_retry, is_stream=with_events)
+        given = {key: value for key, value in conversation.items() if value is not None}
+        if scope.prompt is not None:
+            given[_ASKED] = scope.prompt
         request = _Request(
             self._model,
             definitions,
@@ -140,20 +146,21 @@ class StepModel(Model):
             TimeLimit(scope.model_timeout, policy) if scope.model_timeout else None,
             getattr(scope.options.model["retry"], "attempts", 1),
             scope.batch,
+            (system_instructions, input, given),
         )
-        step, name = ctx.options(**scope.options.model).step, f"{scope.agent.name}.model"
-        given = {key: value for key, value in conversation.items() if value is not None}
-        if scope.prompt is not None:
-            given[_ASKED] = scope.prompt
+        name = f"{scope.agent.name}.model"
+        step = partial(ctx.options(**scope.options.model).step, name, request.send)
         try:
-            try:
-                operation = step(name, request.send, system_instructions, input, given)
-            except fusee.EncodeError:  # The client also accepts its own classes in place of dicts.
-                input, given = to_jsonable_python((input, given), fallback=list, exclude_none=True)
-                operation = step(name, request.send, system_instructions, input, given)
+            operation = call_request(
+                ctx,
+                partial(request.call_whole, step),
+                partial(request.call_with_digest, step),
+                long_chats=scope.options.long_chats,
+            )
         except fusee.PayloadTooLarge as error:
-            what = f"the request of agent '{scope.agent.name}' to its model{_largest_item(input)}"
-            raise too_large(what, error) from None
+            largest = _largest_item(request.arguments[1])
+            what = f"the request of agent '{scope.agent.name}' to its model{largest}"
+            raise too_large(what, error, advice=f"{ADVICE}, or ") from None
         try:
             record: dict[str, Any] = await operation
         except fusee.PayloadTooLarge as error:
@@ -187,11 +194,29 @@ class _Request:
     time_limit: TimeLimit | None
     attempts: int | None
     batch: Batch
+    arguments: tuple[str | None, Any, dict[str, Any]]
+    """Those of `send`, as this load of the run has built them. They replace a recorded digest."""
+
+    def call_whole(self, step: Callable[..., fusee.Op[Any]]) -> fusee.Op[Any]:
+        """Call the step with the request as its input."""
+        try:
+            return step(*self.arguments)
+        except fusee.EncodeError:  # The client also accepts its own classes in place of dicts.
+            data = to_jsonable_python(self.arguments[1:], fallback=list, exclude_none=True)
+            self.arguments = (self.arguments[0], data[0], data[1])
+            return step(*self.arguments)
+
+    def call_with_digest(self, step: Callable[..., fusee.Op[Any]]) -> fusee.Op[Any]:
+        """Call the step with the request's digest as its input."""
+        self.arguments = copy.deepcopy(self.arguments)  # Workflow code may change the history.
+        return step(None, digest_of(self.arguments), {})
 
     async def send(
         self, instructions: str | None, input: Any, conversation: dict[str, Any]
     ) -> dict[str, Any]:
         """Make one attempt, and return the record of its answer."""
+        if is_digest(input):  # Each attempt gets a copy, because a model may change its input.
+            instructions, input, conversation = copy.deepcopy(self.arguments)
         rest: dict[str, Any] = dict.fromkeys(("previous_response_id", "conversation_id", "prompt"))
         rest |= conversation
         stamp = self.batch.stamp(rest.pop(_ASKED, None))

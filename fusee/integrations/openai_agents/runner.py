@@ -71,6 +71,7 @@ def durable(
     tool_timeout: str | timedelta | float | None = None,
     sequential_tools: bool = False,
     strict_context: bool = False,
+    long_chats: bool = False,
 ) -> AgentT:
     """Make an agent durable when workflow code runs it.
 
@@ -93,6 +94,9 @@ def durable(
             sees the changes of those before it. Set it if a tool changes the context.
         strict_context: Whether a change of the context that is not recorded always raises
             `DurabilityError`. By default, one that may be harmless gets a warning in the log.
+        long_chats: Whether a model request of more than 4 MiB goes on instead of raising
+            `PayloadTooLarge`. The journal then records its digest, so a request that is repeated
+            after a deploy is the one that the new code builds.
 
     Returns:
         The same agent.
@@ -105,7 +109,12 @@ def durable(
         raise TypeError(f"durable() takes an agents.Agent, not {agent!r}")
     if not isinstance(tokens, fusee.Stream | None):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"tokens={tokens!r}: give a fusee.Stream[str](...)")
-    for name, flag in (("sequential_tools", sequential_tools), ("strict_context", strict_context)):
+    flags = {
+        "sequential_tools": sequential_tools,
+        "strict_context": strict_context,
+        "long_chats": long_chats,
+    }
+    for name, flag in flags.items():
         if type(flag) is not bool:
             raise TypeError(f"{name}={flag!r}: give True or False")
     model: dict[str, Any] = {"retry": retry, "timeout": timeout, "limit": limit}
@@ -114,7 +123,7 @@ def durable(
         fusee.step(**options)  # This checks them.
     _prepare_reachable(agent)
     filter_replays()
-    setattr(agent, _OPTIONS, Options(model, tool, tokens, sequential_tools, strict_context))
+    setattr(agent, _OPTIONS, Options(model, tool, tokens, **flags))
     return agent
 
 

@@ -35,6 +35,7 @@ class Options:
     tokens: fusee.Stream[str] | None
     sequential_tools: bool
     strict_context: bool
+    long_chats: bool
 
 
 @dataclass

@@ -85,11 +85,13 @@ def attached(error: BaseException | None, name: str) -> Any:
     return json.loads(zlib.decompress(data)) if isinstance(data, bytes) else None
 
 
-def too_large(what: str, error: fusee.PayloadTooLarge, opening: str = "") -> fusee.PayloadTooLarge:
+def too_large(
+    what: str, error: fusee.PayloadTooLarge, opening: str = "", advice: str = ""
+) -> fusee.PayloadTooLarge:
     """Return an error that names a request or a tool, and not the function of its step."""
     return fusee.PayloadTooLarge(
-        f"{opening}{what} has {error.size:,} bytes, over the limit of {error.limit:,}; keep "
-        'images and files outside the journal and pass references, as "Images and files" in '
+        f"{opening}{what} has {error.size:,} bytes, over the limit of {error.limit:,}; {advice}"
+        'keep images and files outside the journal and pass references, as "Images and files" in '
         "docs/openai-agents.md shows",
         error.size,
         error.limit,

@@ -50,8 +50,10 @@ class Backend(durable_exec.RegisteredOperationBackend[Any]):
         *,
         tokens: fusee.Stream[str] | None,
         models: Mapping[str, Model],
+        long_chats: bool,
     ) -> None:
         self.agent, self.rules, self.tokens, self.models = agent, rules, tokens, models
+        self.long_chats = long_chats
         self.is_local = fusee.current_context() is not None
         """Whether workflow code has built the agent, whose tools may then see its variables."""
         self.request_step = step_function(**model)

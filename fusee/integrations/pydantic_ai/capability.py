@@ -69,6 +69,9 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         strict_context: Raise `UserError` instead of logging a warning when a step changes state
             that the journal does not record, such as a list behind a function in `deps`, or when a
             tool or a hook would get another value than in a plain agent.
+        long_chats: Whether a model request of more than 4 MiB goes on instead of raising
+            `PayloadTooLarge`. The journal then records its digest, so a request that is repeated
+            after a deploy is the one that the new code builds.
         models: Further model instances that a run may select, by name.
         event_stream_handler: A handler of the agent's events, which is called in steps.
 
@@ -96,6 +99,7 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         tool_timeout: str | timedelta | float | None = None,
         shared: Sequence[type] = (),
         strict_context: bool = False,
+        long_chats: bool = False,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[Deps] | None = None,
     ) -> None:
@@ -105,9 +109,10 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         classes = (shared,) if isinstance(shared, type) else tuple(shared)
         if not all(isinstance(cast("object", cls), type) for cls in classes):
             raise TypeError("shared= takes classes, as in shared=[httpx.AsyncClient]")
-        if not isinstance(cast("object", strict_context), bool):
-            raise TypeError(f"strict_context={strict_context!r}: give True or False")
-        self._tokens = tokens
+        for option, flag in (("strict_context", strict_context), ("long_chats", long_chats)):
+            if type(flag) is not bool:
+                raise TypeError(f"{option}={flag!r}: give True or False")
+        self._tokens, self._long_chats = tokens, long_chats
         self._named_models: dict[str, Model] = dict(models or {})
         self._rules = ContextRules((*ALWAYS_SHARED, *classes), strict_context)
         self._model_options: dict[str, Any] = {"retry": retry, "timeout": timeout, "limit": limit}
@@ -122,6 +127,7 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
             self._rules,
             tokens=self._tokens,
             models=self._named_models,
+            long_chats=self._long_chats,
         )
 
     def register_model(self, model_id: str, model: Model) -> None:

@@ -3,7 +3,7 @@
 An attempt gets a copy of the workflow's own objects as long as their JSON equals the record. That
 spares it a second validation, which is slow and may not be idempotent. After a restart the JSON can
 differ, for example with a changed prompt. The attempt then reads the record, so one idempotency key
-has one input.
+has one input. If the record is only a request's digest, the attempt gets the workflow's objects.
 """
 
 from __future__ import annotations

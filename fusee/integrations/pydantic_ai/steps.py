@@ -22,6 +22,7 @@ from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
 import fusee
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
 from fusee.integrations.frameworks import own_error, warn_of_lost_usage
+from fusee.integrations.long_chats import ADVICE, call_request, digest_of
 from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models, validators
 from fusee.integrations.pydantic_ai.aliases import note_aliases
 from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
@@ -132,6 +133,7 @@ class Call:
         is_request = isinstance(operation.operation_id, durable_exec.ModelRequestId)
         is_first = is_request and live.run_step <= 1
         self._input = Input(params, sent, is_unstamped=is_first and not self._is_legacy)
+        self._sends_history = self._is_model and "messages" in self._input.data
         self._model: Any = backend.models.get(getattr(params, "model_id", ""), live.model)
         self._session = mcp_sessions.session_of(operation.operation_id, params)
         tool = function_tool(operation.operation_id, params)
@@ -171,7 +173,7 @@ class Call:
         await wait_in_order()
         token = _CALL.set(self)
         try:
-            step = ctx.step(self._name, self._step, self._input.data, context)
+            step = self._call_step(ctx, context)
         except fusee.PayloadTooLarge as error:
             raise self._too_large("input", error) from None
         finally:
@@ -202,6 +204,20 @@ class Call:
             restore_arguments({**self._input.params.tool_args}, result["arguments"], self._function)
         return self._operation.result_codec.load(result["value"])
 
+    def _call_step(self, ctx: fusee.Context, context: dict[str, Any]) -> fusee.Op[dict[str, Any]]:
+        def call(input: dict[str, Any]) -> fusee.Op[dict[str, Any]]:
+            return ctx.step(self._name, self._step, input, context)
+
+        data = self._input.data
+        if not self._sends_history:
+            return call(data)
+        return call_request(
+            ctx,
+            lambda: call(data),
+            lambda: call(digest_of(data)),
+            long_chats=self._backend.long_chats,
+        )
+
     async def _record_usage(self) -> None:
         """Record in a further step the usage of a tool that was stopped before it could do so."""
         has_context = self._is_call and self._messages is not None
@@ -224,12 +240,13 @@ class Call:
 
     def _too_large(self, part: str, error: fusee.PayloadTooLarge) -> fusee.PayloadTooLarge:
         where = f"the {part} of step {self._name!r} in turn {self._context.run_step} of the agent"
-        is_request = self._is_model and part == "input"
-        reason = "A request holds the whole conversation. " if is_request else ""
+        advice = "Store"
+        if self._sends_history and part == "input":
+            advice = f"A request holds the whole conversation, so {ADVICE}. Or store"
         opening = "the step has run, but " if part == "result" else ""
         return fusee.PayloadTooLarge(
-            f"{opening}{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {reason}"
-            "Store files elsewhere and pass their URLs; see 'Large files' in docs/pydantic-ai.md",
+            f"{opening}{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {advice}"
+            " files elsewhere and pass their URLs; see 'Large files' in docs/pydantic-ai.md",
             error.size,
             error.limit,
             where,
