@@ -41,6 +41,6 @@ for (const name of readdirSync("dist", { recursive: true })) {
 }
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
 // Both builds have the same declarations, or the compiler would take their classes for different.
-for (const entry of ["index", "testing"]) {
+for (const entry of ["index", "ai", "testing"]) {
   writeFileSync(`dist/cjs/${entry}.d.mts`, `export * from "./${entry}.js";\n`);
 }

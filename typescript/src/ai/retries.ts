@@ -1,0 +1,55 @@
+/** What a provider's error means for the retries of its step. */
+
+import { NonRetryable, RetryAfter } from "../errors.js";
+
+const RETRY_AFTER_MS_MAX = 3_600_000;
+/** The AI SDK's errors for a request that no provider will accept. */
+const MISTAKE =
+  /^AI_(InvalidArgument|InvalidPrompt|LoadAPIKey|LoadSetting|NoSuchModel|UnsupportedFunctionality)Error$/;
+
+/** The fields of `APICallError`, of the gateway's errors, and of an error within a stream. */
+interface Hints {
+  name?: string;
+  message?: string;
+  code?: unknown;
+  statusCode?: number;
+  isRetryable?: boolean;
+  responseHeaders?: Record<string, string>;
+  cause?: Hints;
+}
+
+function isTransient({ name, code, statusCode, isRetryable, cause }: Hints): boolean {
+  const status = statusCode ?? Number(code);
+  if (status >= 400 && status < 600) {
+    return isRetryable ?? ([408, 409, 429].includes(status) || status >= 500);
+  }
+  // A download that has failed without a status or a cause was refused for its address or size.
+  if (name === "AI_DownloadError") return cause !== undefined;
+  // The AI SDK calls a connection that breaks after the status 200 not retryable.
+  return statusCode === undefined ? (isRetryable ?? !MISTAKE.test(name ?? "")) : true;
+}
+
+/** Returns the delay that the headers ask for, or NaN. */
+function delayMsOf(headers: Record<string, string>): number {
+  const { "retry-after-ms": ms, "retry-after": after = "" } = headers;
+  if (ms && !Number.isNaN(Number(ms))) return Number(ms);
+  return after && !Number.isNaN(Number(after))
+    ? Number(after) * 1000
+    : Date.parse(after) - Date.now();
+}
+
+/** Returns what a step throws for an error of its provider. */
+export function withRetryHint(error: unknown): unknown {
+  if (error instanceof NonRetryable || error instanceof RetryAfter) return error;
+  const hints: Hints = Object(error);
+  if (!isTransient(hints)) return new NonRetryable(hints.message, { cause: error });
+  const ms = delayMsOf(hints.responseHeaders ?? hints.cause?.responseHeaders ?? {});
+  if (Number.isNaN(ms)) return error;
+  const delay = Math.ceil(Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX));
+  return new RetryAfter(`${delay}ms`, { cause: error });
+}
+
+/** Returns the provider's error, if `withRetryHint` has wrapped it. */
+export function withoutRetryHint(error: unknown): unknown {
+  return (error instanceof NonRetryable && error.cause) || error;
+}
