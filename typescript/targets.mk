@@ -3,10 +3,18 @@
 ##@ TypeScript
 NODE_MODULES := typescript/node_modules/.package-lock.json
 SHOP := examples/typescript_shop
+AI_CHAT := examples/ai_chat
 NODE_WORKER := examples/five_languages/typescript
 
 demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its host under load, alone and in a group; needs Node 20 or later
 	@$(BIN)/python -m cluster.local.shop_demo typescript $(ARGS)
+
+demo-ai-chat: $(DEV) $(AI_CHAT)/dist/server.js ## serve a chat on the AI SDK whose page goes on after you kill the server; needs Node 20 or later
+	@cd $(AI_CHAT) && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" node dist/server.js
+
+test-ai-chat: $(DEV) $(AI_CHAT)/dist/server.js ## kill that chat's server under a real Chromium
+	@cd $(AI_CHAT) && ../../typescript/node_modules/.bin/biome check .
+	@$(BIN)/python -m pytest -q tests/examples/ai_chat_checks.py
 
 test-typescript: $(DEV) $(SHOP)/dist/main.js typescript/tools/runners/node_modules/.package-lock.json ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
@@ -32,7 +40,7 @@ test-typescript-libraries: $(DEV) ## test how the SDK stores the values of real 
 
 typescript-clean:
 	rm -rf typescript/node_modules typescript/dist typescript/build typescript/tools/*/node_modules typescript/tools/*/build typescript/*.tgz
-	rm -rf $(SHOP)/node_modules $(SHOP)/dist $(NODE_WORKER)/node_modules $(NODE_WORKER)/dist
+	rm -rf $(SHOP)/node_modules $(SHOP)/dist $(NODE_WORKER)/node_modules $(NODE_WORKER)/dist $(AI_CHAT)/node_modules $(AI_CHAT)/dist
 
 $(NODE_MODULES): typescript/package-lock.json
 	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 20 or later, with npm"; exit 1; }
@@ -47,9 +55,10 @@ typescript/tools/%/node_modules/.package-lock.json: typescript/tools/%/package-l
 	@echo "environment: typescript/tools/$*/node_modules"
 	@cd typescript/tools/$* && npm ci --loglevel=error
 
-# The examples import the compiled SDK. The compiler also checks the types of all three.
+# The examples import the compiled SDK. The compiler also checks the types of all four.
 $(SHOP)/dist/main.js: $(SHOP)/node_modules/.package-lock.json $(wildcard $(SHOP)/src/*.ts)
 $(NODE_WORKER)/dist/worker.js: $(NODE_WORKER)/node_modules/.package-lock.json $(NODE_WORKER)/src/worker.ts
-$(SHOP)/dist/main.js $(NODE_WORKER)/dist/worker.js: $(NODE_MODULES) $(wildcard typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
+$(AI_CHAT)/dist/server.js: $(AI_CHAT)/node_modules/.package-lock.json $(wildcard $(AI_CHAT)/src/*.ts)
+$(SHOP)/dist/main.js $(NODE_WORKER)/dist/worker.js $(AI_CHAT)/dist/server.js: $(NODE_MODULES) $(wildcard typescript/src/*.ts typescript/src/*/*.ts typescript/src/*/*/*.ts)
 	@cd typescript && npm run --silent build
 	@cd $(dir $(@D)) && npm run --silent build

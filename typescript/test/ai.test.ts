@@ -7,7 +7,7 @@ import { CancelledError, type Context, Engine, WorkflowCancelled, workflow } fro
 import { answerApprovals, durableModel, durableTools, stepOf } from "fusee/ai";
 import { type Simulation, simulate } from "fusee/testing";
 import { z } from "zod";
-import { chunk, lastChunk, modelAt, modelServer, plan } from "./ai/model-server.js";
+import { chunk, lastChunk, modelServer, plan } from "./ai/model-server.js";
 import {
   call,
   durable,
@@ -18,7 +18,7 @@ import {
   tokens,
   toolsWith,
 } from "./ai/programs.js";
-import { all, causeOf, freePort, until } from "./support.js";
+import { all, causeOf, until } from "./support.js";
 
 type Code = (ctx: Context<string>) => Promise<unknown>;
 
@@ -189,7 +189,7 @@ for (const [name, ask] of Object.entries(ASKS)) {
       const [status, headers] = refusals.shift() ?? [];
       return status && response.writeHead(status, headers).end('{"error":{"message":"refused"}}');
     });
-    const nobody = modelAt(`http://127.0.0.1:${await freePort()}/v1`);
+    const { model: nobody } = await modelServer(t, (response) => response.destroy());
     await simulated(async (sim) => {
       /** Returns the outcome, the number of requests, and the minutes that they have taken. */
       async function after(...given: typeof refusals) {
@@ -345,6 +345,7 @@ test("mistakes get an error that says what to do", async (t) => {
     [/a provider for that version/, (ctx) => durableModel(ctx, old as never)],
     [/stream/, (ctx) => durableModel(ctx, model, { tokens: "tokens" as never })],
     [/no option retries/, (ctx) => durableModel(ctx, model, { retries: 1 } as never)],
+    [/takes its options as an object/, (ctx) => durableModel(ctx, model, "5m" as never)],
     [/text with a unit/, (ctx) => durableTools(ctx, tools, { timeout: 5 as never })],
     [/cannot run in a pool/, (ctx) => durableTools(ctx, tools, { pool: "gpu" } as never)],
     [/tools by name/, (ctx) => durableTools(ctx, tools.weather as never)],
@@ -359,4 +360,63 @@ test("mistakes get an error that says what to do", async (t) => {
     assert.match(String(error), new RegExp(`^TypeError: .*${advice.source}`));
   }
   assert.deepEqual(requests, []);
+});
+
+test("a failed request rejects each way of reading streamText, also in a later turn", async (t) => {
+  const { model } = await modelServer(
+    t,
+    (response, count) => count % 2 === 0 && response.writeHead(400).end(),
+  );
+  const engine = await engineOf(t);
+  for (const way of ["text", "steps", "textStream", "fullStream"] as const) {
+    const failed = resultOf(engine, async (ctx) => {
+      const parts = durable(ctx, { model, tools });
+      const result = ai.streamText({ ...parts, prompt: plan([call("Oslo")]), stopWhen });
+      await (way === "text" || way === "steps" ? result[way] : all<unknown>(result[way]));
+    });
+    assert.equal((await causeOf(failed)).name, "AI_APICallError", way);
+  }
+});
+
+test("ctx.signal shows a cancellation during the last turn's tool", async (t) => {
+  const { model } = await modelServer(t);
+  await simulated(async (sim) => {
+    sim.stub("tool.weather", () => sim.skip("1h"));
+    for (const isStreamed of [false, true]) {
+      const run = await start(sim, async (ctx) => {
+        const options = {
+          ...durable(ctx, { model, tools }),
+          prompt: plan([call("Oslo")]),
+          abortSignal: ctx.signal,
+        };
+        await (isStreamed ? ai.streamText(options) : await ai.generateText(options)).text;
+        ctx.signal.throwIfAborted();
+      });
+      await sim.skip("1m");
+      await run.cancel();
+      await assert.rejects(run.result(), WorkflowCancelled);
+    }
+  });
+});
+
+test("an answer that is too large for the journal or for a stream is not requested again", async (t) => {
+  const delta = chunk({ content: "a".repeat(100_000) });
+  const { model, requests } = await modelServer(
+    t,
+    (response) => response.write(delta.repeat(50)) || true,
+  );
+  const failed = resultOf(await engineOf(t), (ctx) => ASKS.streamText(durableModel(ctx, model)));
+  assert.match((await causeOf(failed)).message, /set maxOutputTokens/);
+  assert.equal(requests.length, 1);
+
+  const wordy = await modelServer(t, (response) =>
+    response.end(
+      chunk({ content: "a".repeat(2_000_000) }) + chunk({ content: "b" }).repeat(500) + lastChunk(),
+    ),
+  );
+  const refused = resultOf(await engineOf(t), (ctx) =>
+    ASKS.streamText(durableModel(ctx, wordy.model, { tokens })),
+  );
+  assert.equal((await causeOf(refused)).name, "PayloadTooLarge");
+  assert.equal(wordy.requests.length, 1);
 });

@@ -12,6 +12,7 @@ for (const page of [
   "typescript.md",
   "typescript-threads.md",
   "typescript-testing.md",
+  "ai-sdk.md",
 ]) {
   const text = readFileSync(`../docs/${page}`, "utf8");
   for (const [, code] of text.matchAll(/^```typescript\n(.*?)^```/gms)) {

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Engine } from "fusee";
+import { modelServer, plan } from "./ai/model-server.js";
 import { freePort, Program, ROOT, temporaryDirectory } from "./support.js";
 
 const compiled = (name: string) => new URL(`../build/manual/${name}.js`, import.meta.url);
@@ -65,4 +66,25 @@ test("the steps in threads count primes", async (t) => {
   const survey = program(t, temporaryDirectory(t), "survey");
   assert.deepEqual(await survey.ended, [0, null]);
   assert.deepEqual(survey.lines, outputAfter("typescript-threads.md", "It prints:"));
+});
+
+test("the agents of the AI SDK's page answer, and refund once after an approval", async (t) => {
+  const { url, model, requests } = await modelServer(t);
+  const question = plan([["weather", { city: "Oslo" }]]);
+  const agent = program(t, temporaryDirectory(t), "forecast", url, "stub", question);
+  assert.deepEqual(await agent.ended, [0, null]);
+  assert.match(agent.lines.join(), /^the answer is \w+$/);
+  assert.match(JSON.stringify(requests.at(-1)), /rain in Oslo/);
+
+  const { supportWith, asked, decided } = await import(compiled("support").href);
+  const support = supportWith(model);
+  await using engine = await Engine.open({ dir: ":memory:", workflows: [support], strict: true });
+  const run = await engine.start(support, "a", plan([["refund", { order: 7 }]]));
+  for await (const event of run.read<{ toolCallId: string }>(asked)) {
+    if (event.type !== "item") continue;
+    await run.signal(decided, { toolCallId: "another", approved: false });
+    await run.signal(decided, { toolCallId: event.value.toolCallId, approved: true });
+  }
+  assert.match(String(await run.result()), /^the answer is/);
+  assert.match(JSON.stringify(requests.at(-1)), /refunded order 7 as a\/1\/\d/);
 });

@@ -2,7 +2,7 @@
 
 import * as ai from "ai";
 import { nameOf, type Stream } from "../definitions.js";
-import type { Retry } from "../options.js";
+import { checkOptions, type Retry } from "../options.js";
 import type { StepContext } from "../steps/attempt.js";
 import { type Call, collect, generate } from "./answers.js";
 import { ALL_URLS, type Download, withFiles } from "./files.js";
@@ -22,9 +22,9 @@ const MODEL_RETRY: Retry = { attempts: 6, initial: "1s", max: "1m" };
 const INTERFACES: string[] = ["v3", "v4"];
 
 /** The options of a model's steps. By default, a request has six attempts. */
-export interface DurableModelOptions extends LocalStepOptions {
-  /** The stream that gets the text of each answer while it arrives. */
-  tokens?: Stream<string>;
+export interface DurableModelOptions<Other = never> extends LocalStepOptions {
+  /** The stream that gets the text of each answer while it arrives. It may have other items too. */
+  tokens?: Stream<string | Other>;
   /** Fetches a file whose URL the model does not take. The default is the AI SDK's `createDownload()`. */
   download?: Download;
 }
@@ -33,14 +33,15 @@ export interface DurableModelOptions extends LocalStepOptions {
  * Returns a model whose requests are steps of a workflow. Pass it to `generateText`, `streamText`
  * or `ToolLoopAgent` in that workflow.
  */
-export function durableModel(
+export function durableModel<Other = never>(
   ctx: Steps,
   model: Exclude<ai.LanguageModel, string>,
-  options: DurableModelOptions = {},
+  options: DurableModelOptions<Other> = {},
 ): Model {
+  checkOptions("durableModel", options);
   const { tokens, download, retry = MODEL_RETRY, ...others } = options;
   const stepOptions = { ...others, retry };
-  checkArguments("durableModel", ctx, typeof options === "object" ? stepOptions : options);
+  checkArguments("durableModel", ctx, stepOptions);
   if (tokens !== undefined) nameOf(tokens, "stream");
   if (typeof model?.doGenerate !== "function") {
     throw new TypeError(

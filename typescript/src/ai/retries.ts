@@ -1,6 +1,6 @@
 /** What a provider's error means for the retries of its step. */
 
-import { NonRetryable, RetryAfter } from "../errors.js";
+import { NonRetryable, PayloadTooLarge, RetryAfter, StreamLimitExceeded } from "../errors.js";
 
 const RETRY_AFTER_MS_MAX = 3_600_000;
 /** The AI SDK's errors for a request that no provider will accept. */
@@ -42,7 +42,8 @@ function delayMsOf(headers: Record<string, string>): number {
 export function withRetryHint(error: unknown): unknown {
   if (error instanceof NonRetryable || error instanceof RetryAfter) return error;
   const hints: Hints = Object(error);
-  if (!isTransient(hints)) return new NonRetryable(hints.message, { cause: error });
+  const isTooLarge = error instanceof PayloadTooLarge || error instanceof StreamLimitExceeded;
+  if (isTooLarge || !isTransient(hints)) return new NonRetryable(hints.message, { cause: error });
   const ms = delayMsOf(hints.responseHeaders ?? hints.cause?.responseHeaders ?? {});
   if (Number.isNaN(ms)) return error;
   const delay = Math.ceil(Math.min(Math.max(ms, 0), RETRY_AFTER_MS_MAX));

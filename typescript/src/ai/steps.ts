@@ -18,9 +18,6 @@ export function checkArguments(call: string, ctx: Steps, options: LocalStepOptio
   if (typeof ctx?.step !== "function") {
     throw new TypeError(`the first argument of ${call} must be ctx; call it in a workflow`);
   }
-  if (typeof options !== "object" || options === null) {
-    throw new TypeError(`${call} takes its options as an object`);
-  }
   if ("pool" in options || "poolTimeout" in options) {
     throw new TypeError(`the steps of ${call} cannot run in a pool; remove that option`);
   }

@@ -2,6 +2,7 @@
 
 import type { ToolSet } from "ai";
 import { EncodeError } from "../errors.js";
+import { checkOptions } from "../options.js";
 import type { StepContext } from "../steps/attempt.js";
 import { encode } from "../values.js";
 import {
@@ -47,6 +48,7 @@ export function durableTools<Tools extends ToolSet>(
   tools: Tools,
   options: LocalStepOptions = {},
 ): Tools {
+  checkOptions("durableTools", options);
   checkArguments("durableTools", ctx, options);
   const isTool = (tool: unknown) => typeof tool === "object" && tool !== null;
   if (!isTool(tools) || Array.isArray(tools) || !Object.values(tools).every(isTool)) {

@@ -17,7 +17,7 @@ export function toolsWith(effect: Effect = () => {}) {
   async function look({ city }: { city: string }, call: { toolCallId: string }) {
     effect(city, call);
     if (city === "Nowhere") throw new RangeError("no such city");
-    return { city, at: new Date(5), map: new URL("http://127.0.0.1/map"), wind: undefined };
+    return { city, rain: true };
   }
   return {
     weather: ai.tool({ inputSchema, execute: look }),
@@ -37,7 +37,7 @@ export interface Parts {
   tools: ReturnType<typeof toolsWith>;
 }
 
-export const durable = (ctx: Context<never> | Context<string>, { model, tools }: Parts): Parts => ({
+export const durable = <Input>(ctx: Context<Input>, { model, tools }: Parts): Parts => ({
   model: durableModel(ctx, model, { tokens }),
   tools: durableTools(ctx, tools),
 });
