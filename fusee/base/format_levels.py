@@ -225,6 +225,8 @@ class FormatLevel(IntEnum):
     """A backfill can start runs for times that have had one."""
     CHILD_CHAINS = 8
     """An abandoned child begins a new count of depth, and a long default ID is shortened."""
+    LARGE_FILES_LINK = 8
+    """The message of `PayloadTooLarge`, which code may pass to a step, links to a recipe."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

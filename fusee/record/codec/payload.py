@@ -18,6 +18,7 @@ import msgspec
 
 from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
 from fusee.base.exits import pass_on_exit
+from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec import schema, varying_defaults
 from fusee.record.codec.containers import DictPlan, TuplePlan
@@ -516,13 +517,14 @@ def within_limit(data: bytes, limit: int, where: str) -> bytes:
 
 def too_large(size: int, limit: int, where: str) -> PayloadTooLarge:
     """Return the error for a payload over the limit."""
-    return PayloadTooLarge(
+    text = (
         f"{where} is {size} bytes, over the limit of {limit}; "
-        "store it elsewhere and pass a reference",
-        size=size,
-        limit=limit,
-        where=where,
+        "store it elsewhere and pass a reference"
     )
+    # A replay raises this error anew, and an older run may have passed its text to a step.
+    if write_level() >= FormatLevel.LARGE_FILES_LINK:
+        text += "; see docs/integrate/recipes.md#large-files"
+    return PayloadTooLarge(text, size=size, limit=limit, where=where)
 
 
 def _decode_error(

@@ -120,7 +120,8 @@ impl Host {
         message.write(lines);
         if lines.len() - start > LINE_BYTES_MAX {
             lines.truncate(start);
-            let text = "these values have more than 64 MiB; store large data elsewhere";
+            let text = "these values have more than 64 MiB; store large data elsewhere; \
+                        see docs/integrate/recipes.md#large-files";
             return Err(Failure::new(kind::PAYLOAD_TOO_LARGE, text).non_retryable());
         }
         lines.push(b'\n');

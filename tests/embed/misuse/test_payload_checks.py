@@ -199,6 +199,44 @@ async def test_the_limit_is_exact_at_the_arguments_of_a_step_and_the_code_can_ca
     assert story.result == ["taken", f"{LIMIT + 1} over {LIMIT} at arguments of step 'ignores'"]
 
 
+async def repeats(text: str) -> str:
+    return text
+
+
+async def returns_too_much() -> str:
+    return "x" * LIMIT
+
+
+@workflow
+async def reports_refusals(ctx: Context) -> list[str]:
+    texts: list[str] = []
+    for call in (ignores, "x" * LIMIT), (returns_too_much,):
+        try:
+            await ctx.step(*call)
+        except PayloadTooLarge as error:
+            texts.append(await ctx.step(repeats, str(error)))
+    await ctx.wait_for("go")
+    return texts
+
+
+@pytest.mark.parametrize(
+    ("level", "link"), [(7, ""), (8, "; see docs/integrate/recipes.md#large-files")]
+)
+@in_loop
+async def test_the_refusal_links_to_the_recipe_but_keeps_its_text_in_an_older_run(level, link):
+    async with opened(reports_refusals) as world:
+        world.core.log.format_level = level
+        await world.engine.start(reports_refusals, "w")
+        await world.settle()
+
+    async with opened(reports_refusals, log=world.log, strict=True) as world:
+        run = world.engine.get(reports_refusals, "w")
+        await run.signal("go")
+        texts = await run.result()
+
+    assert [text.partition("pass a reference")[2] for text in texts] == [link, link]
+
+
 # ---------------------------------------------------------------- turns over the bound of a group
 
 

@@ -99,7 +99,10 @@ final class HostProcess {
         byte[] line =
                 message.appendTo(new StringBuilder(USUAL_LINE_BYTES)).toString().getBytes(UTF_8);
         if (line.length > LINE_BYTES_MAX) {
-            throw new PayloadTooLargeException("these values have more than 64 MiB; store large data elsewhere", null);
+            throw new PayloadTooLargeException(
+                    "these values have more than 64 MiB; store large data elsewhere;"
+                            + " see docs/integrate/recipes.md#large-files",
+                    null);
         }
         synchronized (this) {
             unsent.writeBytes(line);
