@@ -4,7 +4,9 @@ site_description: Durable execution for Python, TypeScript, Go, Java and Rust
 site_dir: build/site
 strict: true
 use_directory_urls: false  # so that the pages also open without a web server
-hooks: [docs/site_files.py]  # makes the paths below relative to the repository
+hooks:
+  - docs/site_files.py  # makes the paths below relative to the repository
+  - docs/llms.py
 watch: [fusee, README.md]
 
 validation:
@@ -92,6 +94,7 @@ nav:
       - docs/integrate/agents.md
       - docs/integrate/remote-steps.md
       - docs/integrate/http.md
+      - docs/integrate/recipes.md
       - A tutorial with FastAPI: docs/tutorial.md
       - From other engines:
           - docs/from-temporal.md
@@ -104,6 +107,7 @@ nav:
           - examples/django_signup/README.md
           - examples/ledger/README.md
           - examples/agent/README.md
+          - examples/ai_chat/README.md
           - examples/typescript_shop/README.md
           - examples/go_shop/README.md
           - examples/java_shop/README.md
@@ -168,6 +172,7 @@ nav:
           - docs/agents.md
           - docs/pydantic-ai.md
           - docs/openai-agents.md
+          - docs/ai-sdk.md
       - Languages:
           - docs/languages.md
           - docs/typescript.md
