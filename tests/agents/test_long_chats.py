@@ -278,15 +278,16 @@ async def test_changed_instructions_hold_no_run_with_equal_or_parallel_requests(
 
 
 @in_both
+@pytest.mark.since_level(6, "a moved input holds the run")
 @in_loop
 async def test_requests_that_have_changed_places_hold_the_run(framework, server):
     ask = framework(server.url, long_chats=True)
     log = await log_of(workflow_of(ask, LONG, f"{LONG}!"), 2)
 
-    async with running(workflow_of(ask, f"{LONG}!", LONG), log) as (world, _):
-        hold = await until(lambda: world.held("chat"), every_s=0.005)
+    async with running(workflow_of(ask, f"{LONG}!", LONG), log) as (_, run):
+        info = await until(run.describe, lambda info: info.held, every_s=0.005)
 
-    assert "helper.model" in hold.text
+    assert info.held == "moved-input"
 
 
 def test_a_digest_ignores_only_the_order_of_keys_and_of_sets():
