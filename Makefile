@@ -258,6 +258,10 @@ test-traced: $(DEV) ## run a part of the tests under coverage, on Python 3.11
 test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it installs: MinIO, or else moto
 	@.ci/s3 $(BIN)/python
 
+test-chat-model: $(DEV) $(NODE_MODULES) ## kill each agent integration while a real model answers, which it downloads; needs micromamba and Node
+	@cd typescript && npm run --silent build
+	@.ci/chat-model $(BIN)/python -q tests/chat_model/kill_checks.py
+
 test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, which it installs unless Debian's is there
 	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS) tests/integrations
 
@@ -474,7 +478,7 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 clean: typescript-clean java-clean rust-clean ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
-	rm -rf .venv-oldest-pydantic fusee/record/codec/_native.abi3.so
+	rm -rf .venv-chat-model .venv-wagtail .venv-oldest-pydantic fusee/record/codec/_native.abi3.so
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml fusee/record/codec/_native.c

@@ -472,6 +472,15 @@ _PLATFORMS = (
         is_repeatable=False,
     ),
     Stage(
+        "chat-model",
+        3.0,
+        "make test-chat-model",
+        "tests/chat_model .ci/chat-model",
+        "fusee typescript",
+        "node micromamba .venv-chat-model .venv-conda-llama-*",
+        is_repeatable=False,
+    ),
+    Stage(
         "bundle",
         6.5,
         "make test-bundle",
