@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +29,7 @@ from tests.support.aio import in_loop
 from tests.support.memory_worlds import HeldLog, World, opened
 from tests.support.server_mode import wrong_key_refused
 from tests.support.steps import Held
+from tests.support.waiting import until
 
 add = Update[int, int]("add")
 slow_add = Update[int, int]("slow_add")
@@ -431,9 +433,7 @@ async def test_the_first_ticket_has_both_the_start_and_its_message() -> None:
     for world in (updated, signalled):
         async with opened(account, log=world.log[:1]) as again:
             run = again.engine.get(account, "a")
-            async with asyncio.timeout(30):  # The update's step runs in a thread.
-                while not (balance := await run.query(total)):
-                    await asyncio.sleep(0.001)
+            balance = await until(partial(run.query, total))  # The update's step runs in a thread.
 
         assert balance == 2
 
