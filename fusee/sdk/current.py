@@ -138,6 +138,9 @@ class RunningStep(InterceptedStep):
 
     function_call: tuple[Callable[..., Any], tuple[Any, ...], dict[str, Any]]
     """The function and its arguments. It is set only if the step has interceptors."""
+    has_simulated_threads = False
+    """Whether the simulator may call what the function passes to the loop's default executor. A
+    graph's step sets it, because LangGraph runs its sync nodes there."""
 
     @property
     def arguments(self) -> Mapping[str, Any]:

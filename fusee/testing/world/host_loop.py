@@ -13,6 +13,7 @@ import asyncio
 from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections import deque
 from contextlib import suppress
+from functools import partial
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
@@ -20,10 +21,13 @@ from fusee.loop.current_loop import RunningLoop
 from fusee.loop.gather import install_gather
 from fusee.loop.tasks import WorkflowTask
 from fusee.loop.workflow_loop import WorkflowLoop
+from fusee.sdk.current import CURRENT
 from fusee.testing.guard import not_simulated
+from fusee.testing.world.threads import off_loop
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
+    from concurrent.futures import Executor
     from contextvars import Context
     from types import AsyncGeneratorType
 
@@ -173,6 +177,25 @@ class HostLoop(WorkflowLoop):
             self.made.append(task)
         return task
 
+    def run_in_executor(  # type: ignore[override]
+        self, executor: Executor | None, func: Callable[..., T], *args: Any
+    ) -> asyncio.Future[T]:
+        """Call a function in the next iteration, if the present step allows that."""
+        step = CURRENT.get(None)
+        if executor is not None or step is None or not step.has_simulated_threads:
+            not_simulated("a thread")
+        future: asyncio.Future[T] = self.create_future()
+
+        def run() -> None:
+            if not future.cancelled():
+                try:
+                    future.set_result(off_loop(partial(func, *args)))
+                except Exception as error:
+                    future.set_exception(error)
+
+        self.call_soon(run)
+        return future
+
     def refuse_call(self, what: str, remedy: str) -> NoReturn:
         """Reject a call that the simulator does not support."""
         not_simulated(what)
@@ -207,6 +230,7 @@ class HostLoop(WorkflowLoop):
                     with suppress(BaseException):
                         closing.send(None)
                     _close(closing)
+                _abandon(agen)
         self.ready = self._soon = deque(maxlen=0)
 
 
@@ -236,6 +260,16 @@ def _when_made(task: asyncio.Task[Any]) -> tuple[bool, int]:
 
 async def _closing(agen: AsyncGeneratorType[Any, Any]) -> None:
     await agen.aclose()
+
+
+def _abandon(agen: AsyncGeneratorType[Any, Any]) -> None:
+    """End a generator that the closing of its consumer has left in the middle of an await."""
+    for _ in range(CLOSES_MAX):
+        if agen.ag_frame is None:
+            return
+        with suppress(BaseException):
+            agen.asend(None).throw(GeneratorExit())
+    _unwilling.append(agen)
 
 
 def _close(coroutine: Any) -> None:
