@@ -172,6 +172,7 @@ nav:
           - docs/agents.md
           - docs/pydantic-ai.md
           - docs/openai-agents.md
+          - docs/langgraph.md
           - docs/ai-sdk.md
       - Languages:
           - docs/languages.md
@@ -190,6 +191,7 @@ nav:
           - docs/api/database.md
           - docs/api/pydantic-ai.md
           - docs/api/openai-agents.md
+          - docs/api/langgraph.md
       - docs/http-api.md
       - docs/cli.md
       - docs/configuration.md
@@ -230,6 +232,7 @@ nav:
           - docs/internals/schedules.md
           - docs/internals/database.md
           - docs/internals/database-matrix.md
+          - docs/internals/langgraph.md
           - docs/internals/store.md
           - docs/internals/formats.md
           - docs/internals/replication.md

@@ -191,7 +191,7 @@ class StreamReader(Generic[T_co]):
                     )
                     self._follows = None
                     continue
-                page = _readable(request, await read_with_bounds(self._client, request))
+                page = readable(request, await read_with_bounds(self._client, request))
                 self._request = None if page.status else request.after_page(page)
                 self._entries += (
                     page.entries
@@ -249,7 +249,7 @@ async def latest(
         async with limit:
             if follows:
                 request = await _after_chain(client, request, follows, repeats=bool(wait_ms))
-            while not (page := _readable(request, await client.call(request))).entries:
+            while not (page := readable(request, await client.call(request))).entries:
                 if page.status:
                     raise WorkflowFinished(f"{lacks}, and has ended")
                 if not wait_ms:
@@ -275,7 +275,7 @@ async def _after_chain(
     return replace(request, ordinal=page.ordinal + 1)
 
 
-def _readable(request: ReadItemsRequest, page: ItemPage) -> ItemPage:
+def readable(request: ReadItemsRequest, page: ItemPage) -> ItemPage:
     """Return a page, unless it has placeholders for values (EN-5)."""
     if page.unreadable:
         run = f"{request.workflow_id}/{place_of(page.begin)[0]}"

@@ -29,6 +29,7 @@ from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_de
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from fusee.api.requests import Caller
     from fusee.engine.step_task import StepTask
     from fusee.executor.eager_task import CallbackTask
     from fusee.record.encryption.cipher import Cipher
@@ -153,6 +154,7 @@ class AttemptHost(Protocol):
     """What an attempt uses of the `StepRunner`, on any thread."""
 
     diagnostics: Tracker
+    caller: Caller
 
     def watch_soon(self, attempt: Attempt) -> None:
         """Begin to watch the heartbeats of an attempt."""
@@ -275,6 +277,16 @@ class Attempt(ObservedStep):
     def write_item(self, name: str, payload: bytes) -> FullBuffer | None:
         """See `RunningStep.write_item`."""
         return (self.items or self._host.open_items(self)).add(name, payload)
+
+    async def commit_items(self, *, is_async: bool) -> None:
+        """See `Items.commit`. It returns at once if the attempt has written nothing."""
+        if self.items is not None:
+            await self.items.commit(is_async=is_async)
+
+    @property
+    def caller(self) -> Caller:
+        """Takes the requests of an async function to the primary or the server."""
+        return self._host.caller
 
     @property
     def is_lost(self) -> bool:

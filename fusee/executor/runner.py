@@ -79,7 +79,7 @@ _STOP_STEPS = Pressure.STOP_STEPS
 class StepRunner:
     """Implements `engine.step_task.StepExecutor` on the application's event loop."""
 
-    _caller: Caller
+    caller: Caller
     """Takes requests to the primary or the server."""
     measure_lag: MeasureLag | None = None
     """In a group, it measures how late the node's thread is."""
@@ -166,7 +166,7 @@ class StepRunner:
 
     def connect(self, caller: Caller) -> None:
         """Take the way to the primary or the server, before the first attempt starts."""
-        self._caller = caller
+        self.caller = caller
 
     def observe_attempts(
         self, observe: Callable[[Attempt], None], trace: Callable[[], dict[str, str]] | None = None
@@ -263,7 +263,7 @@ class StepRunner:
         from fusee.executor.namespace import NamespaceWait  # Most applications need none.
 
         self._namespace = NamespaceWait(
-            self._core, self._caller, self._loop, self._resume, self._reporter.fail
+            self._core, self.caller, self._loop, self._resume, self._reporter.fail
         )
         self._all_queues.append(self._namespace.waiting)
         return self._namespace
@@ -587,7 +587,7 @@ class StepRunner:
 
             self._remote = RemoteAttempts(
                 self._core,
-                self._caller,
+                self.caller,
                 self._loop,
                 self._environment,
                 self._reporter,

@@ -221,8 +221,8 @@ class TransactionalCall:
                     f"step {attempt.key} has rolled back its transaction by itself, so its later"
                     " writes were rolled back too; raise an exception instead, or use a savepoint"
                 )
-            if attempt.items is not None:  # A stored result does not write them again (SW-7).
-                await attempt.items.commit(is_async=self._driver.is_async)
+            # A stored result does not write the items again (SW-7).
+            await attempt.commit_items(is_async=self._driver.is_async)
             self._begin_commit()
             self._written, self._after_commit = result, connection.after_commit
         return value

@@ -27,6 +27,7 @@ _NOT_YOURS = "the run's loop belongs to the engine"
 _DURABLE_AGENTS = {
     "pydantic_ai": "give the agent FuseeDurability() of fusee.integrations.pydantic_ai",
     "agents": "pass the agent to durable() of fusee.integrations.openai_agents",
+    "langgraph": "call run_graph() of fusee.integrations.langgraph",
 }
 """By the package of a framework."""
 

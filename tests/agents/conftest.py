@@ -16,13 +16,20 @@ os.environ.update(
     OPENAI_AGENTS_DISABLE_TRACING="1",
     PYDANTIC_AI_NO_BANNER="1",
     LOGFIRE_SEND_TO_LOGFIRE="false",
+    LANGSMITH_TRACING="false",
+    LANGCHAIN_TRACING_V2="false",
+    LANGSMITH_ENDPOINT="http://127.0.0.1:9",
     FASTMCP_CHECK_FOR_UPDATES="off",
     FASTMCP_SHOW_SERVER_BANNER="false",
 )
 
 collect_ignore_glob = [
     pattern
-    for module, pattern in (("pydantic_ai", "*pydantic_ai*"), ("agents", "*openai_agents*"))
+    for module, pattern in (
+        ("pydantic_ai", "*pydantic_ai*"),
+        ("agents", "*openai_agents*"),
+        ("langgraph", "*langgraph*"),
+    )
     if find_spec(module) is None
 ]
 collect_ignore = ["journals"] if collect_ignore_glob else []

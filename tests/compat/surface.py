@@ -129,11 +129,12 @@ def integration_facts():
         module.Command().add_arguments(parser := ArgumentParser(add_help=False))
         arguments = vars(parser.parse_args([]))
         yield from (f"{name}: manage.py fusee_tasks takes --{one}" for one in arguments)
-    name = "fusee.integrations.openai_agents"
-    if find_spec("agents") is None:
-        yield from (fact for fact in recorded_facts() if fact.startswith(name))
-    else:  # A private base class is the framework's to change.
-        yield from (fact for fact in python_facts(import_module(name)) if " is a _" not in fact)
+    for package, library in (("openai_agents", "agents"), ("langgraph", "langgraph")):
+        name = f"fusee.integrations.{package}"
+        if find_spec(library) is None:
+            yield from (fact for fact in recorded_facts() if fact.startswith(name))
+        else:  # A private base class is the framework's to change.
+            yield from (fact for fact in python_facts(import_module(name)) if " is a _" not in fact)
     name = "fusee.integrations.pydantic_ai"
     if find_spec("pydantic_ai") is None:
         yield from (fact for fact in recorded_facts() if fact.startswith(name))

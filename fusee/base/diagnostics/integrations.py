@@ -104,6 +104,18 @@ ENTRIES = (
         languages=PYTHON,
     ),
     Diagnostic(
+        "graph-node-missing",
+        "A LangGraph graph must go on at a node that a deploy has removed or renamed. LangGraph"
+        " would skip that work, and might end the graph early.",
+        "Roll back, and keep the node until the open runs have passed it. To let them go on without"
+        ' it, give this code the action "warn".',
+        stops="run",
+        is_strict=True,
+        default="error",
+        per="run",
+        languages=PYTHON,
+    ),
+    Diagnostic(
         "agent-change-lost",
         "A tool has changed an object that the journal does not record, so the change is lost"
         " after a restart.",

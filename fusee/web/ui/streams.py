@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 SHOWN_STREAMS_MAX = 4
 SHOWN_CHARS_MAX = 20_000
+_CHECKPOINTS = "fusee.langgraph"
+"""The stream with a graph's checkpoints, which people cannot read."""
 _PAGES_MAX = 8
 _READ_BYTES_MAX = 128 * KIB
 _LASTS = (0, 1_000, 50, 1)
@@ -53,8 +55,9 @@ async def streams_of(call: PageCall, info: RunInfo) -> tuple[list[StreamView], l
     wanted = call.parameters.get("stream")
     names = page.streams if page.ordinal == info.ordinal else []
     names = sorted(names, key=lambda name: (name != wanted, name))
-    views = [await _view_of(call, info, name) for name in names[:SHOWN_STREAMS_MAX]]
-    return views, names[SHOWN_STREAMS_MAX:]
+    shown = [name for name in names if name == wanted or name != _CHECKPOINTS][:SHOWN_STREAMS_MAX]
+    views = [await _view_of(call, info, name) for name in shown]
+    return views, [name for name in names if name not in shown]
 
 
 async def _view_of(call: PageCall, info: RunInfo, name: str) -> StreamView:

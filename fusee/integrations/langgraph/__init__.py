@@ -1,0 +1,10 @@
+"""Durable graphs with LangGraph (docs/langgraph.md, docs/internals/langgraph.md)."""
+
+from fusee.integrations.frameworks import check_version
+
+check_version("langgraph")
+
+from fusee.integrations.langgraph.callbacks import idempotency_key  # noqa: E402
+from fusee.integrations.langgraph.workflow import run_graph  # noqa: E402
+
+__all__ = ["idempotency_key", "run_graph"]

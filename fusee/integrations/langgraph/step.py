@@ -1,0 +1,164 @@
+"""The step that runs a graph until it ends or is interrupted."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import zlib
+from contextlib import aclosing
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+
+import msgspec
+from langchain_core.runnables.config import merge_configs
+from langgraph.channels import UntrackedValue
+from langgraph.checkpoint.base import BaseCheckpointSaver
+from langgraph.checkpoint.serde.types import INTERRUPT
+from langgraph.errors import GraphDrained
+from langgraph.runtime import RunControl
+from langgraph.types import Command
+
+from fusee.base.errors import StepCancelled
+from fusee.integrations.frameworks import diagnose
+from fusee.integrations.langgraph.callbacks import CURRENT, Callbacks
+from fusee.integrations.langgraph.checkpointer import Checkpointer
+from fusee.integrations.langgraph.nodes import Graphs
+from fusee.integrations.langgraph.patches import (
+    HEAD,
+    ORIGIN,
+    OUTPUT,
+    QUESTIONS,
+    ROOT,
+    copy_of,
+    make_patch,
+)
+from fusee.integrations.langgraph.progress import Progress
+from fusee.sdk.current import current_step
+
+if TYPE_CHECKING:
+    from langchain_core.runnables import RunnableConfig
+    from langgraph.checkpoint.serde.base import SerializerProtocol
+    from langgraph.types import Interrupt
+
+    from fusee.executor.attempt import Attempt
+    from fusee.integrations.langgraph.nodes import Graph
+    from fusee.integrations.langgraph.patches import Thread
+    from fusee.sdk.streams import Stream
+
+
+class Invocation(NamedTuple):
+    """The arguments of `run_graph` that all of its steps share."""
+
+    graph: Graph
+    config: RunnableConfig
+    context: Any
+    tokens: Stream[str] | None
+
+
+class Returned(msgspec.Struct, frozen=True, array_like=True):
+    """What a step gives to workflow code. It is part of the stored format."""
+
+    value: tuple[str, bytes]
+    allowed: list[tuple[str, ...]]
+
+    def load(self, graph: Graph) -> Any:
+        """Return a new copy of the value."""
+        saver = BaseCheckpointSaver[int](serde=_serde_of(graph))
+        if self.allowed:
+            saver = saver.with_allowlist(self.allowed)
+        return saver.serde.loads_typed(self.value)
+
+
+def _serde_of(graph: Graph) -> SerializerProtocol | None:
+    """Return the serializer of the checkpointer with which a graph was compiled."""
+    return getattr(graph.checkpointer, "serde", None)  # pyright: ignore[reportUnknownMemberType, reportUnknownArgumentType]
+
+
+async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
+    """Run a graph on a thread, or go on where an earlier call stopped; return the patch for it."""
+    attempt, graph = cast("Attempt", current_step()), copy.copy(invocation.graph)
+    attempt.has_simulated_threads = True
+    progress = Progress(attempt, initial)
+    await progress.recover()
+    thread = copy_of(progress.thread)
+    root = thread.setdefault(ROOT, {})
+    is_new_input = given is not None and not isinstance(given, Command)
+    run_key, _, position = attempt.key.rpartition("/")
+    if is_new_input or ORIGIN not in root:
+        root[ORIGIN] = position.encode()
+    if root.get(HEAD) != initial.get(ROOT, {}).get(HEAD):  # A checkpoint has the input.
+        given, is_new_input = None, False
+    callbacks = Callbacks(attempt, f"{run_key}/{root[ORIGIN].decode()}", invocation.tokens)
+    saver = Checkpointer(_serde_of(graph), attempt, Graphs(graph), thread, progress, callbacks)
+    if not is_new_input:
+        _hold_if_any(attempt, saver.missing_nodes())
+        saver.show_due_nodes()
+    for text in progress.texts:  # The restart marker has made readers drop them (LG-6).
+        callbacks.write(text)
+    graph.checkpointer = saver
+    CURRENT.set(callbacks)
+    config = merge_configs(invocation.config, {"callbacks": [callbacks]})
+    output, questions = await _invoke(
+        attempt, invocation._replace(graph=graph, config=config), given
+    )
+    for key, value in ((OUTPUT, output), (QUESTIONS, questions)):
+        returned = Returned(saver.serde.dumps_typed(value), sorted(saver.allowed))
+        root[key] = msgspec.msgpack.encode(returned)
+    return zlib.compress(make_patch(copy_of(initial), thread), 1)
+
+
+def _hold_if_any(attempt: Attempt, missing: list[str]) -> None:
+    if missing:
+        text = (
+            f"the graph of step {attempt.key} must go on at {', '.join(map(repr, missing))}, but"
+            " has no such node; roll back, and keep the node until its open runs have passed it"
+        )
+        diagnose("graph-node-missing", text)
+        if attempt.task.finding is not None:  # The engine discards this outcome (DG-3).
+            raise StepCancelled(text)
+
+
+async def _invoke(
+    attempt: Attempt, invocation: Invocation, given: Any
+) -> tuple[Any, list[Interrupt[Any]]]:
+    """Return a graph's output and its interrupts."""
+    graph: Any = invocation.graph
+    output: Any = None
+    questions: list[Interrupt[Any]] = []
+    control = RunControl()
+    draining = asyncio.create_task(_drain_in_time(attempt, control))
+    # A model streams its answer only if the graph streams messages.
+    modes = ["values", *(["messages"] if invocation.tokens else [])]
+    events = graph.astream(
+        given,
+        invocation.config,
+        context=invocation.context,
+        stream_mode=modes,
+        output_keys=graph.output_channels,
+        durability="sync",
+        control=control,
+    )
+    try:
+        async with aclosing(events):
+            async for mode, event in events:
+                if mode == "values":
+                    output = event
+                    if isinstance(event, dict):
+                        questions += cast("dict[str, Any]", event).get(INTERRUPT, ())
+    except GraphDrained:
+        _ = attempt.closing  # Once a step has seen this, the next engine calls it again.
+        raise
+    finally:
+        draining.cancel()
+    if isinstance(output, dict) and not isinstance(graph.output_channels, str):
+        output = {
+            name: value
+            for name, value in cast("dict[str, Any]", output).items()
+            if name != INTERRUPT and not isinstance(graph.channels.get(name), UntrackedValue)
+        }
+    return cast("Any", output), questions
+
+
+async def _drain_in_time(attempt: Attempt, control: RunControl) -> None:
+    """Have the graph stop at its next checkpoint once the engine closes or hands over the lead."""
+    await attempt.wait_draining()
+    control.request_drain()
