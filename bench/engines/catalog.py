@@ -63,6 +63,15 @@ DBOS_AGENTS_SDK = Component(
     ),
 )
 """DBOS with the agent frameworks, at the versions of the group `agents` in pyproject.toml."""
+LANGGRAPH_SDK = _sdk(
+    "langgraph-sdk",
+    "langgraph==1.3.6",
+    "langgraph-checkpoint-sqlite==3.2.0",
+    "langgraph-checkpoint-postgres==3.3.1",
+    _PSYCOPG,
+    *(f"{name}=={version(name)}" for name in ("click", "cronsim", "msgspec")),
+)
+"""LangGraph with its checkpointers. It has Fusee's dependencies too, so that all use one Python."""
 ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
 RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.3.0", "hypercorn==0.18.0")
 TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.35.0")
@@ -113,6 +122,14 @@ CONTENDERS = (
     Contender("fusee-replicated", "Fusee, three replicas", _IN_QUORUM, nodes=3),
     Contender("restate-cluster", "Restate, three nodes", _IN_QUORUM, RESTATE_SDK, RESTATE, nodes=3),
 )
+
+GRAPH_CONTENDERS = (
+    Contender("fusee-graph", "Fusee, local", "its log, flushed", LANGGRAPH_SDK),
+    Contender("langgraph-memory", "in memory", "nowhere", LANGGRAPH_SDK),
+    Contender("langgraph-sqlite", "SQLite", _IN_SQLITE_WAL, LANGGRAPH_SDK),
+    Contender("langgraph-postgresql", "PostgreSQL", _IN_POSTGRESQL, LANGGRAPH_SDK, POSTGRESQL),
+)
+"""The checkpointers of `bench/engines/graph_trial.py`."""
 
 _IN_REDIS = "Redis, `appendfsync always`"
 

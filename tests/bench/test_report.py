@@ -56,6 +56,7 @@ ROWS = {
     ],
     "queue_rates": [Row("queue_rate", "over DBOS", "20.0")],
     "agent_times": [Row("pydantic_ai_added", "added to a turn", "0.25")],
+    "graph_times": [Row("langgraph-sqlite_async", "a node", "1.26")],
     "typescript": [Row("parked", "parked runs in Node", "1.05")],
     "costs": [
         Row("step_dict_10kb", "", "", {"cpu_us": 1500, "empty_steps": 30}),
