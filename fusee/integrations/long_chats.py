@@ -25,9 +25,6 @@ import fusee
 
 T = TypeVar("T")
 
-ADVICE = "set long_chats=True, which needs format level 6"
-"""For the error of a request. It is the same with the option, so that a replay gets one text."""
-
 _DIGEST = "request_sha256"
 _PATCH = "fusee.long-chats"
 _REFUSALS_MAX = 16
@@ -60,6 +57,15 @@ def call_request(
     except fusee.PayloadTooLarge:
         _REFUSALS[loop] = (refusals + 1) % _REFUSALS_MAX
         raise
+
+
+def may_name_option(error: fusee.PayloadTooLarge) -> bool:
+    """Return whether the error of a request may advise `long_chats`, whatever the option's value.
+
+    A run below format level 8 may have passed the earlier text to a step, so its replay must get
+    that text. The engine's own error has a link only from that level on.
+    """
+    return "docs/integrate/recipes.md" in str(error)
 
 
 def _was_marked(ctx: fusee.Context, patch: str) -> bool:

@@ -141,6 +141,20 @@ async def test_without_the_option_the_error_names_it_and_nothing_is_recorded(fra
 
 
 @in_both
+@in_loop
+async def test_an_older_run_gets_the_text_that_it_may_have_passed_to_a_step(framework, server):
+    ask = framework(server.url)
+    chat = pydantic_ai_worlds.workflow_of(lambda ctx: ask(LONG))
+
+    async with opened(chat) as world:
+        world.core.log.format_level = 7
+        with pytest.raises(fusee.WorkflowFailed, match="over the limit") as failed:
+            await (await world.engine.start(chat, "chat")).result()
+
+    assert "long_chats" not in str(failed.value)
+
+
+@in_both
 def test_the_option_is_a_boolean(framework, server):
     with pytest.raises(TypeError, match="long_chats='yes': give True or False"):
         framework(server.url, long_chats="yes")

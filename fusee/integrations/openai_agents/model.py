@@ -43,7 +43,7 @@ from pydantic_core import to_jsonable_python
 
 import fusee
 from fusee.integrations.frameworks import diagnose, is_transient_status, own_error, retry_after
-from fusee.integrations.long_chats import ADVICE, call_request, digest_of, is_digest
+from fusee.integrations.long_chats import call_request, digest_of, is_digest, may_name_option
 from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.retry_policy import RetryPolicy
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
@@ -160,7 +160,8 @@ class StepModel(Model):
         except fusee.PayloadTooLarge as error:
             largest = _largest_item(request.arguments[1])
             what = f"the request of agent '{scope.agent.name}' to its model{largest}"
-            raise too_large(what, error, advice=f"{ADVICE}, or ") from None
+            advice = "set long_chats=True, or " if may_name_option(error) else ""
+            raise too_large(what, error, advice=advice) from None
         try:
             record: dict[str, Any] = await operation
         except fusee.PayloadTooLarge as error:

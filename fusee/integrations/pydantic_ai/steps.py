@@ -22,7 +22,7 @@ from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
 import fusee
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
 from fusee.integrations.frameworks import own_error, warn_of_lost_usage
-from fusee.integrations.long_chats import ADVICE, call_request, digest_of
+from fusee.integrations.long_chats import call_request, digest_of, may_name_option
 from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models, validators
 from fusee.integrations.pydantic_ai.aliases import note_aliases
 from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
@@ -240,9 +240,10 @@ class Call:
 
     def _too_large(self, part: str, error: fusee.PayloadTooLarge) -> fusee.PayloadTooLarge:
         where = f"the {part} of step {self._name!r} in turn {self._context.run_step} of the agent"
-        advice = "Store"
-        if self._sends_history and part == "input":
-            advice = f"A request holds the whole conversation, so {ADVICE}. Or store"
+        is_request = self._is_model and part == "input"
+        advice = "A request holds the whole conversation. Store" if is_request else "Store"
+        if is_request and self._sends_history and may_name_option(error):
+            advice = "A request holds the whole conversation, so set long_chats=True. Or store"
         opening = "the step has run, but " if part == "result" else ""
         return fusee.PayloadTooLarge(
             f"{opening}{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {advice}"
