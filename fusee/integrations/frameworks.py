@@ -17,7 +17,7 @@ from fusee.sdk.ops.agent_outputs import recorded_output as recorded_output  # no
 SUPPORTED = {
     "pydantic-ai": ("pydantic-ai-slim", (2, 82), (2, 84)),
     "openai-agents": ("openai-agents", (0, 28), (0, 30)),
-    "langgraph": ("langgraph", (1, 2), (1, 3)),
+    "langgraph": ("langgraph", (1, 3), (1, 3)),
 }
 """By extra: the distribution, its lowest supported minor release, and the newest tested one."""
 
