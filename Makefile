@@ -223,6 +223,9 @@ test-core-floors: $(DEV)
 test-native: $(DEV) ## test the native module under sanitizers and with the oldest pydantic, and on new seeds for NATIVE_MINUTES; needs cc
 	@.ci/native $(BIN)/python $(or $(NATIVE_MINUTES),0.3)
 
+test-recipes: $(DEV) ## test the manual's recipes with a real Redis and MinIO, which it installs
+	@.ci/recipes $(BIN)/python $(PYTEST_OPTIONS)
+
 test-agent-floors: $(DEV)
 	@.ci/agent-floors $(BIN)/python $(PYTEST_OPTIONS)
 

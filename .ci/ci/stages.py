@@ -25,7 +25,7 @@ _PUBLIC = "tests/support/release.py tests/compat/targets.mk"
 _STARTER = "java/spring-boot-starter"
 _MAVEN = "java examples/pom.xml examples/*/pom.xml"
 _CARGO = "rust examples/Cargo.* examples/rust_shop examples/*/rust"
-_TYPESCRIPT_PAGES = "docs/typescript*.md"
+_TYPESCRIPT_PAGES = "docs/typescript*.md docs/ai-sdk.md"
 _SDK_PAGES = f"docs/go.md docs/java.md docs/rust.md {_TYPESCRIPT_PAGES}"
 _SPRING_PAGE = "docs/integrate/spring-boot.md"
 _ENGINE_TESTS = _below(
@@ -175,7 +175,7 @@ _PARTS = (
     Stage("fixed-seeds", 2.7, "make sim-quick", _SIMULATOR),
     Stage(
         "typescript",
-        4.0,
+        5.5,
         f"make test-typescript {_ONE_KILL}",
         f"typescript examples/typescript_shop examples/manual/typescript {_HOSTED}",
         _TYPESCRIPT_PAGES,
@@ -294,6 +294,22 @@ _INTEGRATIONS = (
         "fusee/integrations tests/integrations .ci/postgresql .ci/pgbouncer",
         "bench docs/database.md examples/ledger",
         _POSTGRESQL,
+    ),
+    Stage(
+        "manual-recipes",
+        1.5,
+        "make test-recipes",
+        "docs/integrate/recipes.md tests/manual/recipes .ci/recipes",
+        "*",
+        "micromamba .venv-conda-redis .venv-conda-minio",
+    ),
+    Stage(
+        "ai-chat",
+        1.0,
+        "make test-ai-chat",
+        "examples/ai_chat typescript/src tests/examples/ai_chat_checks.py",
+        _HOSTED,
+        "node chromium",
     ),
     Stage(
         "django-6",
