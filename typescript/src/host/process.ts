@@ -88,7 +88,9 @@ export class HostProcess {
     let line = `${textOf(message)}\n`;
     if (line.includes("\\ud")) line = wellFormed(line, message);
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
-      throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");
+      throw new PayloadTooLarge(
+        "these values have more than 64 MiB; store large data elsewhere; see docs/integrate/recipes.md#large-files",
+      );
     }
     if (!this.#unsent && !this.#isFlushDue) whenSettled(() => this.flush());
     this.#unsent += line;
