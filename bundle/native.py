@@ -53,6 +53,8 @@ class NativeHook(BuildHookInterface[Any]):
             compile_module(Path(self.root, SOURCE), built)
         except (OSError, subprocess.CalledProcessError) as error:
             self.app.display_warning(f"Fusee is built without its optional native module: {error}")
+            if is_editable:  # The module of an older source must not stay in use.
+                in_tree.unlink(missing_ok=True)
             return
         if is_editable:
             built.replace(in_tree)  # A running process keeps the file that it has loaded.
