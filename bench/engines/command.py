@@ -1,4 +1,4 @@
-"""The command line of the comparisons that report rows: `queues`, `agents`, `graphs` and the SDKs."""
+"""The command line of the comparisons that report rows, such as `queues` and those of the SDKs."""
 
 from __future__ import annotations
 
