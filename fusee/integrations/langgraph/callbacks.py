@@ -75,6 +75,10 @@ class Callbacks(BaseCallbackHandler):
         address = self._call_in(run_id, metadata).address
         return f"{self._key_prefix}/{hash128(repr(address).encode())[:8].hex()}"
 
+    def running_tasks(self) -> set[str]:
+        """Return the namespace of each task that has begun and not ended."""
+        return {call.namespace for call in list(self._calls.values())}
+
     def _call_in(self, parent_id: UUID | None, metadata: Mapping[str, Any] | None) -> _Call:
         parent = self._calls.get(parent_id, _Call())
         namespace = metadata.get("langgraph_checkpoint_ns") if metadata else None

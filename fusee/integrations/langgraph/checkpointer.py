@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from langgraph.checkpoint.base import ChannelVersions, Checkpoint, CheckpointMetadata
     from langgraph.checkpoint.serde.base import SerializerProtocol
 
-    from fusee.executor.attempt import Attempt
     from fusee.integrations.langgraph.callbacks import Callbacks
+    from fusee.integrations.langgraph.drain import Drain
     from fusee.integrations.langgraph.nodes import Graph, Graphs
     from fusee.integrations.langgraph.patches import Key, Place, Thread
     from fusee.integrations.langgraph.progress import Progress
@@ -65,6 +65,12 @@ def _namespace_of(config: RunnableConfig) -> str:
     return namespace
 
 
+def _caller_of(config: RunnableConfig) -> str:
+    """Return the namespace of the task that has called a graph, or `ROOT`."""
+    namespace: str = config.get("metadata", {}).get("langgraph_checkpoint_ns", ROOT)
+    return namespace
+
+
 def _keeps_state(namespace: str) -> bool:
     """Return whether a namespace is that of a subgraph with `checkpointer=True`."""
     return namespace != ROOT and ":" not in namespace
@@ -85,14 +91,15 @@ class Checkpointer(BaseCheckpointSaver[int]):
     def __init__(
         self,
         serde: SerializerProtocol | None,
-        attempt: Attempt,
         graphs: Graphs,
         thread: Thread,
         progress: Progress,
         callbacks: Callbacks,
+        drain: Drain,
     ) -> None:
         super().__init__(serde=serde)
-        self._attempt = attempt
+        self._attempt = progress.attempt
+        self._drain = drain
         self._graphs = graphs
         self._thread = thread
         self._progress = progress
@@ -216,7 +223,7 @@ class Checkpointer(BaseCheckpointSaver[int]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """See `BaseCheckpointSaver`."""
-        self._put(config, checkpoint, metadata, new_versions)
+        self._put(config, checkpoint, metadata)
         with suppress(StopIteration):  # The coroutine blocks, and never suspends.
             self._commit(config, is_async=False).send(None)
         return _address(config, checkpoint["id"])
@@ -229,8 +236,10 @@ class Checkpointer(BaseCheckpointSaver[int]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """See `BaseCheckpointSaver`."""
-        self._put(config, checkpoint, metadata, new_versions)
+        may_go_on = self._put(config, checkpoint, metadata)
         await self._commit(config, is_async=True)
+        if may_go_on and metadata.get("source") == "loop":
+            await self._drain.pause_if_draining(_caller_of(config))
         return _address(config, checkpoint["id"])
 
     async def _commit(self, config: RunnableConfig, *, is_async: bool) -> None:
@@ -244,8 +253,8 @@ class Checkpointer(BaseCheckpointSaver[int]):
         config: RunnableConfig,
         checkpoint: Checkpoint,
         metadata: Mapping[str, Any],
-        new_versions: ChannelVersions,
-    ) -> None:
+    ) -> bool:
+        """Take a checkpoint, and return whether further nodes may follow it."""
         namespace, values = _namespace_of(config), checkpoint["channel_values"]
         graph, dumps = self._graphs.at(namespace), self.serde.dumps_typed
         due, waiting = pending_nodes(graph, checkpoint) if graph else ([], [])
@@ -256,11 +265,8 @@ class Checkpointer(BaseCheckpointSaver[int]):
         head = Head(checkpoint["id"], parent_id, body, outer, rebuilt, due, waiting)
         with self._lock:
             entries = self._thread.setdefault(namespace, {})
-            changed = {
-                value_key(channel): _encode(Entry(dumps(value)))
-                for channel, value in values.items()
-                if channel in new_versions or value_key(channel) not in entries
-            }
+            # All values, because a node may have changed one in place, without a new version.
+            changed = {value_key(name): _encode(Entry(dumps(one))) for name, one in values.items()}
             changed[HEAD] = _encode(head)
             outdated = [key for key in entries if _is_outdated(key, head, values)]
             entries.update(changed)
@@ -269,7 +275,7 @@ class Checkpointer(BaseCheckpointSaver[int]):
             unsaved = self._unsaved.setdefault(namespace, [])
             unsaved += [(namespace, key) for key in (*changed, *outdated)]
             if _keeps_state(namespace):
-                self._callers[namespace] = config.get("metadata", {})["langgraph_checkpoint_ns"]
+                self._callers[namespace] = _caller_of(config)
             if namespace == ROOT:
                 unsaved += self._input_writes
                 self._input_writes.clear()
@@ -279,6 +285,7 @@ class Checkpointer(BaseCheckpointSaver[int]):
                 self._save(namespace, head, [])
             self._show(namespace, due)
         self._attempt.heartbeat()
+        return graph is None or bool(due)
 
     def _can_resume_at_once(self, graph: Graph | None) -> bool:
         """Return whether a graph may resume at a checkpoint none of whose tasks has begun (LG-4).

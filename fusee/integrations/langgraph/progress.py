@@ -44,7 +44,7 @@ class Progress:
     """What one step has made durable. Only one thread at a time may call `save`."""
 
     def __init__(self, attempt: Attempt, initial: Thread) -> None:
-        self._attempt = attempt
+        self.attempt = attempt
         self._initial = initial
         self._count = 0
         self._compressor = zlib.compressobj(1)
@@ -55,7 +55,7 @@ class Progress:
 
     async def recover(self) -> None:
         """Read what earlier calls of the step have saved, also in a run that has been retried."""
-        task = self._attempt.task
+        task = self.attempt.task
         assert type(task) is AttemptState
         is_copied = task.run.reset is not None and task.position <= task.run.reset.position
         first = int(task.key.split("/")[-2]) if is_copied else task.ordinal
@@ -63,8 +63,8 @@ class Progress:
             return
         # An earlier call may have items that are not committed yet. They all precede this one.
         end = Part(task.key, -1, is_last=False, data=secrets.token_bytes(8))
-        self._attempt.write_item(STREAM, msgspec.json.encode(end))
-        await self._attempt.commit_items(is_async=True)
+        self.attempt.write_item(STREAM, msgspec.json.encode(end))
+        await self.attempt.commit_items(is_async=True)
         for ordinal in range(first, task.ordinal + 1):
             try:
                 await self._read(ordinal, end)
@@ -75,12 +75,12 @@ class Progress:
 
     async def _read(self, ordinal: int, end: Part) -> None:
         self._begin_again()
-        task = self._attempt.task
+        task = self.attempt.task
         request = ReadItemsRequest(task.workflow_id, ordinal, STREAM, wait_ms=ITEM_WAIT_MS_MAX)
         pieces: list[bytes] = []
         decompressor = zlib.decompressobj()
         while True:
-            page = readable(request, await self._attempt.caller.call(request))
+            page = readable(request, await self.attempt.caller.call(request))
             for entry in page.entries:
                 if entry.position != task.position or entry.value is None:
                     continue
@@ -114,6 +114,6 @@ class Progress:
         record = self._compressor.compress(record) + self._compressor.flush(zlib.Z_SYNC_FLUSH)
         for start in range(0, len(record), _PART_BYTES_MAX):
             stop = start + _PART_BYTES_MAX
-            part = Part(self._attempt.key, self._count, stop >= len(record), record[start:stop])
-            self._attempt.write_item(STREAM, msgspec.json.encode(part))
+            part = Part(self.attempt.key, self._count, stop >= len(record), record[start:stop])
+            self.attempt.write_item(STREAM, msgspec.json.encode(part))
         self._count += 1

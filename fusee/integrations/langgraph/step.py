@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import copy
 import zlib
 from contextlib import aclosing
@@ -13,14 +12,13 @@ from langchain_core.runnables.config import merge_configs
 from langgraph.channels import UntrackedValue
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.checkpoint.serde.types import INTERRUPT
-from langgraph.errors import GraphDrained
-from langgraph.runtime import RunControl
 from langgraph.types import Command
 
 from fusee.base.errors import StepCancelled
 from fusee.integrations.frameworks import diagnose
 from fusee.integrations.langgraph.callbacks import CURRENT, Callbacks
 from fusee.integrations.langgraph.checkpointer import Checkpointer
+from fusee.integrations.langgraph.drain import Drain
 from fusee.integrations.langgraph.nodes import Graphs
 from fusee.integrations.langgraph.patches import (
     HEAD,
@@ -88,7 +86,8 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
     if root.get(HEAD) != initial.get(ROOT, {}).get(HEAD):  # A checkpoint has the input.
         given, is_new_input = None, False
     callbacks = Callbacks(attempt, f"{run_key}/{root[ORIGIN].decode()}", invocation.tokens)
-    saver = Checkpointer(_serde_of(graph), attempt, Graphs(graph), thread, progress, callbacks)
+    drain = Drain(attempt, callbacks)
+    saver = Checkpointer(_serde_of(graph), Graphs(graph), thread, progress, callbacks, drain)
     if not is_new_input:
         _hold_if_any(attempt, saver.missing_nodes())
         saver.show_due_nodes()
@@ -97,9 +96,8 @@ async def advance(invocation: Invocation, initial: Thread, given: Any) -> bytes:
     graph.checkpointer = saver
     CURRENT.set(callbacks)
     config = merge_configs(invocation.config, {"callbacks": [callbacks]})
-    output, questions = await _invoke(
-        attempt, invocation._replace(graph=graph, config=config), given
-    )
+    async with drain.watching():
+        output, questions = await _invoke(invocation._replace(graph=graph, config=config), given)
     for key, value in ((OUTPUT, output), (QUESTIONS, questions)):
         returned = Returned(saver.serde.dumps_typed(value), sorted(saver.allowed))
         root[key] = msgspec.msgpack.encode(returned)
@@ -117,15 +115,11 @@ def _hold_if_any(attempt: Attempt, missing: list[str]) -> None:
             raise StepCancelled(text)
 
 
-async def _invoke(
-    attempt: Attempt, invocation: Invocation, given: Any
-) -> tuple[Any, list[Interrupt[Any]]]:
+async def _invoke(invocation: Invocation, given: Any) -> tuple[Any, list[Interrupt[Any]]]:
     """Return a graph's output and its interrupts."""
     graph: Any = invocation.graph
     output: Any = None
     questions: list[Interrupt[Any]] = []
-    control = RunControl()
-    draining = asyncio.create_task(_drain_in_time(attempt, control))
     # A model streams its answer only if the graph streams messages.
     modes = ["values", *(["messages"] if invocation.tokens else [])]
     events = graph.astream(
@@ -135,20 +129,13 @@ async def _invoke(
         stream_mode=modes,
         output_keys=graph.output_channels,
         durability="sync",
-        control=control,
     )
-    try:
-        async with aclosing(events):
-            async for mode, event in events:
-                if mode == "values":
-                    output = event
-                    if isinstance(event, dict):
-                        questions += cast("dict[str, Any]", event).get(INTERRUPT, ())
-    except GraphDrained:
-        _ = attempt.closing  # Once a step has seen this, the next engine calls it again.
-        raise
-    finally:
-        draining.cancel()
+    async with aclosing(events):
+        async for mode, event in events:
+            if mode == "values":
+                output = event
+                if isinstance(event, dict):
+                    questions += cast("dict[str, Any]", event).get(INTERRUPT, ())
     if isinstance(output, dict) and not isinstance(graph.output_channels, str):
         output = {
             name: value
@@ -156,9 +143,3 @@ async def _invoke(
             if name != INTERRUPT and not isinstance(graph.channels.get(name), UntrackedValue)
         }
     return cast("Any", output), questions
-
-
-async def _drain_in_time(attempt: Attempt, control: RunControl) -> None:
-    """Have the graph stop at its next checkpoint once the engine closes or hands over the lead."""
-    await attempt.wait_draining()
-    control.request_drain()

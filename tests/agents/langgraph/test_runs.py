@@ -177,25 +177,46 @@ async def test_a_cancellation_stops_the_running_node_and_starts_no_other():
     assert seen == []
 
 
-@in_loop
-async def test_a_closing_engine_lets_the_running_node_finish_and_starts_no_other(tmp_path):
-    entered = asyncio.Event()
-
-    async def slow(state):
-        entered.set()
+def finishing_late(label, entered, seconds):
+    async def run(state):
+        entered.append(label)
         await fusee.current_step().wait_draining()
-        await asyncio.sleep(0.01)
-        return {"done": [effect("slow")]}
+        await asyncio.sleep(seconds)
+        return {"done": [effect(label)]}
 
-    flow = asks_by_signal(sequence(slow=slow, b=node("b")))
+    return run
+
+
+def gathering(*graphs):
+    async def run(state):
+        try:
+            outputs = await asyncio.gather(*(graph.ainvoke(EMPTY) for graph in graphs))
+        except Exception:
+            return {"done": ["fallback"]}
+        return {"done": [label for output in outputs for label in output["done"]]}
+
+    return run
+
+
+@pytest.mark.parametrize("is_nested", [False, True])
+@in_loop
+async def test_a_closing_engine_lets_running_nodes_finish_and_starts_no_other(is_nested, tmp_path):
+    entered = []
+    quick, slow = finishing_late("quick", entered, 0), finishing_late("slow", entered, 0.1)
+    graph, expected = branches(quick, slow), ["quick", "slow", "join"]
+    if is_nested:
+        inner = sequence(quick=quick, x=node("x")), sequence(slow=slow, y=node("y"))
+        graph, expected = sequence(both=gathering(*inner)), ["quick", "x", "slow", "y"]
+    flow = asks_by_signal(graph)
+
     with effects() as seen:
-        async with fusee.Engine.open(tmp_path, workflows=[flow], drain=60) as engine:
+        async with fusee.Engine.open(tmp_path, workflows=[flow], drain=3600) as engine:
             await engine.start(flow, "r")
-            await entered.wait()
-        assert seen == ["slow"]
+            await until(lambda: len(entered) == 2)
+        assert seen == ["quick", "slow"]
         async with fusee.Engine.open(tmp_path, workflows=[flow]) as engine:
-            assert await engine.get(flow, "r").result() == ["slow", "b"]
-    assert seen == ["slow", "b"]
+            assert await engine.get(flow, "r").result() == expected
+    assert sorted(seen) == sorted(expected)
 
 
 # ---------------------------------------------------------------- deploys
@@ -299,6 +320,20 @@ async def test_a_deploy_that_joins_two_threads_holds_the_run():
 
 
 # ---------------------------------------------------------------- values
+
+
+class Plan(TypedDict):
+    steps: list[str]
+
+
+@in_loop
+async def test_a_change_in_place_is_in_the_next_checkpoint():
+    graph = sequence(Plan, change=lambda state: state["steps"].append("done"), ask=asking("ok"))
+
+    async def converse(ctx):
+        return await run_graph(ctx, graph, {"steps": []}, on_interrupt=lambda _: ctx.sleep(1))
+
+    assert await result_of(converse) == {"steps": ["done"]}
 
 
 class Order(pydantic.BaseModel):
