@@ -286,14 +286,13 @@ async def test_a_run_that_was_cut_off_needs_only_its_running_node():
 async def test_a_run_that_has_passed_a_removed_node_is_not_held():
     def deployed(graph):
         async def converse(ctx):
-            await run_graph(ctx, graph, EMPTY, on_interrupt=lambda _: ctx.sleep(1))
+            await run_graph(ctx, graph, EMPTY, on_interrupt=lambda _: asyncio.sleep(0))
             return await ctx.wait_for("answer")
 
         return workflow_of(converse)
 
     async with opened(old := deployed(joining("old"))) as first:
-        run = await first.engine.start(old, "r")
-        await until(lambda: (first.skip() and False) or run.journal(), lambda j: len(j) > 3)
+        await waiting(await first.engine.start(old, "r"))
     async with opened(new := deployed(sequence(**ABC)), log=first.log, strict=True) as second:
         await second.engine.get(new, "r").signal("answer", 7)
 
