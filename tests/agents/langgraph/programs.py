@@ -274,6 +274,15 @@ PROGRAMS = {
         sequence(inner=sequence(State, {"checkpointer": True}, x=counting)),
         more=({"done": ["again"]},),
     ),
+    "subgraphs without a checkpointer": Program(
+        sequence(
+            a=node("a"),
+            inner=sequence(State, {"checkpointer": False}, b=node("b")),
+            other=lambda _: sequence(State, {"checkpointer": False}, c=sync_node("c")).invoke(
+                {"done": []}
+            ),
+        )
+    ),
     "breakpoint before": Program(sequence(State, {"interrupt_before": ["b"]}, **ABC), more=(None,)),
     "breakpoint after": Program(
         sequence(State, {"interrupt_after": ["a", "b"]}, **ABC),

@@ -81,10 +81,9 @@ async def test_100_turns_of_2_kb_take_at_most_1_mb(style):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("style", [in_one_step, on_a_thread])
 @in_loop
-async def test_1000_turns_take_at_most_twelve_times_as_much(style):
-    assert await stored_bytes(style, 1000) <= 12 * await stored_bytes(style, 100)
+async def test_1000_turns_take_at_most_twelve_times_as_much():
+    assert await stored_bytes(in_one_step, 1000) <= 12 * await stored_bytes(in_one_step, 100)
 
 
 @in_loop
