@@ -27,6 +27,20 @@ class Exclusion(NamedTuple):
 
 EXCLUSIONS = {
     "dc66346a": [
+        *(
+            Exclusion("tests/agents/test_frameworks.py", test, Reason.PRIVATE_NAME, detail)
+            for detail, tests in {
+                "its list of the integrations' own modules, which lacks `long_chats`": [
+                    f"test_the_integrations_use_only_public_names_of_fusee[fusee/integrations/{name}]"
+                    for name in ("openai_agents/model.py", "pydantic_ai/steps.py")
+                ],
+                "`frameworks.SUPPORTED`, which it compares with the release's pyproject.toml": [
+                    "test_each_extra_installs_the_supported_versions[langgraph]",
+                    "test_the_tested_version_is_the_one_that_the_tests_install[langgraph]",
+                ],
+            }.items()
+            for test in tests
+        ),
         Exclusion(
             "tests/embed/runs/test_lists.py",
             "test_a_list_whose_store_was_closed_since_another_replica_leads_is_asked_there",
