@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import threading
 import uuid
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from langgraph.checkpoint.base import WRITES_IDX_MAP, BaseCheckpointSaver, CheckpointTuple
 from langgraph.checkpoint.serde.types import ERROR, INTERRUPT
 
+from fusee.integrations.connection import run_inline
 from fusee.integrations.langgraph.nodes import name_of, nodes_of_write, pending_nodes
 from fusee.integrations.langgraph.patches import HEAD, ROOT, value_key
 
@@ -224,8 +224,7 @@ class Checkpointer(BaseCheckpointSaver[int]):
     ) -> RunnableConfig:
         """See `BaseCheckpointSaver`."""
         self._put(config, checkpoint, metadata)
-        with suppress(StopIteration):  # The coroutine blocks, and never suspends.
-            self._commit(config, is_async=False).send(None)
+        run_inline(self._commit(config, is_async=False))
         return _address(config, checkpoint["id"])
 
     async def aput(
