@@ -7,6 +7,7 @@ use_directory_urls: false  # so that the pages also open without a web server
 hooks:
   - docs/site_files.py  # makes the paths below relative to the repository
   - docs/llms.py
+  - docs/redirects.py
 watch: [fusee, README.md]
 
 validation:
@@ -87,7 +88,6 @@ nav:
   - Integrate:
       - docs/integrate/web.md
       - docs/integrate/spring-boot.md
-      - docs/typescript-tools.md
       - docs/integrate/sqlalchemy.md
       - docs/integrate/django.md
       - docs/integrate/django-tasks.md
@@ -97,10 +97,10 @@ nav:
       - docs/integrate/recipes.md
       - A tutorial with FastAPI: docs/tutorial.md
       - From other engines:
-          - docs/from-temporal.md
-          - docs/from-dbos.md
-          - docs/from-restate.md
-          - docs/from-celery.md
+          - docs/migrate/from-temporal.md
+          - docs/migrate/from-dbos.md
+          - docs/migrate/from-restate.md
+          - docs/migrate/from-celery.md
       - Examples:
           - examples/shop/README.md
           - examples/flask_expenses/README.md
@@ -116,73 +116,74 @@ nav:
           - examples/node_step/README.md
           - examples/manual/README.md
   - Run:
-      - docs/modes.md
-      - docs/placement.md
-      - docs/production.md
+      - docs/run/modes.md
+      - docs/run/placement.md
+      - docs/run/production.md
       - docs/install.md
-      - docs/operating.md
-      - docs/cluster.md
-      - docs/deploy-check.md
-      - docs/deployment.md
-      - docs/kubernetes.md
-      - docs/containers.md
+      - docs/run/operating.md
+      - docs/run/cluster.md
+      - docs/run/deploy-check.md
+      - docs/run/ansible.md
+      - docs/run/kubernetes.md
+      - docs/run/containers.md
       - Security:
           - SECURITY.md
-          - docs/encryption.md
-          - docs/web-access.md
+          - docs/run/encryption.md
+          - docs/run/web-access.md
       - docs/monitoring.md
-      - docs/tracing.md
-      - docs/web-ui.md
-      - docs/backup.md
-      - docs/storage.md
-      - docs/erasing.md
-      - docs/upgrading.md
+      - docs/run/tracing.md
+      - docs/run/web-ui.md
+      - docs/run/backup.md
+      - docs/run/storage.md
+      - docs/run/erasing.md
+      - docs/run/upgrading.md
   - Fix:
-      - docs/troubleshooting.md
-      - docs/fixing-runs.md
-      - docs/debugging.md
-      - docs/clocks.md
-      - docs/diagnostics.md
-      - docs/diagnostic-codes.md
+      - docs/fix/troubleshooting.md
+      - docs/fix/fixing-runs.md
+      - docs/fix/debugging.md
+      - docs/fix/clocks.md
+      - docs/fix/diagnostics.md
+      - docs/fix/diagnostic-codes.md
   - Reference:
       - docs/index.md
       - Exact rules:
-          - docs/workflows.md
-          - docs/step-functions.md
-          - docs/heartbeats.md
-          - docs/errors.md
-          - docs/values.md
-          - docs/signals.md
-          - docs/updates.md
-          - docs/completions.md
-          - docs/streams.md
-          - docs/children.md
-          - docs/controlling-runs.md
-          - docs/queues.md
-          - docs/limits.md
-          - docs/schedules.md
-          - docs/search.md
-          - docs/interceptors.md
-          - docs/testing.md
-          - docs/checks.md
-          - docs/builds.md
-          - docs/sync.md
-          - docs/database.md
-          - docs/remote-steps.md
-          - docs/agents.md
-          - docs/pydantic-ai.md
-          - docs/openai-agents.md
-          - docs/langgraph.md
-          - docs/ai-sdk.md
+          - docs/reference/workflows.md
+          - docs/reference/step-functions.md
+          - docs/reference/heartbeats.md
+          - docs/reference/errors.md
+          - docs/reference/values.md
+          - docs/reference/signals.md
+          - docs/reference/updates.md
+          - docs/reference/completions.md
+          - docs/reference/streams.md
+          - docs/reference/children.md
+          - docs/reference/controlling-runs.md
+          - docs/reference/queues.md
+          - docs/reference/limits.md
+          - docs/reference/schedules.md
+          - docs/reference/search.md
+          - docs/reference/interceptors.md
+          - docs/reference/testing.md
+          - docs/reference/checks.md
+          - docs/reference/builds.md
+          - docs/reference/sync.md
+          - docs/reference/database.md
+          - docs/reference/remote-steps.md
+          - docs/reference/agents.md
+          - docs/reference/pydantic-ai.md
+          - docs/reference/openai-agents.md
+          - docs/reference/langgraph.md
+          - docs/reference/ai-sdk.md
       - Languages:
-          - docs/languages.md
-          - docs/typescript.md
-          - TypeScript with the bundle: docs/typescript-quickstart.md
-          - docs/typescript-testing.md
-          - docs/typescript-threads.md
-          - docs/go.md
-          - docs/java.md
-          - docs/rust.md
+          - docs/languages/index.md
+          - docs/languages/typescript.md
+          - TypeScript with the bundle: docs/languages/typescript-quickstart.md
+          - docs/languages/typescript-testing.md
+          - docs/languages/typescript-threads.md
+          - docs/languages/typescript-tools.md
+          - docs/languages/go.md
+          - docs/languages/java.md
+          - docs/languages/rust.md
       - Python API:
           - docs/api/engine.md
           - docs/api/workflows.md
@@ -192,22 +193,23 @@ nav:
           - docs/api/pydantic-ai.md
           - docs/api/openai-agents.md
           - docs/api/langgraph.md
-      - docs/http-api.md
-      - docs/cli.md
-      - docs/configuration.md
-      - docs/metrics.md
-      - Glossary: docs/concepts.md
-      - docs/compatibility.md
+      - docs/reference/http-api.md
+      - docs/reference/cli.md
+      - docs/reference/configuration.md
+      - docs/reference/metrics.md
+      - Glossary: docs/reference/concepts.md
+      - docs/reference/compatibility.md
       - CHANGELOG.md
       - docs/roadmap.md
+      - docs/moved.md
   - Contribute:
       - CONTRIBUTING.md
       - docs/internals/adding.md
       - docs/internals/ci.md
       - ARCHITECTURE.md
       - Protocols:
-          - docs/host-protocol.md
-          - docs/step-protocol.md
+          - docs/contribute/host-protocol.md
+          - docs/contribute/step-protocol.md
           - docs/internals/worker-protocol.md
       - Internals:
           - docs/internals/words.md
@@ -248,5 +250,5 @@ nav:
           - docs/internals/model.md
           - docs/internals/scenarios.md
       - docs/performance.md
-      - docs/how-fusee-is-tested.md
-      - docs/releasing.md
+      - docs/contribute/how-fusee-is-tested.md
+      - docs/contribute/releasing.md

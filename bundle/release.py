@@ -1,4 +1,4 @@
-"""`python -m bundle.release` completes dist/ for `make release`. See docs/releasing.md."""
+"""Completes dist/ for `make release`. See docs/contribute/releasing.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replaces the placeholder names of the packages with yours. docs/releasing.md describes it."""
+"""Replaces the placeholder names of the packages with yours (docs/contribute/releasing.md)."""
 
 from __future__ import annotations
 

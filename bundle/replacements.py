@@ -17,7 +17,12 @@ if TYPE_CHECKING:
 
 KEPT = (
     # These describe the placeholders.
-    *("bundle/names.py", "bundle/replacements.py", "docs/releasing.md", "tests/bundle/test_*"),
+    *(
+        "bundle/names.py",
+        "bundle/replacements.py",
+        "docs/contribute/releasing.md",
+        "tests/bundle/test_*",
+    ),
     # These describe earlier releases, or are built with one.
     *("CHANGELOG.md", "tests/compat/", "go/testdata/release/"),
 )
@@ -57,8 +62,8 @@ def rules(names: Names) -> list[Rule]:
         Rule("*/package*.json */tsconfig*.json", '(")fusee(?=(?:/testing|/ai)?")', names.npm),
         Rule("*.md", '(`")fusee(?=/ai")', names.npm),
         Rule("*", r"(node_modules/|npm uninstall |npm package `)fusee(?![\w-])", names.npm),
-        Rule("typescript/* docs/typescript* docs/guide/*", "(`)fusee(?=/testing`)", names.npm),
-        Rule("docs/typescript*", "(from `|leave `)fusee(?=`)", names.npm),
+        Rule("typescript/* docs/*/typescript* docs/guide/*", "(`)fusee(?=/testing`)", names.npm),
+        Rule("docs/*/typescript*", "(from `|leave `)fusee(?=`)", names.npm),
         Rule("*", rf"fusee(?={_VERSION}\.tgz)", names.tarball),
         Rule("rust/Cargo.toml", r'(\[package\]\nname = ")fusee', names.crate),
         Rule("*/Cargo.lock", '(")fusee(?=")', names.crate),

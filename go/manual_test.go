@@ -15,7 +15,7 @@ import (
 // The first block of the guide is a program, and the others are declarations that add to it.
 func TestTheGuidesCodeWorksInANewModule(t *testing.T) {
 	t.Parallel()
-	page, dir := string(must(os.ReadFile("../docs/go.md"))), t.TempDir()
+	page, dir := string(must(os.ReadFile("../docs/languages/go.md"))), t.TempDir()
 	var blocks []string
 	for _, match := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		equal(t, match[1], string(must(format.Source([]byte(match[1])))))

@@ -51,7 +51,7 @@ go-checks: $(DEV) $(GOTESTSUM)
 	@$(BIN)/python -m pytest -q tests/cluster/go_demo_checks.py tests/bench/go_checks.py
 	@cd go/fuseevet && $(GO_TEST)
 
-test-manual-go: $(DEV) $(GOTESTSUM) ## test only the code of docs/go.md
+test-manual-go: $(DEV) $(GOTESTSUM) ## test only the code of docs/languages/go.md
 	@cd go && $(GO_TEST) -run TestTheGuidesCode .
 	@cd go/fuseevet && $(GO_TEST) -run TestTheGuidesCode
 

@@ -39,7 +39,7 @@ test-java-slow: $(DEV) docs-java build/jdk-21/bin/java build/jdk-25/bin/java ## 
 	@$(MAVEN) surefire:test -Djvm="$(CURDIR)/build/jdk-21/bin/java" -Djackson.version=2.19.4 -Dtest='Tasks*,Mistakes*,Values*,Exceptions*,Client*'
 	@$(BIN)/python -m pytest -q tests/bench/java_checks.py
 
-test-manual-java: $(DEV) ## test only the code of docs/java.md
+test-manual-java: $(DEV) ## test only the code of docs/languages/java.md
 	@$(MAVEN) test -Dtest=ManualTest
 
 test-java-libraries: $(DEV) ## test how the SDK stores the values of real libraries

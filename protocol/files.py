@@ -40,7 +40,7 @@ def generated_files() -> dict[str, str]:
     }
     files = {path: _json_text(_ordered(schema)) + "\n" for path, schema in schemas.items()}
     model = read_model(*map(json.loads, files.values()))  # Emitters see only what is published.
-    files["docs/diagnostic-codes.md"] = diagnostics_page()
+    files["docs/fix/diagnostic-codes.md"] = diagnostics_page()
     for folder, emit in EMITTERS.items():
         files |= {f"{folder}/{name}": text for name, text in emit(model).items()}
     return files

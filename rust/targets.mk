@@ -60,7 +60,7 @@ rust-checks: docs-rust
 	@$(IN_RUST) cargo clippy -q --locked --all-targets $(RUST_FEATURES) -- -D warnings
 	@$(BIN)/python -m pytest -q tests/rust/slow_checks.py tests/bench/rust_checks.py
 
-test-manual-rust: $(DEV) ## check that the SDK's tests have the code of docs/rust.md
+test-manual-rust: $(DEV) ## check that the SDK's tests have the code of docs/languages/rust.md
 	@$(BIN)/python -m pytest -q tests/rust/quick_checks.py -k manual
 
 test-rust-libraries: $(DEV) ## test how the SDK stores the values of real libraries

@@ -25,8 +25,10 @@ _PUBLIC = "tests/support/release.py tests/compat/targets.mk"
 _STARTER = "java/spring-boot-starter"
 _MAVEN = "java examples/pom.xml examples/*/pom.xml"
 _CARGO = "rust examples/Cargo.* examples/rust_shop examples/*/rust"
-_TYPESCRIPT_PAGES = "docs/typescript*.md docs/ai-sdk.md"
-_SDK_PAGES = f"docs/go.md docs/java.md docs/rust.md {_TYPESCRIPT_PAGES}"
+_TYPESCRIPT_PAGES = "docs/languages/typescript*.md docs/reference/ai-sdk.md"
+_SDK_PAGES = (
+    f"docs/languages/go.md docs/languages/java.md docs/languages/rust.md {_TYPESCRIPT_PAGES}"
+)
 _SPRING_PAGE = "docs/integrate/spring-boot.md"
 _ENGINE_TESTS = _below(
     "tests",
@@ -186,7 +188,7 @@ _PARTS = (
         3.5,
         f"make test-go {_ONE_KILL}",
         f"go examples/go_shop examples/*/go {_HOSTED}",
-        "docs/go.md",
+        "docs/languages/go.md",
         _GO,
     ),
     Stage(
@@ -194,7 +196,7 @@ _PARTS = (
         3.5,
         f"make test-java {_ONE_KILL}",
         f"{_MAVEN} examples/manual/java {_HOSTED}",
-        "docs/java.md",
+        "docs/languages/java.md",
         _JAVA,
     ),
     Stage(
@@ -202,7 +204,7 @@ _PARTS = (
         2.3,
         f"make test-rust {_ONE_KILL}",
         f"{_CARGO} tests/rust {_HOSTED}",
-        "docs/rust.md",
+        "docs/languages/rust.md",
         "rust cc",
     ),
 )
@@ -234,9 +236,11 @@ _MANUAL = (
         "fusee typescript examples/manual/typescript",
         "node",
     ),
-    Stage("manual-go", 0.7, "make test-manual-go", "docs/go.md", "fusee go", _GO),
-    Stage("manual-java", 0.7, "make test-manual-java", "docs/java.md", "fusee java", _JAVA),
-    Stage("manual-rust", 0.1, "make test-manual-rust", "docs/rust.md", "rust tests/rust"),
+    Stage("manual-go", 0.7, "make test-manual-go", "docs/languages/go.md", "fusee go", _GO),
+    Stage(
+        "manual-java", 0.7, "make test-manual-java", "docs/languages/java.md", "fusee java", _JAVA
+    ),
+    Stage("manual-rust", 0.1, "make test-manual-rust", "docs/languages/rust.md", "rust tests/rust"),
     Stage(
         "start",
         4.0,
@@ -292,7 +296,7 @@ _INTEGRATIONS = (
         4.0,
         "make test-postgresql",
         "fusee/integrations tests/integrations .ci/postgresql .ci/pgbouncer",
-        "bench docs/database.md examples/ledger",
+        "bench docs/reference/database.md examples/ledger",
         _POSTGRESQL,
     ),
     Stage(
@@ -339,8 +343,9 @@ _INTEGRATIONS = (
         "helm",
         1.0,
         "make test-helm",
-        "cluster/helm cluster/prometheus cluster/grafana tests/helm docs/kubernetes.md .ci/helm",
-        "docs/metrics.md",
+        "cluster/helm cluster/prometheus cluster/grafana tests/helm .ci/helm"
+        " docs/run/kubernetes.md",
+        "docs/reference/metrics.md",
         "helm .venv-conda-helm-*",
     ),
     Stage(
@@ -348,7 +353,7 @@ _INTEGRATIONS = (
         3.7,
         "make test-ansible",
         "ansible cluster/compose cluster/kubernetes examples/shop",
-        "fusee docs/metrics.md README.md ansible/*.md bundle/description.py",
+        "fusee docs/reference/metrics.md README.md ansible/*.md bundle/description.py",
         ".venv-ansible",
     ),
     Stage(
@@ -390,7 +395,7 @@ _SDKS = (
         "node-frameworks",
         1.4,
         "make test-typescript-frameworks",
-        "typescript docs/typescript-tools.md",
+        "typescript docs/languages/typescript-tools.md",
         f"fusee {_TYPESCRIPT_PAGES} examples/manual/typescript",
         "node",
     ),
@@ -399,7 +404,7 @@ _SDKS = (
         4.0,
         "make test-go-slow",
         f"go examples/go_shop examples/*/go tests/*/go_*checks.py bench/engines {_HOSTED}",
-        "docs/go.md",
+        "docs/languages/go.md",
         _GO,
     ),
     Stage(
@@ -407,7 +412,7 @@ _SDKS = (
         5.0,
         "make test-java-slow",
         f"java tests/bench/java_checks.py bench/engines {_HOSTED}",
-        f"{_MAVEN} docs/java.md",
+        f"{_MAVEN} docs/languages/java.md",
         f"{_JAVA} micromamba build/jdk-*",
     ),
     Stage(

@@ -19,7 +19,7 @@ from ansible_collections.fusee.cluster.plugins.plugin_utils.fleets import (
 )
 from test_workers import INVENTORY, render
 
-MANUAL = (Path(__file__).parents[2] / "docs/deployment.md").read_text()
+MANUAL = (Path(__file__).parents[2] / "docs/run/ansible.md").read_text()
 EXAMPLE = yaml.safe_load(re.search(r"### Fleets.*?```yaml\n(.*?)```", MANUAL, re.DOTALL)[1])
 
 

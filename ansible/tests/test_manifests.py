@@ -72,7 +72,7 @@ def test_the_autoscaler_names_the_step_workers_their_pool_and_metrics_that_exist
     fusee(*container["command"][1:], *container["args"], "--help")  # An unknown option fails.
     assert scaler["scaleTargetRef"]["name"] == deployment["metadata"]["name"]
     for metric in (one["external"]["metric"] for one in scaler["metrics"]):
-        assert f"| `{metric['name']}` | pool |" in (ROOT / "docs/metrics.md").read_text()
+        assert f"| `{metric['name']}` | pool |" in (ROOT / "docs/reference/metrics.md").read_text()
         assert f"--pool={metric['selector']['matchLabels']['pool']}" in container["args"]
 
 

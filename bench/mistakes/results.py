@@ -16,7 +16,7 @@ from bench.tables import markdown
 TITLES = {"fusee": "Fusee", "strict": "Fusee, `strict`", "temporal": "Temporal", "dbos": "DBOS"}
 WRONG_MAX = 5
 SAVED = Path(__file__).with_name("results.json")
-PAGE = ROOT / "docs" / "diagnostics.md"
+PAGE = ROOT / "docs/fix/diagnostics.md"
 _SECTION = re.compile(r"(?<=<!-- begin mistakes -->\n).*?(?=<!-- end mistakes -->)", re.DOTALL)
 _COUNTED = "wrong", "failed", "stopped", "right"
 

@@ -1,5 +1,5 @@
 # The example shop as a group of three replicas on one machine, for trying it out.
-# docs/containers.md has the steps.
+# docs/run/containers.md has the steps.
 name: shop
 
 x-environment: &environment

@@ -53,7 +53,7 @@ Trigger = tuple[str, Callable[[], object]]
 
 
 class Controller:
-    """Runs playbooks as docs/deployment.md describes, and logs their output."""
+    """Runs playbooks as docs/run/ansible.md describes, and logs their output."""
 
     def __init__(self, hosts: Sequence[Host]) -> None:
         self.hosts = hosts

@@ -4,7 +4,7 @@
 
 Replica "a" starts runs with new IDs at a fixed rate, beside a schedule that fires every second.
 All these runs are deleted 20 s after their end. The soak compares two points of its second half,
-and exits with 1 if anything has grown by more than docs/operating.md allows. Linux only.
+and exits with 1 if anything has grown by more than docs/run/operating.md allows. Linux only.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-// A step worker for the pool "node". It follows docs/step-protocol.md, and needs only fetch.
+// A step worker for the pool "node". It follows docs/contribute/step-protocol.md, and needs only fetch.
 // Usage: node worker.mjs [URL]. If the API needs a token, put it in STEP_TOKEN.
 
 const url = process.argv[2] ?? "http://127.0.0.1:7118";

@@ -1,4 +1,4 @@
-"""The JSON documents that a run's owner and a step worker exchange (docs/step-protocol.md).
+"""The JSON documents between a run's owner and a step worker (docs/contribute/step-protocol.md).
 
 They hold all user data of a remote step. With payload encryption each is encrypted as a whole, so
 the broker and a server see only ciphertext (RP-7).

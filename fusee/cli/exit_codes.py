@@ -1,4 +1,4 @@
-"""The exit codes, and the mapping from errors to them. See docs/cli.md."""
+"""The exit codes, and the mapping from errors to them. See docs/reference/cli.md."""
 
 from __future__ import annotations
 

@@ -293,8 +293,8 @@ class EngineCalls(StartView, CompletionCalls):
         """Return an async iterator over the runs that match a query, newest first.
 
         Args:
-            query: A filter such as `"Total > 100"`; see docs/search.md. The default matches all
-                runs.
+            query: A filter such as `"Total > 100"`; see docs/reference/search.md. The default
+                matches all runs.
             match: Search attributes that the runs must have, such as `[customer.set(name)]`. Use it
                 for untrusted values, instead of formatting them into `query`.
             limit: The largest number of runs to return. The default is all of them.

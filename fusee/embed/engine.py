@@ -194,8 +194,8 @@ class Engine(OpenableEngine):
         """Create an engine. It opens its directory when you enter it with `async with` or `with`.
 
         Without `path`, every setting that is not an argument comes from the `FUSEE_*` variables,
-        then from `fusee.toml`, then from its default (docs/configuration.md). With `path`, no file
-        and no variable but `FUSEE_BUILD` is read unless `config` is given too.
+        then from `fusee.toml`, then from its default (docs/reference/configuration.md). With
+        `path`, no file and no variable but `FUSEE_BUILD` is read unless `config` is given too.
 
         Args:
             path: The data directory, or ":memory:" for an engine that stores nothing. The URL of a
@@ -226,23 +226,23 @@ class Engine(OpenableEngine):
             journal_bytes: A run with a larger journal is held. The default is 256 MiB.
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
             application: The name of the application. A server serves one application, and refuses
-                a worker or client with another name (docs/modes.md).
+                a worker or client with another name (docs/run/modes.md).
             fleet: The fleet of this worker. Each fleet has its own workflows and builds, and
-                callers name none (docs/placement.md). Only a worker uses this setting.
+                callers name none (docs/run/placement.md). Only a worker uses this setting.
             build: The name of the deployed code, such as a commit. Each run records it, so that
-                Fusee can tell a deploy from nondeterminism (docs/builds.md). The default is
-                `FUSEE_BUILD`, and then a digest of the application's source.
+                Fusee can tell a deploy from nondeterminism (docs/reference/builds.md). The default
+                is `FUSEE_BUILD`, and then a digest of the application's source.
             check_inputs: Hold a run whose code passes a recorded input at another position, as a
                 loop over a set does. With False, Fusee only logs a warning. The default is True.
             accept_inputs_for: The builds whose deploy has moved inputs on purpose. A replay does
                 not compare the inputs that a run had recorded before such a build took it over.
             strict: Make an error of every diagnostic that can mean a wrong result. An error holds
-                its run, or refuses its call or the opening (docs/diagnostics.md). The opening
-                also checks the workflows' source (docs/checks.md). The default is False.
+                its run, or refuses its call or the opening (docs/fix/diagnostics.md). The opening
+                also checks the workflows' source (docs/reference/checks.md). The default is False.
             diagnostics: "ignore", "warn" or "error" for each code. This outranks `strict`.
             deploy_check: Replay the open runs before this build gets any work. If it cannot
                 continue them, a standalone engine does not open, and a replica or a worker is not
-                ready (docs/deploy-check.md). The default is False.
+                ready (docs/run/deploy-check.md). The default is False.
             deploy_check_timeout: How long that check may take. The default is 20 s.
             record_errors_on_close: Record the error of a step that fails while the engine closes.
                 By default that step runs again, because the shutdown may have caused the error.
@@ -271,14 +271,14 @@ class Engine(OpenableEngine):
                 unit.
             accept_unknown_workflows: During a rolling deploy, accept a start of a workflow that
                 only another replica has, and hold the run until such a replica is the primary
-                (docs/cluster.md).
+                (docs/run/cluster.md).
             backup: Where to keep a continuous backup: a URL such as "s3://bucket/prefix", a
-                directory, or a `BackupConfig` (docs/backup.md). None turns it off.
+                directory, or a `BackupConfig` (docs/run/backup.md). None turns it off.
             public_url: The base URL at which others reach the HTTP API. `Completion.url` is built
                 from it, and is None without it.
             telemetry: False stops the engine from reporting to the application's OpenTelemetry
                 provider.
-            key: Encrypts payloads (docs/encryption.md). It is 32 random bytes, those bytes in
+            key: Encrypts payloads (docs/run/encryption.md). It is 32 random bytes, those bytes in
                 base64 or hexadecimal, the path of a key file, a list of these, or a function that
                 returns them. The first key encrypts, and all keys decrypt. The default is the
                 setting `encryption_key_file`. Once a directory has been opened with a key, it
@@ -470,7 +470,7 @@ class Engine(OpenableEngine):
         slots: int = 1,
         own_loop: bool = False,
     ) -> None:
-        """Run steps for pools until the engine closes (docs/placement.md).
+        """Run steps for pools until the engine closes (docs/run/placement.md).
 
         Any engine can serve: a standalone one, each replica of a group, a worker or a client. Call
         this before or after you enter the engine, from any thread. It returns at once.

@@ -161,7 +161,9 @@ class Pipe:
 
     def refuse(self, what: str) -> NoReturn:
         """End the process, because the program has broken the protocol."""
-        self.fail("ProtocolError", f"the program has sent {what}; see docs/host-protocol.md")
+        self.fail(
+            "ProtocolError", f"the program has sent {what}; see docs/contribute/host-protocol.md"
+        )
 
     # ------------------------------------------------------------ reading
 

@@ -1,4 +1,7 @@
-"""Transactional steps and an outbox for SQLAlchemy 2, synchronous or async (docs/database.md)."""
+"""Transactional steps and an outbox for SQLAlchemy 2, synchronous or async.
+
+docs/reference/database.md has the rules.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """`EngineConfig`: every setting of an engine, wherever its value comes from.
 
-To add a setting, add a field here and a row to docs/configuration.md. The file, the environment,
-`fusee config` and the JSON Schema all follow from the fields.
+To add a setting, add a field here and a row to docs/reference/configuration.md. The file, the
+environment, `fusee config` and the JSON Schema all follow from the fields.
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ class WebConfig(_Table):
 class BackupConfig(_Table):
     """The `[backup]` table of a configuration: continuous backup to an object store.
 
-    docs/backup.md describes the settings. Give every replica of a group the same ones.
+    docs/run/backup.md describes the settings. Give every replica of a group the same ones.
     """
 
     url: StrPath = _setting(
@@ -293,7 +293,7 @@ class WorkerConfig(_Table):
 
 @dataclass(frozen=True, kw_only=True, eq=False, repr=False)
 class EngineConfig(_Table):
-    """The settings of an engine; docs/configuration.md describes each one.
+    """The settings of an engine; docs/reference/configuration.md describes each one.
 
     `Engine.open` builds it from its arguments, the `FUSEE_*` variables and `fusee.toml`. Pass one
     as `config=` to use it instead of the variables and the file.

@@ -139,7 +139,9 @@ def _check_code(code: object) -> None:
         from difflib import get_close_matches  # Only a mistake needs it.
 
         nearest = get_close_matches(str(code).lower(), CATALOGUE, n=1)
-        advice = f"did you mean {nearest[0]!r}?" if nearest else "docs/diagnostics.md lists them"
+        advice = (
+            f"did you mean {nearest[0]!r}?" if nearest else "docs/fix/diagnostics.md lists them"
+        )
         raise ValueError(f"{code!r} is no code of a diagnostic; {advice}")
 
 

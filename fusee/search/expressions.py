@@ -4,7 +4,7 @@
     Condition   = field = value | field IN (...) | ... | Not | All | AnyOf
 
 Parsing a tree's text gives the same tree, so texts that differ only in spacing or in the case of
-keywords are the same query. docs/search.md has the grammar.
+keywords are the same query. docs/reference/search.md has the grammar.
 """
 
 from __future__ import annotations

@@ -8,7 +8,8 @@
     one for a slot   calls a function, and sends a finish, whose answer may bring the next attempt
     one for a call   writes, on the connection of its slot, if the function writes to a stream
 
-Async functions share one event loop, in a further thread. docs/step-protocol.md has the messages.
+Async functions share one event loop, in a further thread. docs/contribute/step-protocol.md has the
+messages.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A run's stream as server-sent events. docs/http-api.md specifies them."""
+"""A run's stream as server-sent events. docs/reference/http-api.md specifies them."""
 
 from __future__ import annotations
 

@@ -63,7 +63,7 @@ func TestTheExamplesPass(t *testing.T) {
 
 // The first block of the guide is a program, and the others are declarations that add to it.
 func TestTheGuidesCodePasses(t *testing.T) {
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(must(os.ReadFile("../../docs/go.md")), -1)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(must(os.ReadFile("../../docs/languages/go.md")), -1)
 	rest := "import \"fusee.invalid/fusee\"\n"
 	for _, block := range blocks[1:] {
 		rest += string(block[1])

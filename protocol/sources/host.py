@@ -58,7 +58,7 @@ def host_schema() -> Schema:
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "The host protocol of Fusee",
-        "description": "docs/host-protocol.md says when each side sends each message.",
+        "description": "docs/contribute/host-protocol.md says when each side sends each message.",
         "x-protocol": terms.PROTOCOL,
         "anyOf": [_reference("HostMessage"), _reference("ProgramMessage")],
         "$defs": _Definitions().schemas,

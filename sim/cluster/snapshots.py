@@ -1,7 +1,7 @@
 """Snapshots of a machine's disk, and whether the other replicas could detect their restoration.
 
-A restored disk can be detected only if others remember more than it holds (docs/cluster.md). So a
-snapshot is restored only in that case, as in `sim/protocol/restored_disk.py`.
+A restored disk can be detected only if others remember more than it holds (docs/run/cluster.md). So
+a snapshot is restored only in that case, as in `sim/protocol/restored_disk.py`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Restore a stopped member's disk from an earlier snapshot.
 
 This can be detected only if every other disk remembers more of the member than the snapshot holds
-(docs/cluster.md), so it is tried only then. It must then be detected, whatever other faults occur.
+(docs/run/cluster.md), so it is tried only then. It must then be detected, whatever other faults
+occur.
 """
 
 from __future__ import annotations

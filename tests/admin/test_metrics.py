@@ -235,7 +235,7 @@ def test_without_the_extra_probes_answer_and_metrics_say_what_to_install():
 
 @pytest.mark.manual
 def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
     everything = scrape(knowing_everything())
 

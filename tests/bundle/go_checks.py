@@ -1,4 +1,4 @@
-"""The quickstart of docs/go.md works from the packed module, with only `go` on the PATH."""
+"""Go's quickstart works from the packed module, with only `go` on the PATH."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from tests.bundle.project import GoProject, Quickstart
 from tests.support.children import ROOT
 
 pytestmark = pytest.mark.real
-PAGE = Quickstart("docs/go.md")
+PAGE = Quickstart("docs/languages/go.md")
 MODULE = NAMES.go
 PROXY = (ROOT / "dist/go").as_uri()
 

@@ -15,7 +15,7 @@ from tests.bundle.project import Project, Quickstart
 from tests.support.children import ROOT
 
 pytestmark = pytest.mark.real
-PAGE = Quickstart("docs/java.md")
+PAGE = Quickstart("docs/languages/java.md")
 POM = PAGE.block("xml").replace("file:///path/to/clone", ROOT.as_uri())
 GROUP = NAMES.maven.replace(".", "/")
 DOWNLOADS = ROOT / "build/maven-downloads"

@@ -103,7 +103,7 @@ def names_in(folder):
 
 
 def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project, esbuild):
-    page = (ROOT / "docs/typescript-quickstart.md").read_text()
+    page = (ROOT / "docs/languages/typescript-quickstart.md").read_text()
     (project.folder / "order.ts").write_text(re.findall(r"(?s)```typescript\n(.*?)```", page)[0])
     project.run(esbuild, "order.ts", "--outfile=order.mjs")  # The page's tsx does this.
 

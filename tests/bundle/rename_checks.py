@@ -82,7 +82,7 @@ def test_a_release_changes_no_file_and_is_tagged_once(released):
 
 
 def test_go_gets_the_modules_of_dist_through_the_tags(released, tmp_path):
-    project, page = GoProject(tmp_path, "git"), Quickstart(released / "docs/go.md")
+    project, page = GoProject(tmp_path, "git"), Quickstart(released / "docs/languages/go.md")
     local = f"url.{released.parent.as_uri()}/.insteadOf"
     project.run("git", "config", "--global", local, "https://git.example/Acme/")
     from_git = {"GOPRIVATE": "git.example", "GIT_ALLOW_PROTOCOL": "https:file"}

@@ -1,4 +1,4 @@
-"""The quickstart of docs/rust.md works from the packed crate, with no Python on the PATH."""
+"""Rust's quickstart works from the packed crate, with no Python on the PATH."""
 
 import shutil
 
@@ -10,7 +10,7 @@ from tests.bundle.project import Project, Quickstart
 from tests.support.children import ROOT
 
 pytestmark = pytest.mark.real
-PAGE = Quickstart("docs/rust.md")
+PAGE = Quickstart("docs/languages/rust.md")
 CRATE = ROOT / f"dist/fusee-{__version__}.crate"
 TARGET = ROOT / "rust/target"
 """The SDK's own builds may have compiled the dependencies there."""

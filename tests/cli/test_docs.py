@@ -1,4 +1,4 @@
-"""docs/cli.md documents exactly the commands, options and exit codes that exist."""
+"""docs/reference/cli.md documents exactly the commands, options and exit codes that exist."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from fusee.cli.runs.list import STATUSES
 
 pytestmark = pytest.mark.manual
 
-PAGE = (Path(__file__).parents[2] / "docs" / "cli.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/reference/cli.md").read_text()
 
 
 def commands_of(group, name="fusee"):

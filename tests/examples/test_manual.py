@@ -1,6 +1,6 @@
 """The Python examples of the manual work, and its API reference is complete.
 
-Each `python` block of the README and of `docs/*.md` is run as a script, in a folder that holds the
+Each `python` block of the README and of `PAGES` is run as a script, in a folder that holds the
 tutorial's last `shop.py`. It must succeed and write nothing to stderr. If "It prints:" and an
 indented block follow, that block is its expected output. `test_tutorial.py` runs the tutorial.
 The blocks of a page in `docs/integrate/` form one script. `tests/manual/` has the other pages,
@@ -75,7 +75,9 @@ def joined(page: Path) -> list[Example]:
     return [replace(last, line=0, code=code) for last in blocks[-1:]]
 
 
-PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
+FOLDERS = ".", "contribute", "fix", "languages", "migrate", "reference", "run"
+PAGES = [ROOT / "README.md"]
+PAGES += sorted(page for folder in FOLDERS for page in (ROOT / "docs" / folder).glob("*.md"))
 BLOCKS = [example for page in PAGES for example in find_examples(page.name, page.read_text())]
 EXAMPLES = BLOCKS + [
     one for page in sorted(ROOT.glob("docs/integrate/*.md")) for one in joined(page)

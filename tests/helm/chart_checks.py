@@ -256,7 +256,7 @@ def test_the_certificate_and_the_api_have_each_name_of_the_service():
 
 
 def test_the_manual_lists_exactly_the_names_that_the_certificates_ask_for():
-    (line,) = re.findall("The issuer must allow.*", (ROOT / "docs/kubernetes.md").read_text())
+    (line,) = re.findall("The issuer must allow.*", (ROOT / "docs/run/kubernetes.md").read_text())
     objects = render(tls={"issuerRef": {"name": "v"}})
 
     names = [
@@ -365,7 +365,10 @@ def test_an_autoscaler_owns_the_number_of_pods_and_reads_documented_metrics(ever
 
     assert "replicas" not in everything[f"Deployment/{name}"]["spec"]
     for one in metrics:
-        assert one[one["type"].lower()]["metric"]["name"] in (ROOT / "docs/metrics.md").read_text()
+        assert (
+            one[one["type"].lower()]["metric"]["name"]
+            in (ROOT / "docs/reference/metrics.md").read_text()
+        )
 
 
 def test_a_fleet_with_only_a_name_has_the_pods_of_the_default_fleet(fleets):
@@ -489,7 +492,9 @@ def test_values_from_before_fleets_keep_their_workers_and_their_digest():
 
 
 def test_the_keda_example_scales_a_deployment_whose_size_the_chart_leaves_open():
-    blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    blocks = re.findall(
+        r"```yaml\n(.*?)```", (ROOT / "docs/run/kubernetes.md").read_text(), re.DOTALL
+    )
     (values,) = (yaml.safe_load(one) for one in blocks if "externalAutoscaler" in one)
     (scaled,) = (yaml.safe_load(one) for one in blocks if "ScaledObject" in one)
 
@@ -501,7 +506,9 @@ def test_the_keda_example_scales_a_deployment_whose_size_the_chart_leaves_open()
 
 
 def test_the_values_in_the_manual_are_valid():
-    blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    blocks = re.findall(
+        r"```yaml\n(.*?)```", (ROOT / "docs/run/kubernetes.md").read_text(), re.DOTALL
+    )
     examples = [yaml.safe_load(one) for one in blocks if not one.startswith(("# prom", "# KEDA"))]
 
     assert len(examples) > 5

@@ -1,4 +1,4 @@
-"""A program for `fusee host`. It follows docs/host-protocol.md, and imports nothing of Fusee."""
+"""A host's program that follows docs/contribute/host-protocol.md, and imports nothing of Fusee."""
 
 import itertools
 import json

@@ -14,7 +14,7 @@ from tests.support import children
 
 pytestmark = [pytest.mark.manual, pytest.mark.real, pytest.mark.slow]
 
-PAGE = (children.ROOT / "docs/database.md").read_text()
+PAGE = (children.ROOT / "docs/reference/database.md").read_text()
 IMPORTS = """\
 import fusee, pytest
 from django.test import TestCase, TransactionTestCase

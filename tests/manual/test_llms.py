@@ -37,7 +37,7 @@ def dead_links(text):
 
 
 def test_the_site_is_built_with_the_hook():
-    assert CONFIG["hooks"] == ["docs/site_files.py", "docs/llms.py"]
+    assert CONFIG["hooks"] == ["docs/site_files.py", "docs/llms.py", "docs/redirects.py"]
 
 
 def test_the_index_has_the_format_and_lists_every_page_once():
@@ -51,9 +51,13 @@ def test_the_index_has_the_format_and_lists_every_page_once():
 
 @pytest.mark.parametrize("name", [name for name in FILES if name.endswith(".txt")])
 def test_each_link_resolves(name):
-    planted = "[a](docs/gone.md) [b](docs/go.md#gone) [c](#pitfalls)"
+    planted = "[a](docs/gone.md) [b](docs/languages/go.md#gone) [c](#pitfalls)"
 
-    assert dead_links(FILES[name] + planted) == ["docs/gone.md", "docs/go.md#gone", "#pitfalls"]
+    assert dead_links(FILES[name] + planted) == [
+        "docs/gone.md",
+        "docs/languages/go.md#gone",
+        "#pitfalls",
+    ]
 
 
 @pytest.mark.parametrize("language", tabs.LANGUAGES)

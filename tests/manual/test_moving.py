@@ -129,7 +129,7 @@ def test_the_fleets_and_the_pool_go_on_after_a_kill(tmp_path_factory):
     folder = tmp_path_factory.mktemp("s")  # The path of a socket must be short.
     code = program_with('pool="gpu"').code
     (folder / "studio.py").write_text(code.replace("    return f", DIES_ONCE + "    return f", 1))
-    page = (ROOT / "docs/from-temporal.md").read_text()
+    page = (ROOT / "docs/migrate/from-temporal.md").read_text()
     server, export, shop, media = re.findall(r"^    (.*(?:fusee |FUSEE_DIR).*)$", page, re.M)
     path = os.pathsep.join([os.path.dirname(sys.executable), os.environ["PATH"]])
     studio = {}

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from docs import tabs
+from docs import redirects, tabs
 from tests.support.children import ROOT
 from tests.support.release import FIVE_LANGUAGES_RELEASE, releases_since
 
@@ -84,7 +84,8 @@ def git(*arguments):
 
 
 def dead(addresses):
-    known = {page: anchors((ROOT / page).read_text()) for page in dict(addresses)}
+    moved = redirects.moved_pages()
+    known = {page: anchors((ROOT / moved.get(page, page)).read_text()) for page in dict(addresses)}
     return sorted({f"{page}#{anchor}" for page, anchor in addresses if anchor not in known[page]})
 
 
@@ -95,6 +96,21 @@ def test_each_address_in_the_manual_of_a_release_still_works(release):
     old = [(page, one) for page in pages for one in anchors(git("show", f"{release}:{page}"))]
 
     assert dead([*old, ("docs/go.md", "planted")]) == ["docs/go.md#planted"]
+
+
+def test_each_moved_page_has_a_redirect_to_its_present_address(tmp_path):
+    (tmp_path / "docs").mkdir()
+    redirects.on_post_build({"site_dir": tmp_path})
+
+    moved = redirects.moved_pages()
+    assert len(moved) == (ROOT / "docs/moved.md").read_text().count("\n| `")
+    assert [old for old, new in moved.items() if (ROOT / old).exists()] == []
+    page = (tmp_path / "docs/deployment.html").read_text()
+    assert 'location.replace("run/ansible.html" + location.hash)' in page
+
+
+def test_at_most_eight_pages_are_outside_the_folders():
+    assert len(list(ROOT.glob("docs/*.md"))) <= 8
 
 
 @pytest.mark.real

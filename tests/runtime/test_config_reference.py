@@ -1,4 +1,4 @@
-"""docs/configuration.md, the JSON Schema, `Engine.open` and `Cluster` have the same settings."""
+"""The manual, the JSON Schema, `Engine.open` and `Cluster` have the same settings."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from fusee.runtime.config_loader import load_config
 
 pytestmark = pytest.mark.manual
 
-PAGE = (Path(__file__).parents[2] / "docs" / "configuration.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/reference/configuration.md").read_text()
 
 
 def reference_rows():

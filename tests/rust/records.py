@@ -21,8 +21,12 @@ _NOT_PROMISED = re.compile(r"UnwindSafe for|Freeze for|UnsafeUnpin for|Structura
 
 
 def manual_code():
-    blocks = re.findall(r"```rust\n(.*?)```", (ROOT / "docs/rust.md").read_text(), re.DOTALL)
-    header = "// The code of docs/rust.md, which `python -m tests.rust.records` copies here.\n"
+    blocks = re.findall(
+        r"```rust\n(.*?)```", (ROOT / "docs/languages/rust.md").read_text(), re.DOTALL
+    )
+    header = (
+        "// The code of docs/languages/rust.md, which `python -m tests.rust.records` copies here.\n"
+    )
     return "\n".join([header, *blocks])
 
 

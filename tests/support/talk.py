@@ -65,7 +65,7 @@ WORKFLOWS = [talk, recite]
 
 def recipes(language):
     """Return the manual's blocks for Flask, Django and their servers."""
-    section = (ROOT / "docs/streams.md").read_text().partition("### Flask and Django")[2]
+    section = (ROOT / "docs/reference/streams.md").read_text().partition("### Flask and Django")[2]
     return re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
 
 

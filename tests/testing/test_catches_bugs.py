@@ -1,4 +1,4 @@
-"""The test that docs/testing.md shows first finds the bugs that such tests are for."""
+"""The test that docs/reference/testing.md shows first finds the bugs that such tests are for."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The tests in docs/testing.md pass, and the page covers the whole public testing API."""
+"""The tests in docs/reference/testing.md pass, and the page covers the whole public testing API."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.examples.test_manual import SHOP, run_script
 pytestmark = pytest.mark.manual
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "testing.md").read_text()
+PAGE = (ROOT / "docs/reference/testing.md").read_text()
 RECORD_A_RUN = """
 from fusee import Engine
 from shop import Order, checkout, review

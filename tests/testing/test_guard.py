@@ -199,7 +199,7 @@ def test_other_threads_are_not_watched() -> None:
 
 
 def test_what_cannot_be_seen_is_known() -> None:
-    """The limit that docs/testing.md tells of: a clock bound by name."""
+    """The limit that docs/reference/testing.md tells of: a clock bound by name."""
     seen: list[object] = []
 
     async def scenario(sim: Simulator) -> None:

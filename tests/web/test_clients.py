@@ -35,7 +35,7 @@ def run(*command, cwd=None):
 @pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
 @pytest.mark.manual
 def test_the_curl_commands_of_the_manual_print_what_it_shows():
-    page = (ROOT / "docs" / "http-api.md").read_text()
+    page = (ROOT / "docs/reference/http-api.md").read_text()
     block = textwrap.dedent(re.search(r"(?m)^    \$ API=.*\n(    .*\n)+", page)[0]).splitlines()
     script = "\n".join(line[2:] for line in block if line.startswith("$ "))
 

@@ -33,7 +33,7 @@ KINDS_OF_BUFFER = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
 
 
 def block_of(language, replacements):
-    section = (ROOT / "docs/web-access.md").read_text().partition("## Behind a proxy")[2]
+    section = (ROOT / "docs/run/web-access.md").read_text().partition("## Behind a proxy")[2]
     text = re.search(rf"```{language}\n(.*?)```", section, re.DOTALL)[1]
     return re.sub("|".join(replacements), lambda found: replacements[found[0]], text)
 

@@ -8,11 +8,11 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 rmSync("build", { recursive: true, force: true });
 mkdirSync("build/manual", { recursive: true });
 for (const page of [
-  "typescript-quickstart.md",
-  "typescript.md",
-  "typescript-threads.md",
-  "typescript-testing.md",
-  "ai-sdk.md",
+  "languages/typescript-quickstart.md",
+  "languages/typescript.md",
+  "languages/typescript-threads.md",
+  "languages/typescript-testing.md",
+  "reference/ai-sdk.md",
 ]) {
   const text = readFileSync(`../docs/${page}`, "utf8");
   for (const [, code] of text.matchAll(/^```typescript\n(.*?)^```/gms)) {

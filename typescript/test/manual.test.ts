@@ -14,7 +14,8 @@ const program = (t: TestContext, dir: string, name: string, ...parameters: strin
 
 /** Returns the indented lines that follow a text on a page. */
 function outputAfter(page: string, text: string): string[] {
-  const rest = readFileSync(new URL(`docs/${page}`, ROOT), "utf8").split(`${text}\n\n`)[1];
+  const file = new URL(`docs/languages/${page}`, ROOT);
+  const rest = readFileSync(file, "utf8").split(`${text}\n\n`)[1];
   assert.ok(rest, `${page} lacks "${text}"`);
   return (rest.split("\n\n")[0] as string).split("\n").map((line) => line.trim());
 }

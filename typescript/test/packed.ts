@@ -35,7 +35,7 @@ export class Project {
     });
     // Without these, the tools would use the files of the SDK.
     for (const file of ["package.json", "tsconfig.json"]) project.write(file, "{}");
-    const page = readFileSync(new URL("docs/typescript-tools.md", ROOT), "utf8");
+    const page = readFileSync(new URL("docs/languages/typescript-tools.md", ROOT), "utf8");
     for (const [, code, file] of page.matchAll(/^```\w+\n(\/\/ (\S+)\n.*?)^```/gms)) {
       project.write(file as string, code as string);
     }

@@ -1,4 +1,4 @@
-# docs/kubernetes.md has the tasks.
+# docs/run/kubernetes.md has the tasks.
 
 # The name of the group and of its objects; by default that of the release. Set it in a subchart.
 fullnameOverride: ""

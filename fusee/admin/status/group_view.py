@@ -242,7 +242,7 @@ class ReplicaView(msgspec.Struct, frozen=True, omit_defaults=True):
     """The number of damaged batches and superblock copies repaired since it started."""
     repaired_ago_ms: int | None = None
     flags: tuple[str, ...] = ()
-    """The flags printed after its status (docs/cli.md), or `has_log`."""
+    """The flags printed after its status (docs/reference/cli.md), or `has_log`."""
     trouble: str | None = None
     text: str = ""
     """A readable description of the trouble."""

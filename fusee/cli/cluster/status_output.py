@@ -417,7 +417,7 @@ def _learner_line(one: Learner) -> str:
 
 
 def document_of(view: GroupView) -> dict[str, Any]:
-    """Return the JSON document of a group (docs/cli.md)."""
+    """Return the JSON document of a group (docs/reference/cli.md)."""
     slots = {replica.name: replica.slot for replica in view.replicas}
     return {
         "format": JSON_FORMAT,

@@ -1,1 +1,1 @@
-"""`fusee kubernetes`: the controller that the Helm chart runs. See docs/kubernetes.md."""
+"""`fusee kubernetes`: the controller that the Helm chart runs. See docs/run/kubernetes.md."""

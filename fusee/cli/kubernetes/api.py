@@ -37,7 +37,9 @@ class Api:
             self._port = int(os.environ["KUBERNETES_SERVICE_PORT"])
             self._namespace = (_ACCOUNT / "namespace").read_text().strip()
         except (KeyError, OSError):
-            text = "this command runs only in the pods of the Helm chart; see docs/kubernetes.md"
+            text = (
+                "this command runs only in the pods of the Helm chart; see docs/run/kubernetes.md"
+            )
             raise CommandFailed(ExitCode.USAGE, text) from None
         # Unlike the default context of Python 3.13, this accepts the authority of an older
         # cluster, which has no key identifier.

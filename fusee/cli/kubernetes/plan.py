@@ -165,8 +165,9 @@ def _without_primary(state: State) -> Step:
         return Step(
             "stop",
             f"{', '.join(sorted(state.empty))} have empty volumes, but {state.name} has had a"
-            ' group. See "When most volumes are lost" in docs/kubernetes.md. To begin again without'
-            f" any data, delete all its claims and pods, and the ConfigMap {state.name}-group",
+            ' group. See "When most volumes are lost" in docs/run/kubernetes.md. To begin again'
+            " without any data, delete all its claims and pods, and the ConfigMap"
+            f" {state.name}-group",
         )
     silent = [name for name in names if name not in state.answering]
     is_current = len(_staying(state, is_current=True)) == state.size

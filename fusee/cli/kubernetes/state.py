@@ -75,7 +75,7 @@ def pod_of(document: Any, revision: str, now_s: float) -> Pod:
         return now_s - datetime.fromisoformat(timestamp).timestamp()
 
     if deadline and age_s(deadline) > _STUCK_AFTER_S:
-        trouble = 'does not stop; see "A lost node" in docs/kubernetes.md'
+        trouble = 'does not stop; see "A lost node" in docs/run/kubernetes.md'
     elif deadline:
         trouble = "is stopping"
     elif not is_scheduled:

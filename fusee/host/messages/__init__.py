@@ -1,4 +1,4 @@
-"""The messages of the host protocol, in both directions. docs/host-protocol.md explains them.
+"""The messages of the host protocol, in both directions (docs/contribute/host-protocol.md).
 
 | module | contents |
 |---|---|

@@ -1,4 +1,4 @@
-"""Transactional steps and an outbox for Django (docs/database.md).
+"""Transactional steps and an outbox for Django (docs/reference/database.md).
 
 Add "fusee.integrations.django" to `INSTALLED_APPS`, and run `manage.py migrate`.
 """

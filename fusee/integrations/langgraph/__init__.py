@@ -1,4 +1,4 @@
-"""Durable graphs with LangGraph (docs/langgraph.md, docs/internals/langgraph.md)."""
+"""Durable graphs with LangGraph (docs/reference/langgraph.md, docs/internals/langgraph.md)."""
 
 from fusee.integrations.frameworks import check_version
 

@@ -1,4 +1,4 @@
-"""Durable agents with Pydantic AI (docs/pydantic-ai.md)."""
+"""Durable agents with Pydantic AI (docs/reference/pydantic-ai.md)."""
 
 from fusee.integrations.frameworks import check_private_names, check_version
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 if "ask" not in _wait_for_external_event.__code__.co_cellvars:  # `_arguments_of` reads it.
     raise ImportError(
         "Fusee cannot find the requests of an approval with this release of Pydantic AI. Upgrade "
-        "Fusee, or install a release that docs/pydantic-ai.md lists as tested."
+        "Fusee, or install a release that docs/reference/pydantic-ai.md lists as tested."
     )
 
 

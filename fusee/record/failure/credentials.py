@@ -1,7 +1,7 @@
 """Finds credentials in what an exception holds, so that they stay out of the journal.
 
 Credentials are recognised by the name of a header, attribute or query parameter, and by their
-place in a URL. The rules are listed for users in docs/errors.md.
+place in a URL. The rules are listed for users in docs/reference/errors.md.
 """
 
 from __future__ import annotations

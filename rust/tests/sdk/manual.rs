@@ -1,4 +1,4 @@
-// The code of docs/rust.md, which `python -m tests.rust.records` copies here.
+// The code of docs/languages/rust.md, which `python -m tests.rust.records` copies here.
 
 use fusee::{Config, Ctx, Engine, Result, Step, Workflow};
 use serde::{Deserialize, Serialize};

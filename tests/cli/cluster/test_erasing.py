@@ -1,4 +1,4 @@
-"""The procedure of docs/erasing.md, and a search of all files for the customer after each step.
+"""The procedure of docs/run/erasing.md, and a search of all files for the customer after each step.
 
 The segments are small, so that the logs have spares and recycled segments after a few orders.
 """
@@ -50,7 +50,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.manual]
 SIZES = SegmentSizes(256 * KIB, 256 * KIB, kept_bytes=512 * KIB)
 CUSTOMER, ADDRESS, ORDER, REASON = "c-1042", "Elm-Street-17", "elm-order", "ticket-881"
 PERSONAL = re.compile(f"{CUSTOMER}|{ADDRESS}|{ORDER}".encode())
-STEPS = re.findall(r"^ +fusee (.*)", (ROOT / "docs/erasing.md").read_text(), re.MULTILINE)
+STEPS = re.findall(r"^ +fusee (.*)", (ROOT / "docs/run/erasing.md").read_text(), re.MULTILINE)
 
 
 class Site:

@@ -40,7 +40,7 @@ def collect_examples(release, folder):
         copy = folder / path.relative_to(release)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(path, copy)
-    for page in release.glob("docs/typescript*.md"):
+    for page in release.glob("docs/**/typescript*.md"):
         if page.name != "typescript-tools.md":  # Its programs need whole frameworks.
             blocks = r"^```typescript\n(// ([\w.-]+\.ts)\n.*?)^```"
             for code, name in re.findall(blocks, page.read_text(), re.MULTILINE | re.DOTALL):

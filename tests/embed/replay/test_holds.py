@@ -437,7 +437,7 @@ def test_every_reason_has_a_case():
     assert {one.partition(":")[0] for one in (*reasons, *CAUSES.values())} == {*get_args(HoldKind)}
 
 
-@pytest.mark.parametrize("page", ["troubleshooting.md", "internals/journal.md"])
+@pytest.mark.parametrize("page", ["fix/troubleshooting.md", "internals/journal.md"])
 @pytest.mark.manual
 def test_every_reason_has_a_row_in_the_manual(page):
     table = (ROOT / "docs" / page).read_text().partition("| reason |")[2].partition("\n\n")[0]

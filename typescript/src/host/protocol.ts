@@ -1,4 +1,4 @@
-/** The messages of the host protocol. docs/host-protocol.md specifies them. */
+/** The messages of the host protocol. docs/contribute/host-protocol.md specifies them. */
 
 import type * as messages from "../generated/messages.js";
 

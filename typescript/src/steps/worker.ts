@@ -1,4 +1,4 @@
-/** A step worker: it takes the remote steps of a pool over HTTP, as docs/step-protocol.md specifies. */
+/** A step worker: it takes the remote steps of a pool over HTTP, as docs/contribute/step-protocol.md specifies. */
 
 import { randomUUID } from "node:crypto";
 import { jsonOf } from "../client/api.js";

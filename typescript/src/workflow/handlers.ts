@@ -150,7 +150,7 @@ export class Handlers {
   }
 
   /**
-   * Returns whether the handlers end in the order of docs/host-protocol.md, which is Python's.
+   * Returns whether the handlers end in the order of docs/contribute/host-protocol.md, which is Python's.
    *
    * A workflow without `stopOnCancel` may rely on another order: a handler's shield delays its end,
    * and handlers are cancelled one by one. Its run records that where it first matters, and so

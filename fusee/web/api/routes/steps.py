@@ -1,4 +1,4 @@
-"""The routes of step workers. docs/step-protocol.md specifies them."""
+"""The routes of step workers. docs/contribute/step-protocol.md specifies them."""
 
 from typing import Annotated, Any
 

@@ -46,7 +46,7 @@ class ManualTest extends Scripts {
     /** The later blocks of the page are members of the first one's class. */
     @Test
     void theCodeOfThePageCompilesAndItsTestsPass(@TempDir Path folder) throws Exception {
-        String page = Files.readString(Path.of("../docs/java.md"));
+        String page = Files.readString(Path.of("../docs/languages/java.md"));
         List<String> blocks = Pattern.compile("(?s)```java\n(.*?)```")
                 .matcher(page)
                 .results()
