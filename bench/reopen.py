@@ -28,7 +28,7 @@ from bench.rows import Limit, Row, no_worse
 from bench.stats import p50
 from fusee import Context, Engine, workflow
 from fusee.base.clock import Clock
-from fusee.engine.run_index import NothingStored
+from fusee.engine.runs.run_index import NothingStored
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice

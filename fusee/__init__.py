@@ -91,10 +91,10 @@ if TYPE_CHECKING:
     from fusee.embed.streams import StreamItem, StreamReader, StreamRestart, SyncStreamReader
     from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
     from fusee.embed.update_handle import UpdateHandle
-    from fusee.engine.permits import LimitInfo
     from fusee.engine.projection.summary import OpenState
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
     from fusee.engine.reports.list_types import BulkResult, QueueInfo
+    from fusee.engine.steps.permits import LimitInfo
     from fusee.record.codec.payload import register_type
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.old_names import alias_error
@@ -299,7 +299,7 @@ _HOMES = {
     "fusee.sdk.ops.updates": ("UpdateHandler",),
     "fusee.sdk.op": ("Op",),
     "fusee.sdk.limits": ("Limit", "RateLimit"),
-    "fusee.engine.permits": ("LimitInfo",),
+    "fusee.engine.steps.permits": ("LimitInfo",),
     "fusee.sdk.queues": ("Queue",),
     "fusee.embed.queues": ("Queues", "SyncQueues"),
     "fusee.sdk.ops.children": ("Child",),

@@ -84,6 +84,6 @@ def test_only_the_listed_annotations_form_cycles_in_the_sdk():
 
 def test_a_type_only_import_from_core_to_its_users_is_a_cycle():
     sources = sources_of("engine")
-    sources["fusee.engine.core"] += "if TYPE_CHECKING:\n    from fusee.engine import lifecycle\n"
+    sources["fusee.engine.core"] += "if TYPE_CHECKING:\n    from fusee.engine import roles\n"
     with pytest.raises(CycleError):
         check_no_cycle(sources)

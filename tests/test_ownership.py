@@ -71,7 +71,7 @@ def test_only_their_owner_assigns_the_encryption_flags():
         if isinstance(node, ast.Attribute) and node.attr == flag and isinstance(node.ctx, ast.Store)
     }
 
-    assert found == {"engine/encryption_state.py"}
+    assert found == {"engine/encryption/encryption_state.py"}
 
 
 @pytest.mark.parametrize(

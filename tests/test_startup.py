@@ -166,7 +166,7 @@ NOT_FOR_A_LIST = (
     "fusee.embed",
     "fusee.engine.commands",
     "fusee.engine.ops",
-    "fusee.engine.turns",
+    "fusee.engine.turns.runner",
     "fusee.executor",
     "fusee.io.encryption",
     "fusee.loop",
@@ -198,7 +198,7 @@ def first_run(tmp_path_factory):
 def test_a_first_result_imports_only_what_it_needs(first_run):
     _, _, closed = first_run
 
-    assert "fusee.engine.turns" in closed
+    assert "fusee.engine.turns.runner" in closed
     assert within(NOT_FOR_A_RESULT, closed) == []
 
 

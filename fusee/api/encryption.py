@@ -13,7 +13,12 @@ from msgspec.structs import replace
 
 from fusee.base.errors import DecodeError, KeyMissing, UpgradeRequired
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.encryption import KEY_NOT_SHARED, LEVEL_NEEDED, decide_encryption, no_key_text
+from fusee.engine.encryption.policy import (
+    KEY_NOT_SHARED,
+    LEVEL_NEEDED,
+    decide_encryption,
+    no_key_text,
+)
 from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
 from fusee.record.encryption.fields import data_fields
 

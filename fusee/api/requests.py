@@ -56,7 +56,6 @@ from fusee.base.limits import (
 from fusee.base.names import check_id
 from fusee.engine.command_types import ControlResult, Deleted, OnConflict, Reuse
 from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
-from fusee.engine.permits import LimitInfo
 from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.engine.reports.list_types import PAGE_RUNS, QueueInfo, RunCount, RunPage
 from fusee.engine.reports.page_types import (
@@ -67,8 +66,9 @@ from fusee.engine.reports.page_types import (
     StatusCounts,
 )
 from fusee.engine.reset_types import Reapply, ResetResult, StoredTurns
+from fusee.engine.runs.update_index import UpdateReply
+from fusee.engine.steps.permits import LimitInfo
 from fusee.engine.stored_calls import StoredCallInfo
-from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
 from fusee.record.completion_token import Token
 from fusee.record.group import decode_records, encode_records

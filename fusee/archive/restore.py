@@ -24,7 +24,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STORE_TRANSACTION_BYTES
 from fusee.engine.commands.namespace import namespace_groups
 from fusee.engine.commands.restore_pause import RESTORED
-from fusee.engine.run_table import NAMESPACE_ID
+from fusee.engine.runs.run_table import NAMESPACE_ID
 from fusee.log.superblock import Origin
 from fusee.offline.clone import create_from_store
 from fusee.offline.pause import apply_groups, level_with_pause, pause_store

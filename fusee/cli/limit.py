@@ -25,7 +25,7 @@ from fusee.embed.limits import change_request
 
 if TYPE_CHECKING:
     from fusee.api.requests import Request
-    from fusee.engine.permits import LimitInfo
+    from fusee.engine.steps.permits import LimitInfo
 
 T = TypeVar("T")
 _HEADER = (

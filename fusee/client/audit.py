@@ -32,10 +32,10 @@ if TYPE_CHECKING:
         UpdateRequest,
     )
     from fusee.client.local import LocalDispatcher
-    from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.control_info import ControlEvent
     from fusee.engine.reports.describe import RunInfo
     from fusee.engine.reports.list_types import QueueInfo
+    from fusee.engine.steps.permits import LimitInfo
     from fusee.record.kinds import AuditEntry, AuditKind
 
 Info = TypeVar("Info", "LimitInfo", "QueueInfo")

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee.api.requests import OfferEventsRequest, OffersRequest, PollStepsRequest
-from fusee.engine.broker import TICKS_PER_LEASE, Broker
+from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
 from fusee.wire.calls import StepPollReply
 
 if TYPE_CHECKING:
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Request
     from fusee.base.measurements import PoolUsage
-    from fusee.engine.permits import PermitTable
+    from fusee.engine.steps.permits import PermitTable
     from fusee.wire.calls import OfferEvent
 
 

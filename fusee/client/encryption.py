@@ -18,7 +18,7 @@ from fusee.api.envelopes import Unread
 from fusee.base.errors import KeyMissing
 from fusee.base.format_levels import FormatLevel
 from fusee.client.forwarding import value_of
-from fusee.engine.encryption import (
+from fusee.engine.encryption.policy import (
     has_marker,
     is_confidential,
     missing_key_text,

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 from fusee.api import requests
 from fusee.base.errors import Overloaded, RunStoreDamaged
 from fusee.base.limits import WAITING_CALLS_MAX
-from fusee.engine.long_replay import decoder_if_long
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.turns.long_replay import decoder_if_long
 
 if TYPE_CHECKING:
     import asyncio

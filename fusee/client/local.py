@@ -25,10 +25,10 @@ from fusee.client.results import UnobservedFailures
 from fusee.client.waiters import fail_in_batches
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.commit_log import Pressure
-from fusee.engine.lifecycle import is_loading
-from fusee.engine.lookup import CommandRefusal
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import is_loading
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.run_state import RunState
 from fusee.record.kinds import NO_ACTOR, Actor
 
 if TYPE_CHECKING:

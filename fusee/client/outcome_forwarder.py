@@ -9,8 +9,8 @@ from fusee.base.errors import FuseeError
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.logging import logger
 from fusee.client.outcome_sender import OutcomeSender, Unsent
-from fusee.engine.outcome_transfer import accept, forward_late_results, with_pending_steps
 from fusee.engine.residency.stall_reports import StalledReign, stall_reports
+from fusee.engine.steps.outcome_transfer import accept, forward_late_results, with_pending_steps
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence

@@ -18,7 +18,7 @@ from fusee.base.format_levels import call_at_level
 from fusee.base.version import __version__
 from fusee.client.encryption import decrypt_request, encode_message
 from fusee.client.start_check import check_start
-from fusee.engine.encryption import is_confidential
+from fusee.engine.encryption.policy import is_confidential
 from fusee.record.failure.encode import encode_failure
 from fusee.wire.calls import ErrorReply, ValueReply
 

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, ParamSpec, TypeVar
 
 from fusee.engine.commands.query import view_of
 from fusee.engine.commands.reset_plan import Choice, Source
-from fusee.engine.long_replay import decoder_if_long
-from fusee.engine.run_index import IndexMiss
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.turns.long_replay import decoder_if_long
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.client.local import LocalDispatcher
     from fusee.engine.reset_types import Reapply
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_state import FinishedRun, RunState
     from fusee.journal.pieces import Scan
 
 T = TypeVar("T")

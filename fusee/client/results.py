@@ -13,7 +13,7 @@ from fusee.base.errors import (
     WorkflowFailed,
     WorkflowTerminated,
 )
-from fusee.engine.control import timed_out
+from fusee.engine.runs.control import timed_out
 from fusee.record.codec.js_tags import JS_MARK
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import summary_of

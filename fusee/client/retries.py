@@ -25,7 +25,7 @@ from fusee.base.errors import (
 from fusee.client.forwarding import RequestLost, TooManyRequests
 from fusee.client.results import ResultWaiters, within
 from fusee.client.retry_queue import RetryQueue
-from fusee.engine.lookup import committed_ordinal
+from fusee.engine.runs.lookup import committed_ordinal
 from fusee.record.kinds import Closed
 
 if TYPE_CHECKING:

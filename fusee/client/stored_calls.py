@@ -29,7 +29,7 @@ from fusee.base.errors import (
 from fusee.base.limits import STORED_CALL_BYTES_MAX
 from fusee.client.deferred_starts import check_debounce, check_queue, lane_of, undefined_queue
 from fusee.client.encryption import decrypt_request, encode_message
-from fusee.engine.encryption import has_marker, is_confidential, missing_key_text
+from fusee.engine.encryption.policy import has_marker, is_confidential, missing_key_text
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import StartReply
 from fusee.wire.frame import BadFrame

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import ReadItemsRequest
     from fusee.client.local import LocalDispatcher
     from fusee.engine.reports.page_types import ItemPage
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
 
 LOGGER = logger("fusee")
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Caller
     from fusee.embed.loop_bridge import LoopBridge
-    from fusee.engine.permits import LimitInfo
+    from fusee.engine.steps.permits import LimitInfo
     from fusee.sdk.limits import Limit, RateLimit
     from fusee.sdk.retry import Duration
 

@@ -29,7 +29,7 @@ from fusee.client.results import outcome_of, within
 from fusee.client.updates import send_update
 from fusee.embed.update_handle import UpdateHandle, payload_of, reply_within
 from fusee.engine.reset_types import Reapply
-from fusee.engine.update_index import UpdateStage
+from fusee.engine.runs.update_index import UpdateStage
 from fusee.sdk.messages import (
     QueryCaller,
     SignalSender,

@@ -15,7 +15,7 @@ from fusee.api.requests import ITEM_WAIT_MS_MAX, OFFSET_MAX, ReadItemsRequest
 from fusee.base.durations import seconds
 from fusee.base.errors import DecodeError, WorkflowFinished
 from fusee.client.marker_bounds import read_with_bounds
-from fusee.engine.encryption import key_error
+from fusee.engine.encryption.policy import key_error
 from fusee.record.items import place_of
 
 if TYPE_CHECKING:

@@ -9,13 +9,13 @@ from fusee.api.requests import NewestRequest, UpdateResultRequest
 from fusee.base.durations import seconds
 from fusee.base.errors import UpdateRejected
 from fusee.client.updates import result_of
-from fusee.engine.update_index import UpdateStage
+from fusee.engine.runs.update_index import UpdateStage
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Caller
-    from fusee.engine.update_index import UpdateReply
+    from fusee.engine.runs.update_index import UpdateReply
     from fusee.sdk.messages import Update
     from fusee.sdk.retry import Duration
 

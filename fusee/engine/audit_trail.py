@@ -23,10 +23,10 @@ from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.durations import instant
 from fusee.base.errors import KeyMissing, RunNotFound
 from fusee.base.limits import KIB
-from fusee.engine.encryption import is_confidential
-from fusee.engine.hidden_runs import record_in
+from fusee.engine.encryption.policy import is_confidential
 from fusee.engine.reports.control_info import EVENTS_MAX, ControlEvent
-from fusee.engine.run_table import (
+from fusee.engine.runs.hidden_runs import record_in
+from fusee.engine.runs.run_table import (
     DELETIONS_ID,
     DISMISSALS_ID,
     SCHEDULE_CHANGES_ID,
@@ -42,8 +42,8 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.reports.describe import RunInfo
-    from fusee.engine.run_state import FinishedRun, RunState
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.encryption.cipher import Cipher
     from fusee.record.kinds import Actor, AuditKind
 

@@ -19,15 +19,15 @@ from fusee.base.diagnostics.policy import DEFAULT_POLICY
 from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.background import BackgroundJobs, Job
-from fusee.engine.encryption_state import EncryptionState
+from fusee.engine.encryption.encryption_state import EncryptionState
 from fusee.engine.gate import Gate
-from fusee.engine.hidden_runs import HiddenRuns
 from fusee.engine.outbox.links import closing_marks
-from fusee.engine.run_state import Hold, RunState
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.hidden_runs import HiddenRuns
+from fusee.engine.runs.run_state import Hold, RunState
+from fusee.engine.runs.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
-from fusee.engine.turn_monitor import TurnMonitor
-from fusee.engine.turn_split import CHUNK_BYTES_MAX, split_turn
+from fusee.engine.turns.turn_monitor import TurnMonitor
+from fusee.engine.turns.turn_split import CHUNK_BYTES_MAX, split_turn
 from fusee.journal.links import ChildLimits, Links
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
@@ -41,11 +41,11 @@ if TYPE_CHECKING:
     from fusee.base.measurements import QueueUsage
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
-    from fusee.engine.permits import PermitTable
     from fusee.engine.program import PendingOp, Program, RandomSource
-    from fusee.engine.run_index import IndexMiss
-    from fusee.engine.step_task import StepExecutor, StepTask
-    from fusee.engine.turn_split import Messages
+    from fusee.engine.runs.run_index import IndexMiss
+    from fusee.engine.steps.permits import PermitTable
+    from fusee.engine.steps.step_task import StepExecutor, StepTask
+    from fusee.engine.turns.turn_split import Messages
     from fusee.journal.control import ControlState
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits, Machine

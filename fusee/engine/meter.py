@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.base.measurements import Histogram, Measurements
     from fusee.engine.gate import Gate
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
     Appended = tuple[Ticket, RunState, Sequence[AnyRecord]]

@@ -15,17 +15,17 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
 from fusee.engine.commit_log import PrimaryRole
-from fusee.engine.inbox import record_inbox
-from fusee.engine.lifecycle import detach, unwind_some
-from fusee.engine.outcome_transfer import (
+from fusee.engine.runs.lifecycle import detach, unwind_some
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_table import DamagedTable
+from fusee.engine.served_builds import forget_unless_served
+from fusee.engine.steps.outcome_transfer import (
     collect_uncommitted,
     ended_positions,
     pending_attempts,
     transferable,
 )
-from fusee.engine.run_state import RunState
-from fusee.engine.run_table import DamagedTable
-from fusee.engine.served_builds import forget_unless_served
+from fusee.engine.turns.inbox import record_inbox
 from fusee.record.group import CLOSES, DELETES, DISMISSAL_MARKS, ITEMS, OUTBOX, STARTS, decode_group
 
 if TYPE_CHECKING:
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import AtomicGroup, BackupRole, GroupCommitLog
     from fusee.engine.core import Core
     from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.run_index import RunIndex
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_index import RunIndex
+    from fusee.engine.runs.run_table import RunTable
     from fusee.engine.scheduler import RunScheduler
     from fusee.wire.calls import StepAttempt, StepOutcome
 

@@ -15,18 +15,17 @@ from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
-from fusee.engine.deadline import control_timer_fired
-from fusee.engine.encryption import begin_encryption
-from fusee.engine.journal_copy import finish_copies
-from fusee.engine.lifecycle import hold, hold_woken
-from fusee.engine.long_replay import replay_in_slices
+from fusee.engine.encryption.policy import begin_encryption
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
 from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
-from fusee.engine.run_state import Hold, RunState
-from fusee.engine.run_table import QUEUES_ID, WAITING_CALLS_ID
-from fusee.engine.stored_rates import load_rates
+from fusee.engine.runs.deadline import control_timer_fired
+from fusee.engine.runs.journal_copy import finish_copies
+from fusee.engine.runs.lifecycle import hold, hold_woken
+from fusee.engine.runs.run_state import Hold, RunState
+from fusee.engine.runs.run_table import QUEUES_ID, WAITING_CALLS_ID
+from fusee.engine.steps.stored_rates import load_rates
 from fusee.engine.timers import (
     CONTROL_POSITION,
     PARKED_POSITION,
@@ -35,7 +34,8 @@ from fusee.engine.timers import (
     RELOAD_POSITION,
     TRIAL_POSITION,
 )
-from fusee.engine.turns import deliver, load, replay_one, timer_fired
+from fusee.engine.turns.long_replay import replay_in_slices
+from fusee.engine.turns.runner import deliver, load, replay_one, timer_fired
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.engine.run_index import RunIndex
+    from fusee.engine.runs.run_index import RunIndex
     from fusee.record.kinds import QueueOptions, QueueRule
 
 _CALLS_WAIT = (

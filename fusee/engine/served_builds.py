@@ -9,15 +9,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.hidden_runs import record_in
-from fusee.engine.run_table import SERVED_ID
+from fusee.engine.runs.hidden_runs import record_in
+from fusee.engine.runs.run_table import SERVED_ID
 from fusee.record.kinds import BuildsServed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
 
 
 def served_builds(core: Core) -> tuple[str, ...] | None:

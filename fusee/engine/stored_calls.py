@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.engine.hidden_runs import record_in
-from fusee.engine.run_state import records_of
-from fusee.engine.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
+from fusee.engine.runs.hidden_runs import record_in
+from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
 from fusee.record.kinds import CallStored
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
 
 
 class StoredCallInfo(msgspec.Struct, frozen=True):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.engine.begun_attempts import interruption_of, record_begin, withdraw_begin
+from fusee.engine.steps.begun_attempts import interruption_of, record_begin, withdraw_begin
 
 if TYPE_CHECKING:
     import asyncio

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from fusee.api.requests import Caller
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.eager_task import CallbackTask
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.current import CancelReason

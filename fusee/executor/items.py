@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.engine.commit_log import Pressure
-from fusee.engine.run_state import AttemptState, Forwarded, Relayed
+from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed
 from fusee.engine.streams.writes import REFUSALS, too_much, write_items
 from fusee.executor.attempt import refused_write
 from fusee.executor.item_buffer import ItemBuffer

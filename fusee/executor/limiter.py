@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.logging import logger
-from fusee.engine.permits import PermitTable
+from fusee.engine.steps.permits import PermitTable
 
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.record.kinds import LimitRule
 

@@ -49,15 +49,15 @@ from fusee.base.exceptions import add_note
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, STEP_LOSSES_MAX
 from fusee.base.logging import logger
-from fusee.engine.accepted_inputs import unreadable_input, was_step_accepted
-from fusee.engine.begun_attempts import interruption_of, record_begin, withdraw_begin
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.commit_log import Pressure
-from fusee.engine.inbox import record_now
-from fusee.engine.permits import key_digest
 from fusee.engine.residency.crash_loop import CrashLoopGuard
-from fusee.engine.run_state import AttemptState
+from fusee.engine.runs.run_state import AttemptState
+from fusee.engine.steps.begun_attempts import interruption_of, record_begin, withdraw_begin
+from fusee.engine.steps.permits import key_digest
 from fusee.engine.streams.writes import REFUSALS, count_of, take_items
+from fusee.engine.turns.accepted_inputs import unreadable_input, was_step_accepted
+from fusee.engine.turns.inbox import record_now
 from fusee.executor.broker_link import BrokerLink
 from fusee.executor.unstorable import mark_unstorable
 from fusee.record.codec.exact import plain_payload, without_whole_marks
@@ -74,7 +74,7 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Caller
     from fusee.engine.core import Core
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.executor.limiter import Limiter
     from fusee.executor.reporter import Reporter
@@ -575,7 +575,7 @@ class RemoteAttempts:
 
     def _review_refusal(self, remote: _Remote, error: Exception, *, is_final: bool) -> None:
         """Report a step that would fail for good, because its step worker refuses its input."""
-        from fusee.engine.retry import retry_or_fail  # A late import (LI-1).
+        from fusee.engine.steps.retry import retry_or_fail  # A late import (LI-1).
 
         core, attempt, task = self._core, remote.attempt, remote.attempt.task
         assert isinstance(task, AttemptState)

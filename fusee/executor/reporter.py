@@ -15,9 +15,9 @@ from fusee.base.format_levels import (
 )
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
-from fusee.engine.heartbeats import record_details
 from fusee.engine.ops.step import fail_attempt, finish_attempt, repeat_attempt
 from fusee.engine.program import OpResult
+from fusee.engine.steps.heartbeats import record_details
 from fusee.executor.unstorable import is_unstorable, mark_unstorable, unstorable_text
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Outcome

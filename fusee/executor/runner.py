@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Caller
     from fusee.engine.core import Core
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.at_most_once import BeginningAttempts
     from fusee.executor.attempt import Items
     from fusee.executor.database_slots import DatabaseSlots, Slots

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import HeartbeatTimeout, StepTimeout
-from fusee.engine.heartbeats import record_interval_s
+from fusee.engine.steps.heartbeats import record_interval_s
 from fusee.io.host.wakeup import wake_loop
 
 if TYPE_CHECKING:

@@ -34,7 +34,7 @@ from fusee.sdk.current import CURRENT
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.host.codecs import Codecs
     from fusee.host.look_ahead import Offer
     from fusee.host.messages.incoming import Finish, Heartbeat, Write

@@ -9,8 +9,8 @@ from typing import Any
 from msgspec import Raw
 
 from fusee.base.errors import DecodeError
-from fusee.engine.passed_over import keeps_old_rule
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.turns.passed_over import keeps_old_rule
 from fusee.host.messages.commands import Answer, AnyCommand
 from fusee.host.messages.events import Check
 from fusee.record.codec.payload import Codec

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.host.codecs import RawCodec
     from fusee.host.messages.incoming import Commands
     from fusee.host.pipe import Pipe

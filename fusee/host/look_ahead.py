@@ -21,7 +21,7 @@ from fusee.engine.program import OpResult
 from fusee.record.kinds import OpKind, Outcome
 
 if TYPE_CHECKING:
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.host.codecs import RawCodec
     from fusee.host.messages.incoming import Commands
     from fusee.record.kinds import Completed

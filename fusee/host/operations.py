@@ -10,7 +10,7 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_name
-from fusee.engine.accepted_inputs import mark_unchecked
+from fusee.engine.turns.accepted_inputs import mark_unchecked
 from fusee.host.attempts import OPERATION, hosted_start, hosted_step
 from fusee.host.checks import checked_signal
 from fusee.host.codecs import NULL

@@ -18,9 +18,9 @@ from msgspec import Raw
 
 from fusee.base.errors import FuseeError, ReadOnlyViolation, Reject
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.lifecycle import hold
 from fusee.engine.program import RELOAD, RunOutcome
-from fusee.engine.run_state import Hold
+from fusee.engine.runs.lifecycle import hold
+from fusee.engine.runs.run_state import Hold
 from fusee.host.attempts import Closures
 from fusee.host.batches import BATCHED_KINDS, RESULTS_MAX, RESULTS_MIN, Batch, next_results
 from fusee.host.codecs import NULL
@@ -64,7 +64,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.engine.core import Core
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.host.attempts import Attempts
     from fusee.host.pipe import Pipe
     from fusee.sdk.context import Context

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import DecodeError
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.accepted_inputs import (
+from fusee.engine.runs.run_state import AttemptState
+from fusee.engine.turns.accepted_inputs import (
     Refusal,
     unreadable_input,
     was_start_accepted,
     was_step_accepted,
 )
-from fusee.engine.run_state import AttemptState
 from fusee.host.messages.commands import Answer, Fail
 from fusee.host.messages.events import Check
 from fusee.host.messages.terms import NO_VALUE
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from msgspec import Raw
 
     from fusee.base.diagnostics.entry import Finding
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.executor.attempt import Attempt
     from fusee.host.checks import Exchange
     from fusee.host.messages.incoming import Commands

@@ -36,7 +36,7 @@ from fusee.sdk.workflow import Workflow
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from fusee.engine.step_task import OnCancel
+    from fusee.engine.steps.step_task import OnCancel
     from fusee.integrations.connection import Driver
     from fusee.io.encryption.keys import KeySource
     from fusee.sdk.interceptors import Interceptor

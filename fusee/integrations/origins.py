@@ -27,7 +27,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.api.run_options import origin_in
 from fusee.base.checksum import hash128
-from fusee.engine.run_state import AttemptState
+from fusee.engine.runs.run_state import AttemptState
 
 if TYPE_CHECKING:
     from fusee.executor.attempt import Attempt

@@ -15,7 +15,7 @@ from fusee.admin.health.checks import LOOP_SILENT_MS_MAX
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.base.logging import logger
 from fusee.base.replica_settings import is_of_server, lacks_listener
-from fusee.engine.key_agreement import GroupKeys
+from fusee.engine.encryption.key_agreement import GroupKeys
 from fusee.io.host.loop_probe import LoopProbe
 from fusee.node.hang_timer import HangTimer
 from fusee.node.starvation_timer import StarvationTimer

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.engine.run_index import RunIndex
+    from fusee.engine.runs.run_index import RunIndex
     from fusee.log.batch import Batch
 
 

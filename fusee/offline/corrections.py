@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.hidden_runs import read_corrections
-from fusee.engine.run_table import CLOCK_ID
+from fusee.engine.runs.hidden_runs import read_corrections
+from fusee.engine.runs.run_table import CLOCK_ID
 from fusee.log.batch import DATA, sections
 from fusee.offline.runs import OfflineRuns
 from fusee.record.group import decode_records, decode_section

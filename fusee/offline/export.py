@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
-from fusee.engine.encryption import unreadable_error
+from fusee.engine.encryption.policy import unreadable_error
+from fusee.engine.encryption.stored_keys import item_groups, key_ids_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
-from fusee.engine.run_state import RunState, records_of
-from fusee.engine.run_table import CLOCK_ID, ENCRYPTION_MARKER
-from fusee.engine.stored_keys import item_groups, key_ids_of
+from fusee.engine.runs.run_state import RunState, records_of
+from fusee.engine.runs.run_table import CLOCK_ID, ENCRYPTION_MARKER
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
 
-    from fusee.engine.run_state import FinishedRun
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_state import FinishedRun
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.encryption.cipher import Cipher
 
 

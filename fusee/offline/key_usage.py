@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.engine.encryption.stored_keys import key_ids_of
 from fusee.engine.stored_calls import read_calls
-from fusee.engine.stored_keys import key_ids_of
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.cipher import key_id_of
 

@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError, RunStoreDamaged
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_table import RunTable
 from fusee.log import superblock as sb
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import segment_name

@@ -25,7 +25,7 @@ MAIN_NAMES = ("__main__", "__mp_main__")
 RECORDED_MODULES = {
     f"fusee.engine.reports.{name}": f"fusee.engine.{name}"
     for name in ("control_info", "describe", "link_info", "list_types", "tree")
-}
+} | {"fusee.engine.steps.permits": "fusee.engine.permits"}
 """The permanent names of those modules of Fusee that have moved.
 
 A user's value or error can hold what a call returned, such as a `RunStatus`. Every release must

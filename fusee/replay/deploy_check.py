@@ -29,14 +29,14 @@ from fusee.base.deploy_verdict import (
 from fusee.base.errors import FuseeError, RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.engine.accepted_inputs import UNREADABLE_INPUT
-from fusee.engine.encryption import hold_text_without_data
+from fusee.engine.encryption.policy import hold_text_without_data
 from fusee.engine.program import detailed
 from fusee.engine.reports.list_types import NO_CODE
-from fusee.engine.reserved_ids import is_schedule
-from fusee.engine.run_index import NothingStored
-from fusee.engine.run_state import RunState
-from fusee.engine.run_table import DamagedTable, RunTable
+from fusee.engine.runs.reserved_ids import is_schedule
+from fusee.engine.runs.run_index import NothingStored
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_table import DamagedTable, RunTable
+from fusee.engine.turns.accepted_inputs import UNREADABLE_INPUT
 from fusee.record.encryption.turns import TurnCodec
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.replay.runs import NOT_THE_CODE, Replay
@@ -46,8 +46,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
     from fusee.base.run_survey import Place, RunKey, ScheduledCode, Survey
-    from fusee.engine.run_index import StoredRun
-    from fusee.engine.run_state import Hold
+    from fusee.engine.runs.run_index import StoredRun
+    from fusee.engine.runs.run_state import Hold
     from fusee.io.host.environment import Environment
     from fusee.record.encryption.cipher import Cipher
     from fusee.replay.runs import ReplayOptions

@@ -19,17 +19,17 @@ from fusee.base.diagnostics.policy import DEFAULT_POLICY, Policy, entry_of, stop
 from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.errors import NonDeterminism, PayloadError
 from fusee.base.logging import claiming, emit
-from fusee.engine.accepted_inputs import Refusal
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
-from fusee.engine.encryption import KEY_MISSING
-from fusee.engine.lifecycle import unload
+from fusee.engine.encryption.policy import KEY_MISSING
 from fusee.engine.ops.continue_as_new import read_signals
 from fusee.engine.program import DetailedReason, detailed
 from fusee.engine.reports.list_types import NO_CODE
-from fusee.engine.run_state import FinishedRun, Hold, RunState, records_of
+from fusee.engine.runs.lifecycle import unload
+from fusee.engine.runs.run_state import FinishedRun, Hold, RunState, records_of
 from fusee.engine.scheduler import RunScheduler
+from fusee.engine.turns.accepted_inputs import Refusal
 from fusee.executor.finding_router import FindingRouter
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
@@ -52,8 +52,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Generator, Iterable
 
     from fusee.engine.program import Program
-    from fusee.engine.run_table import RunTable
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.runs.run_table import RunTable
+    from fusee.engine.steps.step_task import StepTask
     from fusee.journal.machine import Machine
     from fusee.record.kinds import NextStart
 

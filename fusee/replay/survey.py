@@ -14,9 +14,9 @@ import msgspec
 
 from fusee.admin.status.schedules import code_to_start
 from fusee.base.run_survey import Place, ScheduledCode, Survey
-from fusee.engine.hidden_runs import read_corrections
-from fusee.engine.run_index import StoredRun
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.hidden_runs import read_corrections
+from fusee.engine.runs.run_index import StoredRun
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.served_builds import unreadable_inputs
 from fusee.record.attributes import changed
 from fusee.record.group import decode_journal, decode_records, encode_journal
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Container, Hashable, Sequence
 
     from fusee.base.run_survey import RunKey
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.kinds import StoredRecord
     from fusee.replay.slices import Slices
     from fusee.store.reader import Reader

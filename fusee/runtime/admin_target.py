@@ -18,7 +18,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.version import __version__
 from fusee.client.actor import log_action
 from fusee.client.start_check import KnownCode, OtherWorkers, check_arguments, check_start
-from fusee.engine.encryption import is_confidential
+from fusee.engine.encryption.policy import is_confidential
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.runtime.backends.interface import BackendKind, WorkerHost
 from fusee.wire.frame import BadFrame

@@ -21,7 +21,7 @@ from fusee.sdk.source import callback_site, innermost_site, turn_stack
 if TYPE_CHECKING:
     from types import FrameType
 
-    from fusee.engine.turn_monitor import TurnMonitor
+    from fusee.engine.turns.turn_monitor import TurnMonitor
 
 _BEGIN_CODE = StepRunner._begin_async.__code__  # pyright: ignore[reportPrivateUsage]
 

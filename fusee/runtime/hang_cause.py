@@ -16,7 +16,7 @@ from fusee.runtime.watchdog import is_debugged
 if TYPE_CHECKING:
     import asyncio
 
-    from fusee.engine.turn_monitor import TurnMonitor
+    from fusee.engine.turns.turn_monitor import TurnMonitor
     from fusee.executor.runner import StepRunner
 
 

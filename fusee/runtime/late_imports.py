@@ -24,43 +24,41 @@ def _modules(names: str) -> tuple[str, ...]:
 
 LATE_MODULES = _modules("""
     admin.error_mapping admin.handler admin.messages admin.run_tree admin.socket.connection
-    api.plain_values api.step_documents base.iso_times base.measurements base.worker_report
-    client.audit client.broker_service client.bulk client.code_types client.marker_bounds
-    client.reset_source client.schedules client.start_check client.streams embed.bulk embed.queues
-    embed.schedules embed.streams engine.audit_trail engine.broker engine.commands.debounce
-    engine.commands.dismiss engine.commands.fork engine.commands.namespace engine.commands.reset
-    engine.commands.reset_plan engine.commands.with_start engine.journal_decoder engine.last_calls
-    engine.outbox.requests engine.outcome_transfer engine.queues.admitter engine.queues.deadlocks
-    engine.queues.loans engine.queues.policy engine.queues.runs engine.queues.settings
-    engine.queues.wait_graph
+    api.nan_text api.plain_values api.step_documents base.deploy_verdict base.diagnostics.calls
+    base.diagnostics.catalogue base.diagnostics.compatibility base.diagnostics.go
+    base.diagnostics.integrations base.diagnostics.java base.diagnostics.operations
+    base.diagnostics.rust base.diagnostics.settings base.diagnostics.steps
+    base.diagnostics.typescript base.diagnostics.workflows base.iso_times base.measurements
+    base.store_usage base.worker_report client.audit client.broker_service client.bulk
+    client.code_types client.marker_bounds client.nan_check client.reset_source client.schedules
+    client.start_check client.streams embed.bulk embed.queues embed.schedules embed.streams
+    engine.audit_trail engine.commands.debounce engine.commands.dismiss engine.commands.fork
+    engine.commands.namespace engine.commands.reset engine.commands.reset_plan
+    engine.commands.with_start engine.encryption.stored_keys engine.outbox.requests
+    engine.queues.admitter engine.queues.deadlocks engine.queues.loans engine.queues.policy
+    engine.queues.runs engine.queues.settings engine.queues.wait_graph
     engine.reports.journal_entries engine.reports.journal_index engine.reports.journal_reader
-    engine.reports.tree engine.reports.unread_signal engine.residency.stall_reports engine.retry
-    engine.stored_keys engine.streams.append engine.streams.ends engine.streams.latest
-    engine.streams.read engine.streams.reset_markers engine.streams.tail engine.streams.turn_items
-    engine.streams.writes executor.database_slots executor.item_buffer executor.items
-    executor.lag_admission executor.namespace executor.pools executor.process_pool executor.worker
-    io.host.cpus io.host.signals journal.changed_inputs journal.input_findings journal.pieces
-    journal.prefix log.bracket node.memory_log record.codec.changed_fields
-    record.codec.changed_types record.codec.json_schema
-    record.codec.model_schemas record.codec.model_snapshots record.codec.schema_definitions
-    base.deploy_verdict replay.deploy_files
-    record.failure.report record.items runtime.admin_target sdk.interceptors sdk.queues
-    sdk.ops.moved_classes api.nan_text client.nan_check
+    engine.reports.tree engine.reports.unread_signal engine.residency.stall_reports
+    engine.steps.begun_attempts engine.steps.broker engine.steps.last_calls
+    engine.steps.outcome_transfer engine.steps.passed_pools engine.steps.retry engine.streams.append
+    engine.streams.ends engine.streams.latest engine.streams.read engine.streams.reset_markers
+    engine.streams.tail engine.streams.turn_items engine.streams.writes engine.turns.journal_decoder
+    executor.at_most_once executor.broker_link executor.database_slots executor.item_buffer
+    executor.items executor.lag_admission executor.namespace executor.pools executor.process_pool
+    executor.worker io.host.cpus io.host.signals journal.changed_inputs journal.input_findings
+    journal.pieces journal.prefix log.bracket node.memory_log record.codec.changed_fields
+    record.codec.changed_types record.codec.json_schema record.codec.model_schemas
+    record.codec.model_snapshots record.codec.schema_definitions record.failure.report record.items
+    replay.deploy_files runtime.admin_target runtime.served_pools runtime.store_sync.compactor
+    runtime.store_sync.upkeep sdk.interceptors sdk.ops.moved_classes sdk.queues
     sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages sdk.schedules.operations
     sdk.schedules.planner sdk.schedules.started sdk.schedules.state sdk.schedules.views
     sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions search.group_times
-    search.instants search.parser search.resolve search.tokenizer store.items store.search.executor
-    store.search.held store.search.hold_counts store.search.overview store.search.sql wire.body
-    wire.frame base.store_usage runtime.store_sync.compactor runtime.store_sync.upkeep
-    store.compaction
-    engine.begun_attempts executor.at_most_once
-    engine.passed_pools executor.broker_link runtime.served_pools
-    step_worker.calling step_worker.hung step_worker.items step_worker.job step_worker.served
-    step_worker.served_functions step_worker.serving step_worker.shared_loop
-    base.diagnostics.calls base.diagnostics.catalogue base.diagnostics.compatibility
-    base.diagnostics.go base.diagnostics.integrations base.diagnostics.java
-    base.diagnostics.operations base.diagnostics.rust base.diagnostics.settings
-    base.diagnostics.steps base.diagnostics.typescript base.diagnostics.workflows
+    search.instants search.parser search.resolve search.tokenizer step_worker.calling
+    step_worker.hung step_worker.items step_worker.job step_worker.served
+    step_worker.served_functions step_worker.serving step_worker.shared_loop store.compaction
+    store.items store.search.executor store.search.held store.search.hold_counts
+    store.search.overview store.search.sql wire.body wire.frame
 """)
 """`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
 METRICS_MODULES = _modules("""

@@ -23,10 +23,10 @@ from fusee.base.logging import logger
 from fusee.base.remote_versions import RemoteVersions
 from fusee.engine.commit_log import Stopped
 from fusee.engine.core import Core
-from fusee.engine.inbox import record_inbox
-from fusee.engine.lifecycle import unload, unwind_some
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import unload, unwind_some
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.scheduler import RunScheduler
+from fusee.engine.turns.inbox import record_inbox
 from fusee.executor.attempt import log_cut_off
 from fusee.executor.finding_router import FindingRouter
 from fusee.executor.runner import StepRunner

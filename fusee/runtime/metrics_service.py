@@ -28,7 +28,7 @@ from fusee.base.measurements import (
     Measurements,
 )
 from fusee.engine.commands.limits import permits_of
-from fusee.engine.encryption import has_marker
+from fusee.engine.encryption.policy import has_marker
 from fusee.engine.meter import Meter
 from fusee.engine.reports.list_types import NO_CODE, ListRequest
 from fusee.io.host.background import StillWorking
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
     from fusee.base.measurements import PoolUsage
     from fusee.engine.core import Core
-    from fusee.engine.permits import LimitInfo
+    from fusee.engine.steps.permits import LimitInfo
     from fusee.io.host.environment import Environment
     from fusee.runtime.backends.interface import Backend
     from fusee.runtime.store_sync.feeder import RunStoreService

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.admin.socket.server import AdminServer
     from fusee.api.requests import Caller
     from fusee.engine.core import Core
-    from fusee.engine.turn_monitor import TurnMonitor
+    from fusee.engine.turns.turn_monitor import TurnMonitor
     from fusee.executor.runner import StepRunner
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.status.schedules import scheduled_code
 from fusee.base.errors import FuseeError
-from fusee.engine.encryption import has_marker
-from fusee.engine.run_table import DamagedTable
-from fusee.engine.stored_keys import key_ids_of, newest_key_id
+from fusee.engine.encryption.policy import has_marker
+from fusee.engine.encryption.stored_keys import key_ids_of, newest_key_id
+from fusee.engine.runs.run_table import DamagedTable
 from fusee.io.host.background import StillWorking
 from fusee.runtime.service import Service
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.core import Core
-    from fusee.engine.key_agreement import GroupKeys
+    from fusee.engine.encryption.key_agreement import GroupKeys
     from fusee.node.engine_monitor import EngineMonitor
     from fusee.runtime.store_sync.feeder import RunStoreService
 

@@ -21,8 +21,8 @@ from fusee.io.host.loop_probe import LoopProbe
 from fusee.sdk.source import callback_site, innermost_site, turn_stack
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import RunState
-    from fusee.engine.turn_monitor import TurnMonitor
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.turns.turn_monitor import TurnMonitor
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
 

@@ -33,10 +33,10 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.base.language import is_host, worded
-from fusee.engine.accepted_inputs import Refusal, was_start_accepted
 from fusee.engine.commands.complete import CHECK_QUERY
 from fusee.engine.commands.query import NAN_QUERY
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
+from fusee.engine.turns.accepted_inputs import Refusal, was_start_accepted
 from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
 from fusee.loop.host import DETACHED_HOST
@@ -86,7 +86,7 @@ if TYPE_CHECKING:
 
     from fusee.base.remote_versions import RemoteVersions
     from fusee.engine.program import PendingItems, PendingOp
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.journal.machine import ImmediateT, Machine
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.codec.payload import Codec

@@ -52,7 +52,7 @@ from fusee.sdk.schedules.scheduled_start import ScheduledStart, scheduled_start_
 from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
 
 if TYPE_CHECKING:
-    from fusee.engine.step_task import OnCancel
+    from fusee.engine.steps.step_task import OnCancel
     from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
     from fusee.sdk.queues import Queue

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from contextvars import Context as VarContext
 
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.sdk.current import InterceptedStep
 

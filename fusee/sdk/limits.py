@@ -1,6 +1,6 @@
 """`Limit` and `RateLimit`, which bound how many step functions run, or how often they start.
 
-The objects are only definitions. The engine counts permits by name in `fusee.engine.permits`.
+The objects are only definitions. The engine counts permits by name in `fusee.engine.steps.permits`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from fusee.base.durations import to_us
 from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.base.logging import logger
 from fusee.base.names import check_name
-from fusee.engine.permits import LimitUse
+from fusee.engine.steps.permits import LimitUse
 from fusee.record.kinds import LimitRule
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from fusee.base.remote_versions import RemoteVersions
 from fusee.base.version import __version__
 from fusee.engine.ops.message import stage
 from fusee.engine.reports.list_types import NO_CODE
-from fusee.engine.run_state import Hold
+from fusee.engine.runs.run_state import Hold
 from fusee.record.codec.signature import UNVALIDATED_RELEASE
 from fusee.record.kinds import Started, as_unchecked, without_mark
 from fusee.record.schedules import SCHEDULE_WORKFLOW
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.program import PendingItems, Program
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.journal.texts import RunFacts
     from fusee.record.kinds import TurnWritten

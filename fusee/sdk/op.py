@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, FormatLevel, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
-from fusee.engine.step_task import OnCancel
+from fusee.engine.steps.step_task import OnCancel
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import OperationFuture, WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
@@ -26,7 +26,7 @@ from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepOptions, StepSpec
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 T = TypeVar("T")
 

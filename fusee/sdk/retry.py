@@ -1,4 +1,4 @@
-"""`Retry`, the retry policy of a step. `fusee.engine.retry` applies it.
+"""`Retry`, the retry policy of a step. `fusee.engine.steps.retry` applies it.
 
 The delay after attempt n is `min(max, initial * factor ** (n - 1)) * (1 ± jitter)`. The jitter is
 drawn once and the due time is recorded, so a crash neither shortens nor restarts a delay.

@@ -20,8 +20,8 @@ from fusee.base.durations import seconds
 from fusee.base.errors import NonRetryable
 from fusee.base.logging import logger
 from fusee.base.names import check_name
-from fusee.engine.permits import LimitUse
-from fusee.engine.step_task import OnCancel
+from fusee.engine.steps.permits import LimitUse
+from fusee.engine.steps.step_task import OnCancel
 from fusee.record.codec.payload import Codec
 from fusee.record.codec.plan import class_of
 from fusee.record.codec.signature import (

@@ -14,12 +14,12 @@ from fusee.base.errors import Overloaded
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.command_types import ControlResult
 from fusee.engine.commands.control import find_request, run_to_control
-from fusee.engine.control import state_of
-from fusee.engine.encryption import has_marker
-from fusee.engine.lookup import CommandRefusal
+from fusee.engine.encryption.policy import has_marker
 from fusee.engine.outbox.closing import close_policy_for
 from fusee.engine.outbox.links import read_links
 from fusee.engine.outbox.receiver import is_parent
+from fusee.engine.runs.control import state_of
+from fusee.engine.runs.lookup import CommandRefusal
 from fusee.record.group import CLOSES, OUTBOX, decode_records, encode_group, encode_records
 from fusee.record.kinds import Action, ChildLink, Closed, Controlled, Status
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import ControlRequest
     from fusee.engine.core import Core
     from fusee.engine.outbox.messages import ClosePolicyDue
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.record.kinds import AnyRecord
     from fusee.server.leases import LeaseTable
     from fusee.server.shared_log import SharedLog

@@ -23,7 +23,7 @@ from fusee.base.limits import (
 from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.base.worker_report import OlderSession, session_obstacles
-from fusee.engine.encryption import HOST_HAS_NO_KEY, NO_KEY
+from fusee.engine.encryption.policy import HOST_HAS_NO_KEY, NO_KEY
 from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.server.fleets import check_fleet
 from fusee.server.handshake import check_application, check_level

@@ -20,7 +20,7 @@ from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.actor import log_action
 from fusee.client.forwarding import value_of
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
-from fusee.engine.encryption import has_marker
+from fusee.engine.encryption.policy import has_marker
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW

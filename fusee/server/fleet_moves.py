@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, Protocol, cast
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import FLEET_WORKFLOWS_MAX
 from fusee.base.logging import logger
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.server.session import code_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.server.fleets import FleetTable
     from fusee.server.session import Fleet
     from fusee.store.reader import Reader

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import FLEET_WORKFLOWS_MAX, FLEETS_MAX
-from fusee.engine.hidden_runs import record_in
-from fusee.engine.run_state import RunState
-from fusee.engine.run_table import FLEETS_ID
+from fusee.engine.runs.hidden_runs import record_in
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_table import FLEETS_ID
 from fusee.record.kinds import FleetRow, FleetsChanged
 from fusee.server.session import Fleet, code_of
 from fusee.store.reader import ALL_WORKFLOWS, WorkflowSet

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.hidden_runs import HiddenRuns, hidden_groups
-from fusee.engine.run_table import LEASES_ID, LIMITS_ID, NAMESPACE_ID, QUEUES_ID
+from fusee.engine.runs.hidden_runs import HiddenRuns, hidden_groups
+from fusee.engine.runs.run_table import LEASES_ID, LIMITS_ID, NAMESPACE_ID, QUEUES_ID
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.hidden_runs import HiddenRecord, R
+    from fusee.engine.runs.hidden_runs import HiddenRecord, R
     from fusee.server.shared_log import SharedLog
 
 _FIXED_LEVELS = {

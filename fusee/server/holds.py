@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.program import DetailedReason
 from fusee.engine.reports.list_types import NO_CODE
-from fusee.engine.run_state import Hold, RunState
+from fusee.engine.runs.run_state import Hold, RunState
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core

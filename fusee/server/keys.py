@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SESSIONS_MAX
 from fusee.base.logging import logger
-from fusee.engine.stored_keys import newest_key_id
+from fusee.engine.encryption.stored_keys import newest_key_id
 from fusee.wire.worker_messages import EndReason, SessionEnd
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
     from fusee.base.clock import Clock
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.server.session import Session
 
 LOGGER = logger("fusee.server")

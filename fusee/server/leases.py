@@ -25,7 +25,7 @@ from fusee.base.checksum import shard_of
 from fusee.base.deploy_verdict import DeployRank, is_within_wait, rank_of
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.run_table import LEASES_ID
+from fusee.engine.runs.run_table import LEASES_ID
 from fusee.record.kinds import LeaseRow, LeasesChanged
 from fusee.server.fleet_moves import FleetMoves
 from fusee.server.placement import Placement

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import KIB
-from fusee.engine.run_index import Due
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_index import Due
+from fusee.engine.runs.run_state import RunState
 from fusee.record.group import encode_journal
 from fusee.store.reader import ALL_WORKFLOWS
 from fusee.wire.worker_messages import IdState, RunData
@@ -22,8 +22,8 @@ from fusee.wire.worker_messages import IdState, RunData
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.engine.run_state import FinishedRun
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_state import FinishedRun
+    from fusee.engine.runs.run_table import RunTable
     from fusee.server.fleets import FleetTable
     from fusee.server.session import Fleet
     from fusee.store.reader import Reader, WorkflowSet

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, cast
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_SIZE_MAX, NAME_BYTES_MAX, PERMIT_REQUESTS_MAX
 from fusee.engine.commands.limits import load_limits
-from fusee.engine.permits import LimitUse, PermitTable
-from fusee.engine.stored_rates import load_rates
+from fusee.engine.steps.permits import LimitUse, PermitTable
+from fusee.engine.steps.stored_rates import load_rates
 from fusee.executor.limiter import DELAY_S_MIN
 from fusee.server.session import SessionError
 from fusee.wire.worker_messages import EndReason, PermitsGranted

@@ -23,9 +23,9 @@ from fusee.base.version_order import newest_versions, unordered_text
 from fusee.base.worker_report import MissingCode
 from fusee.engine.commands.clock import load_corrections
 from fusee.engine.commands.restore_pause import load_pause
-from fusee.engine.encryption import has_marker, marker_groups
+from fusee.engine.encryption.policy import has_marker, marker_groups
 from fusee.engine.reports.page_types import ItemPage
-from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.engine.runs.run_table import ENCRYPTION_MARKER
 from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
@@ -65,7 +65,7 @@ if TYPE_CHECKING:
 
     from fusee.client.local import LocalDispatcher
     from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.runtime.parts import EngineParts
     from fusee.server.leases import LeaseTiming
     from fusee.server.session import Fleet, PendingCall, Session

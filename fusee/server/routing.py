@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.server.leases import LeaseTable
     from fusee.server.session import Fleet, Session
     from fusee.server.shared_log import SharedLog

@@ -18,8 +18,8 @@ from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
-from fusee.engine.run_state import RunState
-from fusee.engine.run_table import HIDDEN_IDS
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_table import HIDDEN_IDS
 from fusee.log.batch import BATCH_BYTES_MAX
 from fusee.record.group import (
     CLOSES,

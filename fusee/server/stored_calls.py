@@ -34,11 +34,11 @@ from fusee.client.deferred_starts import holds_lane
 from fusee.client.forwarding import value_of
 from fusee.engine.commands.signal import RUNS_SINCE_MAX
 from fusee.engine.commands.start import storage_full_error
-from fusee.engine.encryption import has_marker
-from fusee.engine.hidden_runs import hidden_groups
-from fusee.engine.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
+from fusee.engine.encryption.policy import has_marker
+from fusee.engine.encryption.stored_keys import newest_key_id
+from fusee.engine.runs.hidden_runs import hidden_groups
+from fusee.engine.runs.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
 from fusee.engine.stored_calls import StoredCallInfo, find_call, hidden_id_of, read_calls
-from fusee.engine.stored_keys import newest_key_id
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import CallStored
 from fusee.server.routing import reply_of

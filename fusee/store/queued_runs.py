@@ -13,7 +13,7 @@ import msgspec
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import PRIORITY_MAX
 from fusee.engine.projection.fold import paced
-from fusee.engine.run_table import QUEUES_ID
+from fusee.engine.runs.run_table import QUEUES_ID
 from fusee.record.group import QUEUED_HEAD, has_head, join_journal, last_queued, split_journal
 from fusee.record.kinds import QueueStage
 from fusee.store.row_packer import RowPacker, Value

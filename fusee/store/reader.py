@@ -16,7 +16,7 @@ from fusee.base.checksum import hash_of_id
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.projection.fold import request_tag
 from fusee.engine.projection.retention import GoneRow
-from fusee.engine.run_index import Due, StoredRun
+from fusee.engine.runs.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW

@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.engine.gate import Gate
-    from fusee.engine.run_state import RunState
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.record.kinds import AnyRecord
 

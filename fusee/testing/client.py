@@ -30,7 +30,7 @@ from fusee.embed.calls import EngineCalls
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
-from fusee.engine.lookup import committed_ordinal
+from fusee.engine.runs.lookup import committed_ordinal
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT

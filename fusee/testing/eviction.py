@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.engine.lifecycle import is_loading
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import is_loading
+from fusee.engine.runs.run_state import RunState
 
 if TYPE_CHECKING:
     from fusee.testing.world.process import Process

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from fusee.engine.reports import describe
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.testing.world.outcome import Endless
 from fusee.testing.world.scheduler import START_US
 

@@ -38,7 +38,7 @@ from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.integrations.database import BaseDatabase
     from fusee.sdk.interceptors import Interceptor
     from fusee.testing.world.process import Process

@@ -17,7 +17,7 @@ from fusee.base.errors import EngineError, FuseeError, KeyMissing
 from fusee.base.escapes import escape_json
 from fusee.base.format_levels import FormatLevel
 from fusee.client.marker_bounds import read_with_bounds
-from fusee.engine.encryption import key_error
+from fusee.engine.encryption.policy import key_error
 from fusee.engine.reports.describe import RunStatus, status_word, text_of
 from fusee.record.items import FIRST_RUN_START
 from fusee.record.kinds import Status

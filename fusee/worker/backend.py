@@ -16,7 +16,7 @@ from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import SHARD_COUNT, WORKER_WORKFLOWS_MAX
 from fusee.base.version import __version__
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_table import RunTable
 from fusee.log.archive_hold import ArchiveHold
 from fusee.record.kinds import RETENTION_S
 from fusee.runtime.backends.interface import BackendKind

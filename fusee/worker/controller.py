@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.errors import EngineStopped
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.runtime.parts import EngineParts
     from fusee.worker.commit_log import RemoteCommitLog
     from fusee.worker.deploy_check import WorkerCheck

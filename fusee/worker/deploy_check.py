@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.deploy_verdict import DeployState
 from fusee.base.logging import logger
-from fusee.engine.run_index import StoredRun
+from fusee.engine.runs.run_index import StoredRun
 from fusee.record.kinds import Status
 from fusee.wire.worker_messages import AskSurvey, DeployChecked, LookUp
 

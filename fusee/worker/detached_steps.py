@@ -19,14 +19,14 @@ from fusee.base.errors import FuseeError
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.client.outcome_sender import OutcomeSender, Unsent
-from fusee.engine.outcome_transfer import accept, forward_late_results, pending_attempts
-from fusee.engine.stragglers import run_again
+from fusee.engine.steps.outcome_transfer import accept, forward_late_results, pending_attempts
+from fusee.engine.steps.stragglers import run_again
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import AttemptState, RunState
+    from fusee.engine.runs.run_state import AttemptState, RunState
     from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
     from fusee.wire.calls import StepAttempt, StepOutcome

@@ -19,7 +19,7 @@ from fusee.client.start_check import bind_foreign, check_own_arguments
 from fusee.engine.outbox.dispatch import when_sent
 from fusee.engine.outbox.messages import StartChild
 from fusee.engine.outbox.receiver import receive_all
-from fusee.engine.run_index import IndexMiss
+from fusee.engine.runs.run_index import IndexMiss
 from fusee.worker.foreign_values import plain_message, plain_receipt
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from fusee.wire.worker_messages import Holds
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.worker.commit_log import RemoteCommitLog
     from fusee.worker.link import ServerLink
 

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.outbox.dispatch import resume_outbox
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.run_state import RunState
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.residency.park import RunParker
-from fusee.engine.run_index import Due, IndexMiss
+from fusee.engine.runs.run_index import Due, IndexMiss
 
 if TYPE_CHECKING:
     from collections.abc import Container

@@ -7,13 +7,13 @@ from itertools import count
 from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.limits import LIMIT_NAMES_MAX, PERMIT_REQUESTS_MAX
-from fusee.engine.permits import PermitTable, key_digest
+from fusee.engine.steps.permits import PermitTable, key_digest
 from fusee.wire.worker_messages import DeclarePermits, PermitsUsed, RequestPermits, ReturnPermits
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from fusee.engine.permits import LimitInfo, LimitUse
+    from fusee.engine.steps.permits import LimitInfo, LimitUse
     from fusee.record.kinds import LimitRule
     from fusee.wire.worker_messages import PermitsGranted, ToServer
 

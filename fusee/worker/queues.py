@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.commands.start import unknown_queue
-from fusee.engine.lookup import CommandRefusal
 from fusee.engine.queues.admitter import queue_full
 from fusee.engine.queues.policy import Waiter
 from fusee.engine.queues.runs import QueuedRuns
-from fusee.engine.run_index import IndexMiss
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_index import IndexMiss
 from fusee.wire.worker_messages import AskPlace, DeclareQueues
 
 if TYPE_CHECKING:

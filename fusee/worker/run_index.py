@@ -23,7 +23,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import SUPERSEDED, RunRow
-from fusee.engine.run_index import IndexMiss, NothingStored, StoredRun
+from fusee.engine.runs.run_index import IndexMiss, NothingStored, StoredRun
 from fusee.record.group import decode_records, first_and_last
 from fusee.record.kinds import Status
 from fusee.wire.worker_messages import ListActive, ListDue, LookUp, LookUpFailed
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Collection, Container
 
-    from fusee.engine.run_index import Due
+    from fusee.engine.runs.run_index import Due
     from fusee.wire.worker_messages import (
         ActiveRuns,
         DueRuns,

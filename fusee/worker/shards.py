@@ -18,16 +18,16 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.inbox import record_inbox
-from fusee.engine.journal_copy import finish_copy
-from fusee.engine.lifecycle import detach, unwind_some
-from fusee.engine.outcome_transfer import accept, withdraw_uncommitted
 from fusee.engine.program import DetailedReason
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.roles import UNWOUND_MAX
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.run_state import Hold
+from fusee.engine.runs.journal_copy import finish_copy
+from fusee.engine.runs.lifecycle import detach, unwind_some
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.run_state import Hold
+from fusee.engine.steps.outcome_transfer import accept, withdraw_uncommitted
+from fusee.engine.turns.inbox import record_inbox
 from fusee.executor.attempt import log_cut_off
 from fusee.runtime.backends.handover import UNWIND_S
 from fusee.wire.worker_messages import Released
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Collection
 
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.runtime.parts import EngineParts
     from fusee.wire.calls import StepOutcome
     from fusee.wire.worker_messages import Grant

@@ -26,9 +26,9 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.client.outcome_sender import OutcomeSender, Unsent
 from fusee.engine.ops.step import cancel_attempt
-from fusee.engine.outcome_transfer import outcome_of, pending_attempts
-from fusee.engine.run_state import AttemptState, Awaited, Relayed, RunState
-from fusee.engine.stragglers import await_straggler, drop_straggler
+from fusee.engine.runs.run_state import AttemptState, Awaited, Relayed, RunState
+from fusee.engine.steps.outcome_transfer import outcome_of, pending_attempts
+from fusee.engine.steps.stragglers import await_straggler, drop_straggler
 from fusee.wire.calls import StepOutcome
 from fusee.wire.worker_messages import (
     STRAGGLERS_MAX,
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.program import OpResult
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.runner import StepRunner
     from fusee.record.kinds import AttemptFailed
     from fusee.wire.calls import StepAttempt

@@ -4,7 +4,7 @@ A bug lives in the folder of the package that it changes, and is named by its fi
 defines:
 
     DESCRIPTION     the mistake in one sentence, then the ids of the rules that it breaks
-    MODULE          the module to change, such as "fusee.engine.turns"
+    MODULE          the module to change, such as "fusee.engine.turns.runner"
     FRAGMENT        source text that occurs there exactly once, and
     INSTEAD         its replacement
       or

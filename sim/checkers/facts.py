@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from fusee.engine.run_table import ENCRYPTION_MARKER, LEASES_ID
+from fusee.engine.runs.run_table import ENCRYPTION_MARKER, LEASES_ID
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.wal.files import read_superblock
 from fusee.journal.history import DamagedJournal

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION
 from sim.checkers.rebuilt_state import compare
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 if TYPE_CHECKING:
-    from fusee.engine.run_index import Due, RunIndex
+    from fusee.engine.runs.run_index import Due, RunIndex
 
 FAR_US = 1 << 62
 RUNS_MAX = 1_000_000

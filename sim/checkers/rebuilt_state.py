@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import FinishedRun, RunState, records_of
-from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.run_table import ENCRYPTION_MARKER
 from sim.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.log.batch import Batch
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.timers import (
     PARKED_POSITION,
     PREFETCH_POSITION,

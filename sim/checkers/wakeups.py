@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.outbox.remote import RemoteOutbox
 from fusee.engine.residency.crash_loop import CrashLoopGuard
-from fusee.engine.run_index import Due
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_index import Due
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.timers import (
     CONTROL_POSITION,
     PARKED_POSITION,

@@ -27,7 +27,7 @@ from sim.full.submitted_writes import SubmittedWrites
 if TYPE_CHECKING:
     from random import Random
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.log.batch import Batch
     from fusee.testing.world.process import Process
     from sim.checkers.comparison import Comparison

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.engine.ops.step import is_lost
-from fusee.engine.run_state import AttemptState
+from fusee.engine.runs.run_state import AttemptState
 from fusee.executor.attempt import Attempt
 from fusee.sdk.current import current_step
 from fusee.testing.world.device import PowerLost

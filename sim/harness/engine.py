@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import MEMORY_BYTES
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.log.segment import SegmentSizes
 from fusee.sdk.registry import Registry
 from fusee.testing.world.device import SimDevice

@@ -18,7 +18,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import State
 from fusee.admin.status.poll import poll_group
 from fusee.base.errors import FuseeError
-from fusee.engine.stored_keys import key_ids_of
+from fusee.engine.encryption.stored_keys import key_ids_of
 from fusee.io.encryption.keys import id_of_key
 from fusee.testing.world.world import Settings
 from sim.cluster.loops import ThreadLoop

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from fusee.engine.journal_copy import NOT_COPIED
+from fusee.engine.runs.journal_copy import NOT_COPIED
 from fusee.record import kinds
 from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import OpKind, Outcome, Status

@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 # The engine imports these at their first use, but a planted bug needs its module loaded.
-import fusee.engine.broker
 import fusee.engine.commands.fork
+import fusee.engine.steps.broker
 import fusee.executor.pools  # noqa: F401
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
 from fusee.io.encryption.keys import cipher_of

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from fusee.base.checksum import shard_of
 from fusee.base.fleets import DEFAULT_FLEET
 from fusee.base.limits import SHARD_COUNT, WORKER_PACKET_BYTES_MAX
-from fusee.engine.run_table import ENCRYPTION_MARKER, FLEETS_ID, HIDDEN_IDS, LEASES_ID
+from fusee.engine.runs.run_table import ENCRYPTION_MARKER, FLEETS_ID, HIDDEN_IDS, LEASES_ID
 from fusee.log.batch import sections
 from fusee.record.group import decode_group, decode_records, decode_section
 from fusee.record.kinds import (

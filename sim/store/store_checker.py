@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import shard_of
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.run_index import Due
+from fusee.engine.runs.run_index import Due
 from fusee.store.reader import Reader
 from sim.store.run_log import request_of
 

@@ -14,7 +14,7 @@ from fusee.archive.client_settings import StoreAddress
 from fusee.archive.layout import Archive, groups_in
 from fusee.archive.objects import open_objects
 from fusee.cli.main import cli
-from fusee.engine.run_table import NAMESPACE_ID
+from fusee.engine.runs.run_table import NAMESPACE_ID
 from fusee.offline.runs import read_runs
 from tests.archive.shop import WORKFLOWS
 from tests.support.waiting import until

@@ -1,6 +1,6 @@
 """Journals name the classes of Fusee's results when a user's value or error holds one.
 
-The names and bytes here are those of release 0.2. They may be added to, but never changed.
+The names and bytes here are those of earlier releases. They may be added to, but never changed.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from fusee import JournalEntry, RunInfo, RunStatus
+from fusee import JournalEntry, LimitInfo, RunInfo, RunStatus
 from fusee.engine.reports.control_info import ControlEvent
 from fusee.engine.reports.describe import PendingOperation, RunListRow, UnreadSignal
 from fusee.engine.reports.link_info import ChildInfo
@@ -29,6 +29,7 @@ PINNED = {
     "fusee.engine.describe:UnreadSignal": UnreadSignal,
     "fusee.engine.link_info:ChildInfo": ChildInfo,
     "fusee.engine.list_types:RunCount": RunCount,
+    "fusee.engine.permits:LimitInfo": LimitInfo,
     "fusee.engine.tree:Branch": Branch,
     "fusee.engine.tree:RunTree": RunTree,
 }

@@ -13,7 +13,7 @@ from fusee import Context, Engine, Retry, Signal, Update, workflow
 from fusee.api.requests import DeleteRequest, JournalPageRequest, ShowRequest, StatusCountsRequest
 from fusee.base.limits import INDEXED_TURNS_AT_ONCE, PAGE_ATTEMPTS_MAX
 from fusee.engine.reports.journal_reader import JournalReader
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_table import RunTable
 from fusee.record.encryption.turns import TurnCodec
 from fusee.record.failure.encode import encode_failure
 from fusee.record.group import encode_records

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, KeyMissing, Signal, workflow
-from fusee.engine.encryption import begin_encryption
+from fusee.engine.encryption.policy import begin_encryption
 from fusee.io.encryption.keys import cipher_of
 from fusee.record.kinds import Continues
 from tests.encryption.canaries import KEY, OTHER_KEY

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.replica_settings import ReplicaSettings
-from fusee.engine.key_agreement import GroupKeys
+from fusee.engine.encryption.key_agreement import GroupKeys
 
 
 def problems(*rings: str, stored: str = "", is_encrypted: bool = True) -> list[str]:

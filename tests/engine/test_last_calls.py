@@ -4,8 +4,8 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from fusee.engine.broker import LAST_CALL_TICKS_MAX, TICKS_PER_LEASE, Broker
-from fusee.engine.permits import PermitTable
+from fusee.engine.steps.broker import LAST_CALL_TICKS_MAX, TICKS_PER_LEASE, Broker
+from fusee.engine.steps.permits import PermitTable
 from fusee.wire.calls import Offer, StepPoll, StepReport
 
 

@@ -10,7 +10,7 @@ from random import Random
 import pytest
 
 from fusee.base.limits import LIMIT_NAMES_MAX
-from fusee.engine.permits import LimitUse, PermitTable
+from fusee.engine.steps.permits import LimitUse, PermitTable
 from fusee.record.kinds import LimitRule
 
 SECOND_NS = 1_000_000_000

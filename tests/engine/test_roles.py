@@ -19,15 +19,15 @@ from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import PrimaryRole
 from fusee.engine.core import Core
-from fusee.engine.lookup import CommandRefusal, find_open
 from fusee.engine.ops import continue_as_new
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.engine.roles import Roles, undo_groups
-from fusee.engine.run_table import DamagedTable, RunTable
+from fusee.engine.runs.lookup import CommandRefusal, find_open
+from fusee.engine.runs.run_table import DamagedTable, RunTable
 from fusee.engine.scheduler import RunScheduler
-from fusee.engine.turns import closed
+from fusee.engine.turns.runner import closed
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import CLOSES, decode_section, encode_section
 from fusee.record.kinds import Closed, Scheduled, Started, Status

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.run_state import Hold
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_state import Hold
+from fusee.engine.runs.run_table import RunTable
 from fusee.engine.timers import TimerKey
 from fusee.record.kinds import Continues, Started, Status
 from sim.store.run_log import RunLog

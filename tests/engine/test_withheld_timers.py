@@ -6,8 +6,8 @@ import asyncio
 
 import fusee
 from fusee import Context, Engine
-from fusee.engine.lifecycle import reload
 from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
+from fusee.engine.runs.lifecycle import reload
 from fusee.engine.timers import TimerKey
 
 

@@ -4,7 +4,7 @@ The message `stray` forwards the outcome of the first step of the run whose ID i
 `run` 0 that is the value "forwarded", and otherwise a failure that is retried at once.
 """
 
-from fusee.engine.outcome_transfer import accept, pending_attempts
+from fusee.engine.steps.outcome_transfer import accept, pending_attempts
 from fusee.host.runs import Runs
 from fusee.host.session import serve
 from fusee.record.failure.encode import encode_failure

@@ -17,7 +17,7 @@ import tenacity
 
 import fusee
 from fusee import Context, Engine, Retry, WorkflowFailed, workflow
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.loop.install import install_run_semantics
 from tests.support.aio import in_loop
 from tests.support.children import ROOT, environment

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import Ordinal
 from fusee.base.limits import MIB
-from fusee.engine.run_state import FinishedRun
+from fusee.engine.runs.run_state import FinishedRun
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.export import choose, export_sample

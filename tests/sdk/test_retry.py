@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.errors import RetryAfter
-from fusee.engine.retry import after_failure
+from fusee.engine.steps.retry import after_failure
 from fusee.sdk.retry import Retry
 
 retries = st.builds(

@@ -6,7 +6,7 @@ import pytest
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.engine.run_table import LEASES_ID, LIMITS_ID, NAMESPACE_ID
+from fusee.engine.runs.run_table import LEASES_ID, LIMITS_ID, NAMESPACE_ID
 from fusee.record.group import (
     CLOSES,
     DELETES,

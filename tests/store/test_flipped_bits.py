@@ -13,8 +13,8 @@ import pytest
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.fold import no_pause
-from fusee.engine.run_state import records_of
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_state import records_of
+from fusee.engine.runs.run_table import RunTable
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.store.failures import is_damage
 from fusee.store.index_check import INDEXES

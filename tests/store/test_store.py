@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from fusee.base.limits import SHARD_COUNT
-from fusee.engine.run_index import Due
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_index import Due
+from fusee.engine.runs.run_table import RunTable
 from fusee.record.kinds import OpKind, Scheduled, Status
 from fusee.store.location import FILE, FileLocation, MemoryLocation
 from fusee.store.reader import Reader

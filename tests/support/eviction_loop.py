@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.runtime.pump import Pump
 from tests.support.aio import LoopAhead
 

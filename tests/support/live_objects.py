@@ -11,7 +11,7 @@ import types
 from collections import Counter
 
 from fusee.embed.engine import Engine
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.executor.attempt import Attempt
 from fusee.journal.machine import Machine
 from fusee.loop.workflow_loop import WorkflowLoop

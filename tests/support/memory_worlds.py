@@ -21,8 +21,8 @@ from fusee.base.ids import ShardId, Ticket
 from fusee.base.limits import SHARD_COUNT
 from fusee.embed.engine import Engine
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import Hold, RunState
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_state import Hold, RunState
+from fusee.engine.runs.run_table import RunTable
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake
 from fusee.log.batch import Batch

@@ -13,7 +13,7 @@ from typing import Any
 
 import fusee
 from fusee.embed.engine import Engine
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.sdk.workflow import Workflow
 from tests.support.memory_worlds import Log, World, completed_steps, opened
 

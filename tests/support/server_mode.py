@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from fusee import EngineError, KeyMissing
 from fusee.embed.engine import Engine
-from fusee.engine.run_table import QUEUES_ID
+from fusee.engine.runs.run_table import QUEUES_ID
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import EngineConfig

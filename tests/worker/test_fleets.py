@@ -12,7 +12,7 @@ from fusee.api.requests import ChangeFleetRequest, ListFleetsRequest
 from fusee.base.checksum import shard_of
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import CHANNELS_PER_SHARD_MAX, FLEETS_MAX, SHARD_COUNT
-from fusee.engine.run_table import FLEETS_ID
+from fusee.engine.runs.run_table import FLEETS_ID
 from tests.server.scripted import with_manual_time
 from tests.support.aio import spin
 from tests.support.waiting import until

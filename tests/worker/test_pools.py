@@ -8,8 +8,8 @@ import fusee
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STEP_LEASE_S
 from fusee.base.measurements import PoolUsage
-from fusee.engine.broker import TICKS_PER_LEASE, Broker
-from fusee.engine.permits import PermitTable
+from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
+from fusee.engine.steps.permits import PermitTable
 from fusee.wire.calls import Offer, StepPoll
 from tests.embed.group.test_calls import three
 from tests.embed.steps.test_pools import embedding, started

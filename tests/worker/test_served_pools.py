@@ -8,8 +8,8 @@ import pytest
 
 import fusee
 from fusee import Context, current_step, workflow
-from fusee.engine.broker import TICKS_PER_LEASE, Broker
-from fusee.engine.permits import PermitTable
+from fusee.engine.steps.broker import TICKS_PER_LEASE, Broker
+from fusee.engine.steps.permits import PermitTable
 from fusee.wire.calls import Offer, StepPoll
 from tests.server.scripted import with_manual_time
 from tests.support.waiting import until

@@ -37,7 +37,7 @@ from fusee.sdk.workflow import Workflow
 from fusee.web.api import PREFIX
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.runtime.lifecycle import Runtime
 
 SLOW_FLUSH_US = 1_000

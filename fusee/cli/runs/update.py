@@ -16,7 +16,7 @@ from fusee.cli.output import TSV, print_json, print_json_cell, print_note
 from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.client.updates import result_of
-from fusee.engine.update_index import UpdateReply, UpdateStage
+from fusee.engine.runs.update_index import UpdateReply, UpdateStage
 from fusee.record.codec.exact import plain_payload
 
 

@@ -12,13 +12,13 @@ from msgspec.structs import astuple, replace
 from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
 from fusee.base.errors import FuseeError, RunNotFound
-from fusee.engine.hidden_runs import read_corrections
-from fusee.engine.lookup import not_found
 from fusee.engine.reports.describe import RunStatus, describe
 from fusee.engine.reports.journal_entries import journal
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.tree import grow
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.hidden_runs import read_corrections
+from fusee.engine.runs.lookup import not_found
+from fusee.engine.runs.run_state import records_of
 from fusee.journal.history import build_history
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from fusee.engine.reports.describe import JournalEntry, RunInfo
     from fusee.engine.reports.journal_reader import JournalReader
     from fusee.engine.reports.page_types import ItemPage, JournalPage
-    from fusee.engine.run_state import FinishedRun, RunState
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_table import RunTable
     from fusee.offline.runs import OfflineRuns
     from fusee.record.encryption.cipher import Cipher
 

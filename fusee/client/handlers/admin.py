@@ -18,8 +18,8 @@ from fusee.engine.commands.limits import change_limit, permits_of
 
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
-    from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.list_types import QueueInfo
+    from fusee.engine.steps.permits import LimitInfo
     from fusee.record.kinds import AuditEntry
 
 LOGGER = logger("fusee")

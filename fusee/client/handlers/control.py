@@ -14,17 +14,17 @@ from fusee.client.handlers.reads import read_run, ticket_of, wait_for_replay
 from fusee.engine.command_types import ControlResult
 from fusee.engine.commands import delete
 from fusee.engine.commands.control import control
-from fusee.engine.lifecycle import is_loading
 from fusee.engine.outbox.reopening import when_notified
 from fusee.engine.reset_types import ResetResult, StoredTurns
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import is_loading
+from fusee.engine.runs.run_state import RunState
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.engine.command_types import Deleted
     from fusee.engine.commands.reset_plan import Source
-    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.runs.run_state import FinishedRun
 
 AnyReset = requests.ResetRequest | requests.ForkRequest
 

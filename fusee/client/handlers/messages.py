@@ -23,10 +23,10 @@ from fusee.engine.commands import restore_pause, start
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
 from fusee.engine.commands.start import StartPolicy
-from fusee.engine.finishing import RunFinishing
-from fusee.engine.lookup import CommandRefusal
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
+from fusee.engine.turns.finishing import RunFinishing
 from fusee.record.codec.difference import Difference
 from fusee.record.codec.js_tags import JS_MARK, for_python
 from fusee.record.codec.payload import large_payload

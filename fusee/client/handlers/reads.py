@@ -16,15 +16,15 @@ from fusee.base.errors import FuseeError, RunNotFound
 from fusee.base.ids import Ticket
 from fusee.client.results import within
 from fusee.engine.commands.query import view_of
-from fusee.engine.encryption import check_readable, without_data
-from fusee.engine.lifecycle import is_loading
-from fusee.engine.long_replay import decoder_if_long
-from fusee.engine.lookup import not_found
+from fusee.engine.encryption.policy import check_readable, without_data
 from fusee.engine.reports import describe
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.real_times import in_real_time
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.lifecycle import is_loading
+from fusee.engine.runs.lookup import not_found
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
+from fusee.engine.turns.long_replay import decoder_if_long
 from fusee.journal.history import History, build_history
 from fusee.record.kinds import AnyRecord, Closed, Status
 

@@ -99,7 +99,7 @@ async def accept_outcomes(local: LocalDispatcher, request: requests.OutcomesRequ
     Returns once they are durable, so that the sender may forget them.
     """
     # Imported here because a standalone engine has no earlier primary.
-    from fusee.engine.outcome_transfer import accept
+    from fusee.engine.steps.outcome_transfer import accept
 
     await local.admit()
     local.guarded(accept, local.core, request.outcomes)

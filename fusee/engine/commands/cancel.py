@@ -14,14 +14,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.control import note_appended, queue_cancellation, state_of
+from fusee.engine.runs.control import note_appended, queue_cancellation, state_of
 from fusee.record.kinds import Action, Controlled
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
-    from fusee.engine.turn_split import Part
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.turns.turn_split import Part
 
 
 def cancel(core: Core, run: RunState, reason: str, request_id: bytes = b"", by: str = "") -> Ticket:

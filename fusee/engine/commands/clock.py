@@ -12,9 +12,9 @@ from fusee.base.clock_corrections import (
     ClockCorrections,
 )
 from fusee.base.errors import ConfigError, RunStoreDamaged
-from fusee.engine.hidden_runs import read_corrections
-from fusee.engine.lookup import CommandRefusal
-from fusee.engine.run_table import CLOCK_ID
+from fusee.engine.runs.hidden_runs import read_corrections
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_table import CLOCK_ID
 from fusee.record.kinds import ClockCorrected
 
 if TYPE_CHECKING:

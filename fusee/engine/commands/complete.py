@@ -17,12 +17,12 @@ from fusee.base.errors import (
     PayloadError,
     StepCancelled,
 )
-from fusee.engine.encryption import check_readable
-from fusee.engine.heartbeats import record_heartbeat, record_interval_s
-from fusee.engine.lookup import CommandRefusal, ticket_of
+from fusee.engine.encryption.policy import check_readable
 from fusee.engine.ops.completion import record_outcome
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import FinishedRun, RunState, newest_records
+from fusee.engine.runs.lookup import CommandRefusal, ticket_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, newest_records
+from fusee.engine.steps.heartbeats import record_heartbeat, record_interval_s
 from fusee.record.codec.exact import is_same_json
 from fusee.record.completion_token import decode_input
 from fusee.record.failure.brief import describe_failure

@@ -15,12 +15,12 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.command_types import ControlResult
 from fusee.engine.commands.cancel import cancel
 from fusee.engine.commands.terminate import terminate
-from fusee.engine.control import note_appended, state_of
-from fusee.engine.lifecycle import pending_positions, reload
-from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
-from fusee.engine.next_start import is_unreadable
-from fusee.engine.reserved_ids import check_not_schedule
-from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.runs.control import note_appended, state_of
+from fusee.engine.runs.lifecycle import pending_positions, reload
+from fusee.engine.runs.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.runs.next_start import is_unreadable
+from fusee.engine.runs.reserved_ids import check_not_schedule
+from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.record.kinds import Action, Controlled
 
 if TYPE_CHECKING:

@@ -20,9 +20,9 @@ from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DE
 from fusee.engine.commands.control import has_request
 from fusee.engine.commands.signal import runs_open_since
 from fusee.engine.commands.start import StartAdmission, StartPolicy, no_queues, start
-from fusee.engine.control import state_of
-from fusee.engine.lookup import CommandRefusal, ticket_of
-from fusee.engine.run_state import RunControl, records_of
+from fusee.engine.runs.control import state_of
+from fusee.engine.runs.lookup import CommandRefusal, ticket_of
+from fusee.engine.runs.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS
 from fusee.record.encryption.turns import unreadable_in
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.journal.control import ControlRecord, ControlState
     from fusee.record.kinds import AnyRecord, QueueOptions, Started
 

@@ -15,18 +15,18 @@ from fusee.base.errors import StillRunning
 from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import ShardId
 from fusee.engine.command_types import Deleted
-from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.outbox.dispatch import send_before_deletion
-from fusee.engine.reserved_ids import check_not_schedule
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.runs.reserved_ids import check_not_schedule
+from fusee.engine.runs.run_state import RunState
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.runs.run_state import FinishedRun
 
 
 def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, Ticket]:

@@ -13,7 +13,7 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import StillRunning, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.ids import ShardId
-from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.runs.lookup import CommandRefusal, not_found, ticket_of
 from fusee.record.group import encode_dismissal
 from fusee.record.kinds import Status
 

@@ -17,11 +17,11 @@ from fusee.base.ids import Ordinal, ShardId
 from fusee.base.limits import MIB
 from fusee.engine.commands import reset
 from fusee.engine.commands.reset_plan import Choice, options_of
-from fusee.engine.journal_copy import append_copy
-from fusee.engine.lookup import CommandRefusal, ticket_of
-from fusee.engine.reserved_ids import check_start
 from fusee.engine.reset_types import ResetResult, StoredTurns
-from fusee.engine.run_state import RunState, encoded_turns, is_partial
+from fusee.engine.runs.journal_copy import append_copy
+from fusee.engine.runs.lookup import CommandRefusal, ticket_of
+from fusee.engine.runs.reserved_ids import check_start
+from fusee.engine.runs.run_state import RunState, encoded_turns, is_partial
 from fusee.journal.links import Links
 from fusee.record.group import STARTS
 from fusee.record.kinds import Status, UpdatesKnown
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from fusee.engine.commands.reset_plan import Source
     from fusee.engine.core import Core
     from fusee.engine.reset_types import Reapply
-    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.runs.run_state import FinishedRun
     from fusee.journal.history import History
     from fusee.record.kinds import Actor, AnyRecord
 

@@ -11,14 +11,14 @@ from fusee.base.errors import Overloaded, RunStoreDamaged, UnknownLimit, Upgrade
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.language import open_option
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_REQUESTS_KNOWN
-from fusee.engine.lookup import CommandRefusal
-from fusee.engine.run_table import LIMITS_ID
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_table import LIMITS_ID
 from fusee.record.kinds import LimitRule, LimitsChanged
 
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
-    from fusee.engine.permits import PermitTable
+    from fusee.engine.steps.permits import PermitTable
 
 _NO_CHANGES = LimitsChanged(0, (), ())
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.hidden_runs import hidden_groups, record_in
-from fusee.engine.run_table import NAMESPACE_ID
+from fusee.engine.runs.hidden_runs import hidden_groups, record_in
+from fusee.engine.runs.run_table import NAMESPACE_ID
 from fusee.record.kinds import NamespaceChosen
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
 
 _LEVEL = FormatLevel.DATABASE
 

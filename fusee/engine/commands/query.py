@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import QueryFailed, RunHeld
 from fusee.base.ids import ShardId
-from fusee.engine.control import stay_suspended
-from fusee.engine.lifecycle import hold_woken, reload, unload
-from fusee.engine.lookup import not_found
-from fusee.engine.run_state import FinishedRun, RunState, is_partial
+from fusee.engine.runs.control import stay_suspended
+from fusee.engine.runs.lifecycle import hold_woken, reload, unload
+from fusee.engine.runs.lookup import not_found
+from fusee.engine.runs.run_state import FinishedRun, RunState, is_partial
 from fusee.record.group import split_journal
 
 if TYPE_CHECKING:

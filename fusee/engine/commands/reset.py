@@ -28,15 +28,15 @@ from fusee.base.language import worded
 from fusee.engine.commands.control import RETRY_RUNS_MAX, has_request
 from fusee.engine.commands.reset_plan import Choice, Source, options_of, result_of
 from fusee.engine.commands.terminate import begin_termination, finish_termination
-from fusee.engine.encryption import unreadable_error
-from fusee.engine.journal_copy import all_records, append_copy
-from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.continue_as_new import inherit
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.reopening import notify_parent
 from fusee.engine.reset_types import ResetResult
-from fusee.engine.run_state import RunState, is_partial, records_of
-from fusee.engine.run_table import reset_reasons
+from fusee.engine.runs.journal_copy import all_records, append_copy
+from fusee.engine.runs.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.runs.run_state import RunState, is_partial, records_of
+from fusee.engine.runs.run_table import reset_reasons
 from fusee.journal.control import read_control
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.record.encryption.turns import UnreadableTurn
@@ -58,8 +58,8 @@ if TYPE_CHECKING:
     from fusee.engine.commands.reset_plan import Plan
     from fusee.engine.core import Core
     from fusee.engine.reset_types import Reapply
-    from fusee.engine.run_state import FinishedRun
-    from fusee.engine.turn_split import Part
+    from fusee.engine.runs.run_state import FinishedRun
+    from fusee.engine.turns.turn_split import Part
     from fusee.journal.history import History
     from fusee.record.kinds import Actor, Reset, StartMeaning
 

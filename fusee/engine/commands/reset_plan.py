@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import BATCH_CLOSE_BYTES, REPEATED_LISTED_MAX
 from fusee.engine.reset_types import RepeatedOperation, ResetResult
-from fusee.engine.run_state import RunState, encoded_turns
+from fusee.engine.runs.run_state import RunState, encoded_turns
 from fusee.journal.control import read_control
 from fusee.journal.history import add_turns, finish_history
 from fusee.journal.pieces import at_once, ends_piece, pieces, without_operations
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.engine.reset_types import Reapply
-    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.runs.run_state import FinishedRun
     from fusee.journal.history import History
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import Actor, AnyRecord

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.engine.encryption import unreadable_error
-from fusee.engine.finishing import check_call
-from fusee.engine.lookup import CommandRefusal, find_open, ticket_of
+from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import next_signal, offer, signals_of
-from fusee.engine.reserved_ids import check_not_schedule
-from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.runs.lookup import CommandRefusal, find_open, ticket_of
+from fusee.engine.runs.reserved_ids import check_not_schedule
+from fusee.engine.runs.run_state import FinishedRun, RunState
+from fusee.engine.turns.finishing import check_call
 from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.encryption.turns import Unreadable
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.kinds import Actor
 
 

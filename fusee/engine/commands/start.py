@@ -25,10 +25,10 @@ from fusee.base.language import open_option, worded
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.commands.terminate import begin_termination, finish_termination
-from fusee.engine.control import state_of
-from fusee.engine.lookup import CommandRefusal, ticket_of
-from fusee.engine.reserved_ids import check_start
-from fusee.engine.run_state import FinishedRun, newest_records
+from fusee.engine.runs.control import state_of
+from fusee.engine.runs.lookup import CommandRefusal, ticket_of
+from fusee.engine.runs.reserved_ids import check_start
+from fusee.engine.runs.run_state import FinishedRun, newest_records
 from fusee.journal.texts import operation_text
 from fusee.record.codec.difference import Difference, difference_of
 from fusee.record.group import STARTS
@@ -49,8 +49,8 @@ if TYPE_CHECKING:
     from fusee.base.fleets import FleetView
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
-    from fusee.engine.turn_split import Part
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.turns.turn_split import Part
     from fusee.record.kinds import AnyRecord
 
 _NAMES_MAX = 5

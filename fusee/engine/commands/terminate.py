@@ -13,19 +13,19 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.language import is_host, worded
-from fusee.engine.control import state_of
-from fusee.engine.encryption import check_readable
-from fusee.engine.inbox import record_inbox
-from fusee.engine.next_start import begin_next_run
-from fusee.engine.turns import closed
+from fusee.engine.encryption.policy import check_readable
+from fusee.engine.runs.control import state_of
+from fusee.engine.runs.next_start import begin_next_run
+from fusee.engine.turns.inbox import record_inbox
+from fusee.engine.turns.runner import closed
 from fusee.record.group import CLOSES
 from fusee.record.kinds import Action, Closed, Controlled, Status
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
-    from fusee.engine.turn_split import Part
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.turns.turn_split import Part
     from fusee.record.kinds import AnyRecord
 
 

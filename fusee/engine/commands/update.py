@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import Backlogged, RunHeld, RunNotFound, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, UPDATES_IN_FLIGHT_MAX
-from fusee.engine.encryption import unreadable_error
-from fusee.engine.lookup import CommandRefusal, find_open, not_found, ticket_of
+from fusee.engine.encryption.policy import unreadable_error
 from fusee.engine.ops.wait import signals_of
-from fusee.engine.run_state import FinishedRun, RunState, records_of
-from fusee.engine.update_index import (
+from fusee.engine.runs.lookup import CommandRefusal, find_open, not_found, ticket_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.update_index import (
     UPDATE_TURN,
     UpdateCaller,
     UpdateEntry,

@@ -18,8 +18,8 @@ from fusee.engine.commands.update import (
     is_suspended_schedule,
     record_request,
 )
-from fusee.engine.lookup import ticket_of
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lookup import ticket_of
+from fusee.engine.runs.run_state import RunState
 from fusee.record.codec.difference import Difference
 from fusee.record.kinds import SignalReceived, UpdateRequested
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.commands.start import StartPolicy
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.runs.run_state import FinishedRun
     from fusee.record.kinds import AnyRecord, Started
     from fusee.wire.calls import StartMessage
 

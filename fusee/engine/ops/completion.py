@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, cast
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import HeartbeatTimeout, StepCancelled
-from fusee.engine.heartbeats import RECORDS_PER_TIMEOUT
-from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.ops.step import cancel_attempt, start_attempt
 from fusee.engine.program import OpResult
+from fusee.engine.steps.heartbeats import RECORDS_PER_TIMEOUT
+from fusee.engine.turns.inbox import has_arrived, record_undelivered
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, CompletionStarted, Outcome
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingCompletion, PendingOp
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 _ANSWER_HEAD = b'{"value":'
 """Begins the JSON of an `Answer`, as the codec of a start function's annotation writes it too."""

@@ -19,9 +19,9 @@ from fusee.base.checksum import hash128
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
-from fusee.engine.control import inherited_records
-from fusee.engine.passed_over import inherited_from_older_runs
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.control import inherited_records
+from fusee.engine.runs.run_state import records_of
+from fusee.engine.turns.passed_over import inherited_from_older_runs
 from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import UnreadableTurn, unreadable_in
 from fusee.record.group import CLOSES, INHERITED, STARTS
@@ -42,8 +42,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Container, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun, RunState
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.kinds import Started
 
 _MARK_BYTES = 8

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 
 class OpHandler(ABC):

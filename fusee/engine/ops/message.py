@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.finishing import check_message
-from fusee.engine.lookup import CommandRefusal, find_open
 from fusee.engine.ops.wait import next_signal, offer, signals_of
-from fusee.engine.reserved_ids import check_not_schedule
+from fusee.engine.runs.lookup import CommandRefusal, find_open
+from fusee.engine.runs.reserved_ids import check_not_schedule
+from fusee.engine.turns.finishing import check_message
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
 

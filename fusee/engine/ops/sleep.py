@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.inbox import drop_from_inbox
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
+from fusee.engine.turns.inbox import drop_from_inbox
 from fusee.record.kinds import Outcome
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 
 class SleepHandler(OpHandler):

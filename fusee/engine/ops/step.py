@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any, cast
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
-from fusee.engine.failing_steps import WARNED_ATTEMPT_MIN, failing_step_text
-from fusee.engine.inbox import drop_from_inbox, has_arrived, record_undelivered
-from fusee.engine.lifecycle import hold_for_finding
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import AttemptState, Forwarded, Relayed
+from fusee.engine.runs.lifecycle import hold_for_finding
+from fusee.engine.runs.run_state import AttemptState, Forwarded, Relayed
+from fusee.engine.steps.failing_steps import WARNED_ATTEMPT_MIN, failing_step_text
+from fusee.engine.turns.inbox import drop_from_inbox, has_arrived, record_undelivered
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Outcome
 
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
-    from fusee.engine.run_state import RunState
-    from fusee.engine.step_task import StepCall, StepTask
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.steps.step_task import StepCall, StepTask
 
 _VALUE = Outcome.VALUE
 
@@ -199,7 +199,7 @@ def fail_attempt(
         if task.transfer is not None or task.run_again is not None:
             finish_attempt(core, task, None)  # The owner repeats it, and so looks its key up.
             return
-    from fusee.engine.retry import retry_or_fail  # A late import (LI-1).
+    from fusee.engine.steps.retry import retry_or_fail  # A late import (LI-1).
 
     ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
     finish_attempt(core, task, ended)

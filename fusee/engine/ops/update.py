@@ -14,17 +14,17 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import UnknownHandler, UpdateRejected
 from fusee.engine.commands.update import answer_callers, ask_for_turn, index_of
-from fusee.engine.lifecycle import reload
 from fusee.engine.ops.wait import has_reader
-from fusee.engine.update_index import UpdateStage
+from fusee.engine.runs.lifecycle import reload
+from fusee.engine.runs.update_index import UpdateStage
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import OpKind, UpdateRefused
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import Program
-    from fusee.engine.run_state import RunState
-    from fusee.engine.update_index import UpdateEntry, UpdateIndex
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.runs.update_index import UpdateEntry, UpdateIndex
 
 FINISHING = "Finishing"
 """`UpdateRejected.type` if the workflow has ended and the run only waits for its last work."""

@@ -9,20 +9,20 @@ from fusee.base.diagnostics.entry import Finding
 from fusee.base.diagnostics.policy import DiagnosticHold
 from fusee.base.errors import Backlogged, DecodeError
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
-from fusee.engine.inbox import drop_from_inbox
-from fusee.engine.lookup import CommandRefusal
 from fusee.engine.ops.continue_as_new import missing_signals, read_signals, withheld_text
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import Signals
-from fusee.engine.update_index import UPDATE_TURN
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_state import Signals
+from fusee.engine.runs.update_index import UPDATE_TURN
+from fusee.engine.turns.inbox import drop_from_inbox
 from fusee.record.kinds import SCHEDULED_HANDLED, OpKind, Outcome, SignalReceived
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp, Program, SignalReader, Wait
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 UNFIT_REASON_CHARS_MAX = 500
 

@@ -22,7 +22,7 @@ from fusee.record.kinds import ClosePolicy, OpRef
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_state import FinishedRun, RunState
     from fusee.record.kinds import ChildLink
 
 _DELIVERY = Delivery(is_repeat=False)

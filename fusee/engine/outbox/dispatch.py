@@ -14,16 +14,16 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, PayloadError, RunStoreDamaged
 from fusee.base.ids import ShardId
 from fusee.base.limits import MESSAGES_PER_TURN_MAX
-from fusee.engine.encryption import KEY_MISSING, check_readable, no_key_text
-from fusee.engine.lifecycle import hold
-from fusee.engine.lookup import CommandRefusal
+from fusee.engine.encryption.policy import KEY_MISSING, check_readable, no_key_text
 from fusee.engine.outbox.closing import send_to
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.reopening import notify_parent
 from fusee.engine.program import detailed
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.run_state import FinishedRun, Hold, RunState
-from fusee.engine.turns import close_if_ended
+from fusee.engine.runs.lifecycle import hold
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.run_state import FinishedRun, Hold, RunState
+from fusee.engine.turns.runner import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
 from fusee.journal.links import Links
 from fusee.record.group import OUTBOX
 from fusee.record.kinds import (
@@ -17,8 +17,8 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.journal_decoder import JournalDecoder
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_state import FinishedRun, RunState
+    from fusee.engine.turns.journal_decoder import JournalDecoder
     from fusee.record.kinds import AnyRecord
 
 

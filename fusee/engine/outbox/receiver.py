@@ -38,9 +38,6 @@ from fusee.engine.commands.terminate import (
     finish_termination,
     terminate,
 )
-from fusee.engine.control import state_of
-from fusee.engine.finishing import check_message
-from fusee.engine.lookup import CommandRefusal, find_open, not_found
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.outbox.links import links_of, read_links
 from fusee.engine.outbox.messages import (
@@ -56,9 +53,12 @@ from fusee.engine.outbox.messages import (
 )
 from fusee.engine.outbox.reopening import reopen_child
 from fusee.engine.outbox.results import end_link, note_recorded, record_in, refusal, result_of
-from fusee.engine.reserved_ids import check_not_schedule
-from fusee.engine.run_index import IndexMiss
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.control import state_of
+from fusee.engine.runs.lookup import CommandRefusal, find_open, not_found
+from fusee.engine.runs.reserved_ids import check_not_schedule
+from fusee.engine.runs.run_index import IndexMiss
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.turns.finishing import check_message
 from fusee.journal.links import Links
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import (
@@ -80,8 +80,8 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.outbox.messages import AnyMessage, ClosePolicyDue
-    from fusee.engine.run_state import FinishedRun
-    from fusee.engine.turn_split import Part
+    from fusee.engine.runs.run_state import FinishedRun
+    from fusee.engine.turns.turn_split import Part
     from fusee.record.kinds import AnyRecord, ChildScheduled, Completed, OpRef
 
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import CHANNELS_PER_SHARD_MAX, MESSAGE_CALL_BYTES, MESSAGES_PER_CALL_MAX
-from fusee.engine.encryption import check_readable
+from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.closing import close_policy_for, result_for
 from fusee.engine.outbox.messages import ReopenChild, WatchChild, size_of
 from fusee.engine.outbox.reopening import note_notified, notice_of
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.outbox.messages import AnyMessage, Receipt
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.journal.links import Links
 
     Cause = ChildScheduled | MessageScheduled | WatchChild | ReopenChild | OpRef | ChildLink

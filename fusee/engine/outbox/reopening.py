@@ -17,13 +17,13 @@ import msgspec
 
 from fusee.base.limits import CHILD_ID_BYTES_MAX, OPEN_CHILDREN_MAX
 from fusee.engine.commands.update import find_update, record_request
-from fusee.engine.encryption import check_readable
-from fusee.engine.lookup import CommandRefusal
+from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import ReopenChild
 from fusee.engine.outbox.results import record_in
-from fusee.engine.reserved_ids import is_schedule
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.reserved_ids import is_schedule
+from fusee.engine.runs.run_state import records_of
 from fusee.record.kinds import (
     ChildLink,
     ChildrenInherited,
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_state import FinishedRun, RunState
 
 
 # ---------------------------------------------------------------- the child's side

@@ -15,8 +15,7 @@ from fusee.base.errors import AlreadyRunning, ChildLimitExceeded, StepCancelled,
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import open_option, worded
 from fusee.base.limits import CHILD_ID_BYTES_MAX, MIB
-from fusee.engine.control import state_of
-from fusee.engine.encryption import check_readable
+from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import (
     ACCEPTED,
@@ -29,6 +28,7 @@ from fusee.engine.outbox.messages import (
 )
 from fusee.engine.outbox.receiver import Delivery, receive, refused_with
 from fusee.engine.outbox.results import arrived, end_link, note_recorded, refusal
+from fusee.engine.runs.control import state_of
 from fusee.record.failure.brief import describe_failure
 from fusee.record.kinds import (
     ChildScheduled,
@@ -46,8 +46,8 @@ if TYPE_CHECKING:
 
     from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
-    from fusee.engine.turn_split import Part
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.turns.turn_split import Part
     from fusee.journal.links import LinkKey
     from fusee.record.kinds import AnyRecord, MessageScheduled
 

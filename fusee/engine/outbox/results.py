@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.errors import WorkflowCancelled, WorkflowTerminated
-from fusee.engine.control import timed_out
-from fusee.engine.encryption import check_readable
+from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.program import OpResult
+from fusee.engine.runs.control import timed_out
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import ChildEnded, Completed, Outcome, Status
 
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_state import FinishedRun, RunState
     from fusee.journal.links import LinkKey
     from fusee.record.kinds import AnyRecord
 

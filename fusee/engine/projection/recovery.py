@@ -12,7 +12,7 @@ import msgspec
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
-from fusee.engine.run_table import DamagedTable, RunTable
+from fusee.engine.runs.run_table import DamagedTable, RunTable
 from fusee.log.batch import DATA, shards_and_contents
 from fusee.record.group import (
     CLOSES,
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.engine.run_index import RunIndex
+    from fusee.engine.runs.run_index import RunIndex
     from fusee.log.batch import Batch
     from fusee.record.group import Group
 

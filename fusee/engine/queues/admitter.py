@@ -17,13 +17,13 @@ from fusee.base.limits import QUEUE_KEY_SPACE, QUEUE_NAMES_MAX
 from fusee.base.measurements import QueueUsage
 from fusee.engine.commands.start import unknown_queue
 from fusee.engine.commit_log import Pressure
-from fusee.engine.lookup import CommandRefusal
 from fusee.engine.queues.deadlocks import DeadlockFinder
 from fusee.engine.queues.policy import QueuePolicy, RunKey, Waiter
 from fusee.engine.queues.settings import changed, rule_in_force, with_request
 from fusee.engine.reports.list_types import QueueInfo
-from fusee.engine.run_state import RunState
-from fusee.engine.run_table import QUEUES_ID
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.run_state import RunState
+from fusee.engine.runs.run_table import QUEUES_ID
 from fusee.engine.timers import QUEUES_POSITION, TimerKey
 from fusee.record.group import ONE_RECORD, last_queued
 from fusee.record.kinds import QueueRule, QueuesChanged, QueueSettings, QueueStage

@@ -17,7 +17,7 @@ from fusee.engine.outbox.links import read_links
 from fusee.engine.queues.loans import Loan, LoanPlanner
 from fusee.engine.queues.policy import RunKey
 from fusee.engine.queues.wait_graph import Wait, cycles_in, find_blocked
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.journal.pieces import pieces
 from fusee.record.group import last_queued
 from fusee.record.kinds import QueueStage
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from fusee.engine.queues.policy import QueuePolicy
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import ChildLink, Queued
 

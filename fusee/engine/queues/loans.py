@@ -10,15 +10,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.control import state_of
 from fusee.engine.queues.policy import RunKey, Waiter
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.control import state_of
+from fusee.engine.runs.run_state import RunState
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from fusee.engine.queues.policy import QueuePolicy
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.journal.pieces import Scan
     from fusee.record.kinds import Queued
 

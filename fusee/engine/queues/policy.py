@@ -19,7 +19,7 @@ from fusee.base.limits import QUEUE_KEY_SPACE
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from fusee.engine.run_index import StoredQueues
+    from fusee.engine.runs.run_index import StoredQueues
     from fusee.record.kinds import Queued, QueueRule
 
 RunKey = tuple[str, int]

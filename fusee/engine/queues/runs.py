@@ -20,13 +20,13 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.language import worded
 from fusee.engine.commands.start import no_queues
 from fusee.engine.commands.terminate import terminate
-from fusee.engine.control import QUEUE_TIMEOUT_REASON, state_of
-from fusee.engine.lookup import CommandRefusal
-from fusee.engine.next_start import is_unreadable
 from fusee.engine.outbox.messages import OLD_ANCESTOR
 from fusee.engine.queues.admitter import Admitter, queue_full
 from fusee.engine.residency.park import SHORT_TURNS_MAX, can_park
-from fusee.engine.run_state import RunControl, RunState
+from fusee.engine.runs.control import QUEUE_TIMEOUT_REASON, state_of
+from fusee.engine.runs.lookup import CommandRefusal
+from fusee.engine.runs.next_start import is_unreadable
+from fusee.engine.runs.run_state import RunControl, RunState
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS, ControlState
 from fusee.record.kinds import (

@@ -21,8 +21,8 @@ from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.control_info import ControlEvent, control_fields
 from fusee.engine.reports.link_info import ChildInfo, link_fields
 from fusee.engine.reports.real_times import in_real_time
-from fusee.engine.run_state import FinishedRun, RunState, records_of
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.run_table import RunTable
 from fusee.journal.history import History, build_history, size_bytes_in
 from fusee.record.attributes import Attributes, changed, values_of
 from fusee.record.codec.exact import plain_payload

@@ -11,7 +11,7 @@ from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX
 from fusee.engine.reports.describe import JournalEntry, failure_text, text_of
 from fusee.engine.reports.real_times import in_real_time
-from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.engine.runs.run_state import FinishedRun, RunState, records_of
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.record.encryption.turns import Unreadable, unreadable_in
 from fusee.record.failure.report import FailureReader

@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from fusee.engine.reports.describe import PendingOperation, RunInfo
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits
     from fusee.record.encryption.turns import TurnCodec

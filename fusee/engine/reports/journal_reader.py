@@ -10,17 +10,17 @@ from fusee.base.checksum import shard_of
 from fusee.base.clock_corrections import NO_CORRECTIONS, ClockCorrections
 from fusee.base.ids import Ordinal, ShardId
 from fusee.base.limits import INDEXED_BYTES_MAX, INDEXED_RUNS_MAX, INDEXED_TURNS_AT_ONCE
-from fusee.engine.encryption import without_data
+from fusee.engine.encryption.policy import without_data
 from fusee.engine.reports.describe import with_later_runs
 from fusee.engine.reports.journal_index import JournalIndex
-from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.runs.run_state import FinishedRun, RunState
 from fusee.record.encryption.turns import NO_KEYS
 from fusee.record.group import split_journal
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
     from fusee.engine.reports.page_types import JournalPage
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.journal.machine import JournalLimits
 
 _Key = tuple[str, int, bool]

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import instant
 from fusee.base.language import is_host
 from fusee.engine.reports.describe import PendingOperation, RunInfo, UnreadSignal, status_word
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 
 if TYPE_CHECKING:
     from fusee.base.clock_corrections import ClockCorrections
     from fusee.engine.program import Program, SignalReader
-    from fusee.engine.run_state import FinishedRun, Signals
+    from fusee.engine.runs.run_state import FinishedRun, Signals
     from fusee.record.kinds import SignalReceived
 
 NAMED_WAITS_MAX = 20

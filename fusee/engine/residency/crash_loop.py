@@ -37,8 +37,8 @@ from msgspec.structs import replace
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import worded
 from fusee.base.limits import CRASHES_MAX
-from fusee.engine.lifecycle import hold, is_loading
-from fusee.engine.run_state import AttemptState, Hold, records_of
+from fusee.engine.runs.lifecycle import hold, is_loading
+from fusee.engine.runs.run_state import AttemptState, Hold, records_of
 from fusee.engine.timers import TRIAL_POSITION, TimerKey
 from fusee.journal import late_crashes
 from fusee.journal.crash_count import (
@@ -56,8 +56,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.steps.step_task import StepTask
     from fusee.journal.history import History
 
 CRASH_LOOP: Final = "crash-loop"

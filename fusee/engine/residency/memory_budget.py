@@ -19,7 +19,7 @@ from fusee.engine.residency.weight import COPIES, WAITING_BYTES, weight_of
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.residency.park import RunParker
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 STAY_US = 1_000_000
 """A run that had a turn this recently is never parked for the budget."""

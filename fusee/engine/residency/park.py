@@ -16,12 +16,12 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.lifecycle import hold_woken, is_loading, pending_positions, unload
 from fusee.engine.ops import HANDLERS
 from fusee.engine.outbox.awaited import awaited_when_parked
 from fusee.engine.residency.weight import weight_of
-from fusee.engine.run_index import Due
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import hold_woken, is_loading, pending_positions, unload
+from fusee.engine.runs.run_index import Due
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 from fusee.record.group import PARKS
 from fusee.record.kinds import Parked

@@ -11,9 +11,9 @@ from collections import defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.durations import LATEST_US
-from fusee.engine.lifecycle import reload
 from fusee.engine.residency.crash_loop import TrialStart
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.lifecycle import reload
+from fusee.engine.runs.run_state import records_of
 from fusee.journal.history import add_stall
 from fusee.journal.stalls import BLAME_MAX, STALLS_OF_A_SUSPECT, is_proven
 from fusee.record.kinds import Stalled
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.wire.calls import StepAttempt
 
 

@@ -18,8 +18,8 @@ from collections import Counter, deque
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING, Protocol
 
-from fusee.engine.lifecycle import is_loading
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import is_loading
+from fusee.engine.runs.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 
 if TYPE_CHECKING:
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.residency.park import RunParker
     from fusee.engine.residency.timer_index import TimerIndex
-    from fusee.engine.run_state import FinishedRun
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_state import FinishedRun
+    from fusee.engine.runs.run_table import RunTable
 
 REPLAYS_MAX = 8
 _BEFORE_ALL = TimerKey(0, 0, "", 0, PREFETCH_POSITION)

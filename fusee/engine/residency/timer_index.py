@@ -15,7 +15,7 @@ from fusee.record.kinds import AttemptFailed, Completed, Scheduled
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 
 class TimerIndex:

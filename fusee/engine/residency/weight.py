@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 RUN_BYTES = 3_000
 TURN_BYTES = 50

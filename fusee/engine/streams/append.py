@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.record.items import Write
     from fusee.record.kinds import AnyRecord
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.runs.run_state import FinishedRun, RunState
     from fusee.record.kinds import AnyRecord
 
 STREAM_ENDS_MAX = 16

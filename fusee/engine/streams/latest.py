@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.engine.reports.page_types import ItemPage
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
 from fusee.engine.streams.read import MissingRun, groups_after, is_chain, newest_ordinal
 from fusee.engine.streams.reset_markers import reset_markers
 from fusee.engine.streams.tail import STORED_RESULT
@@ -21,7 +21,7 @@ from fusee.record.kinds import Completed, Heartbeat, ItemsWritten, Status, StepW
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.items import StreamInfo
 
 WINDOW_ENTRIES = 256

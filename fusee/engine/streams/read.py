@@ -32,7 +32,7 @@ from fusee.record.kinds import ItemsWritten, Status
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.encryption.turns import TurnCodec
 
 PAGE_BYTES = 16 * KIB

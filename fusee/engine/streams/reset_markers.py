@@ -10,7 +10,7 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from fusee.engine.reports.page_types import ItemEntry
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
 from fusee.journal.prefix import prefix_of
 from fusee.record.items import offset_of
 from fusee.record.kinds import Completed, Status, StepWriter, TurnWritten
@@ -18,7 +18,7 @@ from fusee.record.kinds import Completed, Status, StepWriter, TurnWritten
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.record.kinds import AnyRecord, Reset
 
 

@@ -12,14 +12,14 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.run_state import newest_records
+from fusee.engine.runs.run_state import newest_records
 from fusee.engine.streams.append import append_with_record, totals_of
 from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, batch_length, check_room, writes_of
 from fusee.record.kinds import Immediate, Scheduled, TurnWritten
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.engine.streams.writes import Item
 
 

@@ -13,7 +13,7 @@ from fusee.base.errors import StreamLimitExceeded, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.language import worded
 from fusee.base.limits import KIB
-from fusee.engine.run_state import AttemptState, records_of
+from fusee.engine.runs.run_state import AttemptState, records_of
 from fusee.engine.streams.append import append_items, append_with_record, totals_of
 from fusee.engine.streams.tail import STORED_RESULT
 from fusee.journal.history import add_writer
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.runs.run_state import RunState
+    from fusee.engine.steps.step_task import StepTask
 
 Item = tuple[str, bytes]
 """The name of a stream, and a payload."""

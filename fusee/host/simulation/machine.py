@@ -10,7 +10,7 @@ import msgspec
 
 from fusee.base.durations import LATEST_US, to_us
 from fusee.engine.reports.describe import text_of
-from fusee.engine.run_table import RunTable
+from fusee.engine.runs.run_table import RunTable
 from fusee.host.calls import CALLS_MAX, Calls
 from fusee.host.codecs import Codecs
 from fusee.host.loaded_limit import LoadedLimit
@@ -34,7 +34,7 @@ from fusee.testing.world.world import Settings
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
     from fusee.host.messages.simulation import SimulationFields
     from fusee.host.simulation.pipe import SimulationPipe
     from fusee.runtime.config import EngineConfig

@@ -12,7 +12,7 @@ from fusee.api.requests import ITEM_WAIT_MS_MAX, ReadItemsRequest
 from fusee.base.errors import RunNotFound
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.embed.streams import readable
-from fusee.engine.run_state import AttemptState
+from fusee.engine.runs.run_state import AttemptState
 from fusee.integrations.langgraph.patches import apply_patch, copy_of, make_patch
 
 if TYPE_CHECKING:

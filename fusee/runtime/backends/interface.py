@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from fusee.base.measurements import Measurements
     from fusee.base.worker_report import WorkerReport
     from fusee.client.local import LocalDispatcher
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.io.disk.directory import Directory
     from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device

@@ -24,7 +24,7 @@ from fusee.base.limits import LOG_KEPT_BYTES
 from fusee.base.logging import logger
 from fusee.base.replica_settings import is_of_server
 from fusee.base.version import __version__
-from fusee.engine.run_table import DamagedTable
+from fusee.engine.runs.run_table import DamagedTable
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from fusee.base.errors import EngineStopped
     from fusee.engine.commit_log import BackupRole, GroupCommitLog
     from fusee.engine.projection.recovery import Recovery
-    from fusee.engine.run_index import RunIndex
+    from fusee.engine.runs.run_index import RunIndex
     from fusee.executor.attempt import Attempt
     from fusee.executor.lag_admission import MeasureLag
     from fusee.node.admin.handover import HandoverCallback

@@ -24,7 +24,7 @@ from fusee.base.ids import OpNumber
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import RESTORED
-from fusee.engine.hidden_runs import read_corrections
+from fusee.engine.runs.hidden_runs import read_corrections
 from fusee.engine.served_builds import forget_unless_served, record_served
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from fusee.base.measurements import Measurements
     from fusee.base.replica_settings import ReplicaSettings
     from fusee.client.local import LocalDispatcher
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.net.tls import Tls
     from fusee.log.archive_hold import ArchiveHold

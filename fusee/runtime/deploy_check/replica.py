@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
     from fusee.base.run_survey import RunKey, Survey
-    from fusee.engine.run_index import StoredRun
+    from fusee.engine.runs.run_index import StoredRun
     from fusee.engine.scheduler import RunScheduler
     from fusee.node.engine_monitor import EngineMonitor, KnownPrimary
     from fusee.replay.deploy_check import DeployCheck

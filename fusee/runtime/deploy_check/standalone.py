@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
     from fusee.base.deploy_verdict import DeployVerdict
     from fusee.base.run_survey import RunKey, Survey
-    from fusee.engine.run_index import StoredRun
-    from fusee.engine.run_table import RunTable
+    from fusee.engine.runs.run_index import StoredRun
+    from fusee.engine.runs.run_table import RunTable
     from fusee.engine.scheduler import RunScheduler
     from fusee.io.host.environment import Environment
     from fusee.replay.deploy_check import DeployCheck

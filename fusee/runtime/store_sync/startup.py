@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 from fusee.base.errors import AcknowledgedDataLost, RunStoreDamaged
 from fusee.base.limits import BATCH_CLOSE_BYTES, MIB, SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_table import DamagedTable
+from fusee.engine.runs.run_table import DamagedTable
 from fusee.store.failures import is_damage
 from fusee.store.location import MemoryLocation
 from fusee.store.reader import Reader

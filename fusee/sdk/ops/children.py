@@ -16,7 +16,7 @@ from fusee.base.errors import PayloadMismatch, WorkflowFailed
 from fusee.base.format_levels import FormatLevel, call_at_level, with_exact_payloads
 from fusee.base.limits import ID_BYTES_MAX
 from fusee.base.names import check_id, check_name
-from fusee.engine.accepted_inputs import mark_unchecked
+from fusee.engine.turns.accepted_inputs import mark_unchecked
 from fusee.record.attributes import Attributes, changed
 from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import (
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from fusee.engine.program import OpResult
-    from fusee.engine.step_task import OnCancel
+    from fusee.engine.steps.step_task import OnCancel
     from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
     from fusee.sdk.queues import Queue

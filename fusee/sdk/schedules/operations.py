@@ -19,7 +19,7 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel
 from fusee.base.language import open_option
-from fusee.engine.accepted_inputs import Refusal
+from fusee.engine.turns.accepted_inputs import Refusal
 from fusee.loop.evict import Evicted
 from fusee.record.attributes import Attribute, AttributeKind, changed
 from fusee.record.failure.encode import decode_failure

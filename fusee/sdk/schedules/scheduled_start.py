@@ -16,7 +16,7 @@ from fusee.record.codec.payload import codec_for
 from fusee.record.schedules import SCHEDULE
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import RunState
+    from fusee.engine.runs.run_state import RunState
 
 T = TypeVar("T")
 

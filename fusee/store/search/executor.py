@@ -29,7 +29,7 @@ from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.reports.page_types import PERIODS, StatusCounts
-from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
+from fusee.engine.runs.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
 from fusee.record.attributes import DISMISSED as DISMISSED_KEY
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY

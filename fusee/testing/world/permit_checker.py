@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from fusee.engine.step_task import StepTask
+    from fusee.engine.steps.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
     from fusee.record.kinds import LimitRule

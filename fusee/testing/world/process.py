@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStopped, RunStoreDamaged
 from fusee.base.logging import detach
 from fusee.embed.engine import Engine
-from fusee.engine.lifecycle import reload
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import reload
+from fusee.engine.runs.run_state import RunState
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.environment import Environment
 from fusee.io.host.pacer import NoPacer

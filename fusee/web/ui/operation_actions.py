@@ -27,8 +27,8 @@ from fusee.web.ui.formats import link
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.list_types import QueueInfo
+    from fusee.engine.steps.permits import LimitInfo
     from fusee.sdk.schedules.messages import ScheduleListRow
     from fusee.web.ui.forms import Form
     from fusee.web.ui.page import Page, PageCall

@@ -1,5 +1,5 @@
 DESCRIPTION = "A step worker that runs a last call gets further attempts (RP-10)."
-MODULE = "fusee.engine.last_calls"
+MODULE = "fusee.engine.steps.last_calls"
 FRAGMENT = "        return [] if worker in self.alone else None\n"
 INSTEAD = "        return None\n"
 LEVEL = "model"

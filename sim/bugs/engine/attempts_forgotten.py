@@ -1,5 +1,5 @@
 DESCRIPTION = "A recovered run does not look up which attempts of its steps have failed."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "    run.attempts = history.attempts"
 INSTEAD = ""
 LEVEL = "full"

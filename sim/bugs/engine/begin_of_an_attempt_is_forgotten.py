@@ -1,5 +1,5 @@
 DESCRIPTION = "A replay ignores the begin of an attempt, so its function is called again (AO-1)."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "    run.begun = history.begun\n"
 INSTEAD = ""
 LEVEL = "pools"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The permit of a remote function that outlives its owner goes to another (RP-9)."
-MODULE = "fusee.engine.broker"
+MODULE = "fusee.engine.steps.broker"
 FRAGMENT = "            self._update_permits(attempt)\n"
 INSTEAD = "            pass\n"
 LEVEL = "model"

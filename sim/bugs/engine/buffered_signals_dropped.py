@@ -1,5 +1,5 @@
 DESCRIPTION = "A recovered run treats its unread signals as read."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "        signals.add(signal, unread=number not in history.consumed)"
 INSTEAD = "        signals.add(signal, unread=False)"
 LEVEL = "full"

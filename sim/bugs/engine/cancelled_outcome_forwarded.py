@@ -1,5 +1,5 @@
 DESCRIPTION = "An outcome that follows an uncommitted cancellation is forwarded (LD-6)."
-MODULE = "fusee.engine.outcome_transfer"
+MODULE = "fusee.engine.steps.outcome_transfer"
 FRAGMENT = (
     "    if run.interrupted is not None and (result.position, result.attempt) in run.interrupted:"
 )

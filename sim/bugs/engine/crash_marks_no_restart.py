@@ -1,5 +1,5 @@
 DESCRIPTION = "A step that runs again after a crash gives its streams no restart marker (SW-2)."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "    run.writers = history.writers\n"
 INSTEAD = ""
 LEVEL = "streams"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A finished run leaves memory before the store has its end."
-MODULE = "fusee.engine.run_table"
+MODULE = "fusee.engine.runs.run_table"
 FRAGMENT = "        while leaving and leaving[0][0] <= applied_op:"
 INSTEAD = "        while leaving and applied_op:"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A handle gets the end of a reset run once the run after it is deleted (CN-4)."
-MODULE = "fusee.engine.run_table"
+MODULE = "fusee.engine.runs.run_table"
 FRAGMENT = "        return self.end_of_chain(workflow_id, ordinal)"
 INSTEAD = "        return self.end_of_chain(workflow_id, ordinal) or (found if is_end else None)"
 LEVEL = "model"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The broker acknowledges the outcome of an attempt that has timed out (RP-5)."
-MODULE = "fusee.engine.broker"
+MODULE = "fusee.engine.steps.broker"
 FRAGMENT = '            self._decide(attempt, token, "refused")\n'
 INSTEAD = '            self._decide(attempt, token, "recorded")\n'
 LEVEL = "model"

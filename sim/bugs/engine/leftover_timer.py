@@ -1,5 +1,5 @@
 DESCRIPTION = "The timers of a run that has ended stay armed."
-MODULE = "fusee.engine.lifecycle"
+MODULE = "fusee.engine.runs.lifecycle"
 FRAGMENT = """\
     for position in list(run.timers):
         core.disarm_timer(run, position)

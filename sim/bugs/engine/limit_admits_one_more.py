@@ -1,5 +1,5 @@
 DESCRIPTION = "A limit hands out one permit more than its size (LM-1)."
-MODULE = "fusee.engine.permits"
+MODULE = "fusee.engine.steps.permits"
 FRAGMENT = "self.taken < rule.size"
 INSTEAD = "self.taken <= rule.size"
 LEVEL = "model"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Until the store has applied a deletion, a handle gets the superseded end (CN-4)."
-MODULE = "fusee.engine.run_table"
+MODULE = "fusee.engine.runs.run_table"
 FRAGMENT = "self._superseded.add((workflow_id, ordinal - 1))"
 INSTEAD = "pass"
 LEVEL = "model"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A wait is given the newest unread signal of its name."
-MODULE = "fusee.engine.run_state"
+MODULE = "fusee.engine.runs.run_state"
 FRAGMENT = "        record = queue.popleft()"
 INSTEAD = "        record = queue.pop()"
 LEVEL = "full"

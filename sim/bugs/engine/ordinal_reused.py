@@ -1,5 +1,5 @@
 DESCRIPTION = "The next run of an ID gets the number of the one before it, hence its keys."
-MODULE = "fusee.engine.run_table"
+MODULE = "fusee.engine.runs.run_table"
 FRAGMENT = "            ordinal = before.ordinal + 1"
 INSTEAD = "            ordinal = before.ordinal"
 LEVEL = "full"

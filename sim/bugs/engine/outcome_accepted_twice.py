@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary accepts an outcome for a step whose journal has one (J-10)."
-MODULE = "fusee.engine.outcome_transfer"
+MODULE = "fusee.engine.steps.outcome_transfer"
 FRAGMENT = "                wanted.discard(record.position)"
 INSTEAD = "                pass"
 LEVEL = "cluster"

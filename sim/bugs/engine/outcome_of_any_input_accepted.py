@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary accepts a forwarded outcome without checking its input digest (LD-7)."
-MODULE = "fusee.engine.outcome_transfer"
+MODULE = "fusee.engine.steps.outcome_transfer"
 FRAGMENT = "pending.get(position) == outcome.step and"
 INSTEAD = "position in pending and pending[position].attempt == outcome.step.attempt and"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A pause leaves the attempts that wait in the executor, and they start (CT-4)."
-MODULE = "fusee.engine.control"
+MODULE = "fusee.engine.runs.control"
 FRAGMENT = "        _withdraw_attempts(core, run)\n"
 INSTEAD = "        pass\n"
 LEVEL = "model"

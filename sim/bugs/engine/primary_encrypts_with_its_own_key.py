@@ -1,5 +1,5 @@
 DESCRIPTION = "A primary encrypts with a key that no other replica has (EN-20)."
-MODULE = "fusee.engine.encryption"
+MODULE = "fusee.engine.encryption.policy"
 FRAGMENT = "should_encrypt and _is_key_unsafe(core)"
 INSTEAD = "False"
 LEVEL = "health"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A query is answered in the middle of a replay, from a state that is out of date."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "        program.called.clear()  # Otherwise"
 INSTEAD = "        answer_queries(core, run)\n        program.called.clear()  # Otherwise"
 LEVEL = "model"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A closed run answers a query from a turn that it never recorded."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "    if is_recorded and not"
 INSTEAD = "    if not"
 LEVEL = "model"

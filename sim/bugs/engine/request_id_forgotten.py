@@ -1,5 +1,5 @@
 DESCRIPTION = "The request ID of an older run of a workflow ID is kept only in memory (K-1)."
-MODULE = "fusee.engine.run_table"
+MODULE = "fusee.engine.runs.run_table"
 FRAGMENT = """\
                 chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})
                 chain[before.ordinal] = None

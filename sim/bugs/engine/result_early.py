@@ -1,5 +1,5 @@
 DESCRIPTION = "A run's result is returned as soon as the code ends, before it is durable."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "        core.gate.when(run.last_ticket, action, run)"
 INSTEAD = "        action(run)"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The result of a step is recorded with the turn after the one that used it."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = """\
         machine.out.append(
             Completed(position, outcome, now_us, payload, True, arrival.number, arrival.attempt)

@@ -1,5 +1,5 @@
 DESCRIPTION = "The IDs of signals that were already read are forgotten in a recovery."
-MODULE = "fusee.engine.run_state"
+MODULE = "fusee.engine.runs.run_state"
 FRAGMENT = """\
         self.ids[record.signal_id] = record
 """

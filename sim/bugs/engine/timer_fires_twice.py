@@ -1,5 +1,5 @@
 DESCRIPTION = "A replay arms a timer again whose firing is recorded but not yet delivered."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = """\
         program.called = [op for op in program.called if op.position not in arrived]"""
 INSTEAD = """\

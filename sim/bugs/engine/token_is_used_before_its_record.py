@@ -1,5 +1,5 @@
 DESCRIPTION = "A function starts before the use of its token is committed (LM-7)."
-MODULE = "fusee.engine.permits"
+MODULE = "fusee.engine.steps.permits"
 FRAGMENT = "self._delayed[waiter] = False"
 INSTEAD = "self._on_grant(waiter)"
 LEVEL = "model"

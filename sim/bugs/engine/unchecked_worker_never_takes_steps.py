@@ -1,5 +1,5 @@
 DESCRIPTION = "A pool stands still while only processes that have not passed serve it (RP-20)."
-MODULE = "fusee.engine.passed_pools"
+MODULE = "fusee.engine.steps.passed_pools"
 FRAGMENT = "return [pool for pool in pools if pool not in served]"
 INSTEAD = "return []"
 LEVEL = "pools_server"

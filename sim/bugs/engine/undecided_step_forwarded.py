@@ -1,5 +1,5 @@
 DESCRIPTION = "The outcome of a step whose scheduled record is uncommitted is forwarded (LD-6)."
-MODULE = "fusee.engine.outcome_transfer"
+MODULE = "fusee.engine.steps.outcome_transfer"
 FRAGMENT = """\
             found[run].append(result)
 """

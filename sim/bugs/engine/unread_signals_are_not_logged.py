@@ -1,5 +1,5 @@
 DESCRIPTION = "A run ends with unread signals, and the log does not say so (SG-9)."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "        report_unread(core, run)\n"
 INSTEAD = "        pass\n"
 LEVEL = "model"

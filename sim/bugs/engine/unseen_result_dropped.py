@@ -1,5 +1,5 @@
 DESCRIPTION = "A replay skips a result that was recorded but not yet delivered."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = "    for record in history.undelivered.values():"
 INSTEAD = "    for record in ():"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A new reign ignores the recorded use of a slow rate (LM-7)."
-MODULE = "fusee.engine.permits"
+MODULE = "fusee.engine.steps.permits"
 FRAGMENT = "max(bucket.full_ns, bucket.recorded_ns)"
 INSTEAD = "bucket.full_ns"
 LEVEL = "model"

@@ -1,5 +1,5 @@
 DESCRIPTION = "An attempt that needs several busy limits reserves none (LM-6)."
-MODULE = "fusee.engine.permits"
+MODULE = "fusee.engine.steps.permits"
 FRAGMENT = "if missed in wait.reserved or not ("
 INSTEAD = "if True or not ("
 LEVEL = "model"

@@ -1,5 +1,5 @@
 DESCRIPTION = "Results that arrived in one batch are delivered in one turn."
-MODULE = "fusee.engine.turns"
+MODULE = "fusee.engine.turns.runner"
 FRAGMENT = """\
     program.deliver(arrival)
     if machine.mismatch is None and program.ending is None:

@@ -1,5 +1,5 @@
 DESCRIPTION = "A step's idempotency key omits the run's ordinal."
-MODULE = "fusee.engine.run_state"
+MODULE = "fusee.engine.runs.run_state"
 FRAGMENT = """\
         return f"{self.workflow_id}/{ordinal}/{self.position}"
 """

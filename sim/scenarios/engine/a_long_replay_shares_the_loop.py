@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import fusee
 from fusee import Context, Signal
-from fusee.engine.lifecycle import is_loading, reload
+from fusee.engine.runs.lifecycle import is_loading, reload
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service

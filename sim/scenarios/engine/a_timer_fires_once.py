@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context, Signal
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from fusee.engine.commands import signal as signal_command
-from fusee.engine.lifecycle import reload
-from fusee.engine.outcome_transfer import accept, pending_attempts
+from fusee.engine.runs.lifecycle import reload
+from fusee.engine.steps.outcome_transfer import accept, pending_attempts
 from fusee.wire.calls import StepOutcome
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.finished_work_counts import Jobs

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context
-from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import schedule_retry
+from fusee.engine.runs.lifecycle import reload
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import fusee
 from fusee import Context
-from fusee.engine.lifecycle import reload, unload
+from fusee.engine.runs.lifecycle import reload, unload
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service

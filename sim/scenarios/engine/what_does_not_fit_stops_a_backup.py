@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import ShardId
-from fusee.engine.run_table import DamagedTable
+from fusee.engine.runs.run_table import DamagedTable
 from fusee.record.group import encode_group
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.functions_need_a_quorum import Caller

@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+import subprocess
 from contextlib import suppress
 from fnmatch import fnmatchcase
 
@@ -29,6 +30,21 @@ def rename_release(root, names):
                 path.write_bytes(text.encode())
 
 
+def follow_moves(root):
+    """Let the release's tests import each private module that has moved from its present place."""
+    command = "git", "diff", "-M", "--name-status", "--diff-filter=R", PREVIOUS_RELEASE, "fusee"
+    renamed = subprocess.check_output(command, cwd=ROOT, text=True).replace("/", ".")
+    moves = dict(re.findall(r"\t(\S+)\.py\t(\S+)\.py$", renamed, re.MULTILINE))
+    imports = re.compile(r"\bfusee(?:\.\w+)+")
+
+    def present(name):
+        old = next((one for one in moves if f"{name[0]}.".startswith(f"{one}.")), None)
+        return name[0].replace(old, moves[old], 1) if old else name[0]
+
+    for path in root.rglob("*.py"):
+        path.write_text(imports.sub(present, path.read_text()))
+
+
 class MixedTree:
     """The release's tree, in which the Python package and some more paths are the present ones.
 
@@ -49,6 +65,7 @@ class MixedTree:
                 (root / path.relative_to(released)).unlink()
         shutil.rmtree(released)
         shutil.rmtree(root / "fusee")
+        follow_moves(root)
         copy_present(root, "fusee", *product)
         (root / ".venv").symlink_to(ROOT / ".venv")
 

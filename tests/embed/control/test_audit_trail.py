@@ -25,7 +25,7 @@ from fusee.api.encryption import without_key
 from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest, ShowRequest
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.engine.audit_trail import FULL_PAGES_MAX
-from fusee.engine.run_table import AUDIT_IDS, SETTING_CHANGES_ID
+from fusee.engine.runs.run_table import AUDIT_IDS, SETTING_CHANGES_ID
 from fusee.testing import Simulator
 from tests.embed.group.test_calls import three
 from tests.embed.stores.test_damaged_stores import change

@@ -10,8 +10,8 @@ import pytest
 
 import fusee
 from fusee import Context, Retry, StepCancelled, workflow
-from fusee.engine.lifecycle import hold
-from fusee.engine.run_state import Hold
+from fusee.engine.runs.lifecycle import hold
+from fusee.engine.runs.run_state import Hold
 from fusee.record.kinds import Controlled
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import HeldLog, opened

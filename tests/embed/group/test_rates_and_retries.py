@@ -6,7 +6,7 @@ import pytest
 
 from fusee import UpgradeRequired, WorkflowTerminated, WorkflowTimedOut
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.engine.run_table import RATES_ID
+from fusee.engine.runs.run_table import RATES_ID
 from tests.embed.children.flows import go, waiter
 from tests.embed.children.test_reopened import idle, reopen, tolerant
 from tests.embed.group.test_calls import three

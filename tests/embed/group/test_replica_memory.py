@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 
 from fusee import Context, workflow
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.run_state import RunState
 from fusee.io.host.environment import Environment
 from sim.harness.engine_group import Group, InMemoryReplica
 from tests.support.aio import in_loop, until

@@ -9,7 +9,7 @@ import pytest
 import fusee
 from fusee import Context, current_step, workflow
 from fusee.admin.status.poll import ask
-from fusee.engine.broker import Broker
+from fusee.engine.steps.broker import Broker
 from fusee.wire.admin_messages import Drain
 from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, replicas
@@ -135,7 +135,7 @@ async def test_an_outcome_that_no_owner_wants_blocks_no_slot_and_no_close(
         take_outcome(broker, poll, "unknown.1" if token == is_lost.token else token, outcome)
 
     monkeypatch.setattr(Broker, "_finish", finish_as_unknown)
-    monkeypatch.setattr("fusee.engine.broker.ORPHAN_TICKS", 1_000)
+    monkeypatch.setattr("fusee.engine.steps.broker.ORPHAN_TICKS", 1_000)
     async with replicas(tmp_path, spread) as group:
         await group.until_connected()
         primary = await group.primary()

@@ -9,9 +9,9 @@ import pytest
 
 from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
-from fusee.engine.lifecycle import is_loading
 from fusee.engine.residency.park import LOADING_MAX
-from fusee.engine.run_state import RunState
+from fusee.engine.runs.lifecycle import is_loading
+from fusee.engine.runs.run_state import RunState
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.tick_scheduler import DELAY_S

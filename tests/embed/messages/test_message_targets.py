@@ -4,7 +4,7 @@ import pytest
 
 import fusee
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
 from fusee.record.kinds import Scheduled
 from sim.harness.engine_group import Group
 from tests.support.aio import in_loop

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.record.kinds import Completed, Outcome
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import World, opened

@@ -21,7 +21,7 @@ from fusee import (
     workflow,
 )
 from fusee.base.exits import NO_TEXT, on_error
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.journal.texts import CodeAction, RunFacts, mismatch_at_cancel
 from fusee.record.kinds import OpKind, Scheduled
 from tests.support.aio import in_loop, until

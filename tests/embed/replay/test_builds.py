@@ -4,7 +4,7 @@ import pytest
 
 from fusee import Context, Engine, EngineConfig, workflow
 from fusee.base.errors import ConfigError
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
 from fusee.journal.history import build_history
 from fusee.record.kinds import BuildChanged
 from tests.support.aio import in_loop

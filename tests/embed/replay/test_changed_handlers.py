@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from fusee import Context, Engine, UpdateFailed, workflow
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.testing import Replayer
 from tests.support.aio import in_loop, until
 

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from fusee import Context, Signal, workflow
-from fusee.engine.lifecycle import reload
-from fusee.engine.run_state import Hold, RunState
+from fusee.engine.runs.lifecycle import reload
+from fusee.engine.runs.run_state import Hold, RunState
 from fusee.record.kinds import AnyRecord
 from tests.support import steps
 from tests.support.aio import in_loop

@@ -10,8 +10,8 @@ import pytest
 
 from fusee import Context, Engine, RunHeld, Stream, workflow
 from fusee.base.limits import BLOCKED_TURNS_MAX, CRASHES_MAX, HANGS_MAX, OPERATIONS_MAX_MIN
-from fusee.engine.lifecycle import reload, unload
 from fusee.engine.program import HoldKind
+from fusee.engine.runs.lifecycle import reload, unload
 from fusee.io.encryption.keys import cipher_of
 from fusee.journal.history import DamagedJournal
 from fusee.journal.stalls import BLAME_MAX

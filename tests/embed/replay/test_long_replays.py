@@ -8,8 +8,8 @@ import gc
 import pytest
 
 from fusee import Context, Query, WorkflowCancelled, WorkflowTerminated, workflow
-from fusee.engine.journal_decoder import JournalDecoder
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
+from fusee.engine.turns.journal_decoder import JournalDecoder
 from fusee.io.host.environment import Environment
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import ManualClock, opened

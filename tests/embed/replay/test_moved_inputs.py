@@ -10,7 +10,7 @@ from fusee.base.diagnostics.entry import LINES_PER_HOUR_MAX, Finding
 from fusee.base.diagnostics.policy import DEFAULT_POLICY
 from fusee.base.diagnostics.tracker import Tracker
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.node.memory_log import MemoryLog
 from fusee.testing import Simulator
 from tests.support.aio import in_loop, until

@@ -7,7 +7,7 @@ import pytest
 from pydantic import BaseModel, model_validator
 
 from fusee import Context, Engine, Signal, Update, workflow
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from tests.support.aio import in_loop, until
 
 pytestmark = pytest.mark.since_level(6, "an older run reads the sender's JSON again")

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from fusee import Context, EncodeError, Engine, Interceptor, workflow
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.record.codec.members import edge_members
 from fusee.record.codec.signature import CallSignature
 from fusee.testing import Replayer

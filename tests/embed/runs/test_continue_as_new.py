@@ -23,7 +23,7 @@ from fusee.embed.engine import Engine
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.reports.describe import RunStatus
-from fusee.engine.run_state import FinishedRun
+from fusee.engine.runs.run_state import FinishedRun
 from fusee.record.kinds import Closed, Continues, SignalReceived, StartedWithHeaders
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import groups_of, opened, records_in

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from fusee import Context, Engine, Every, RunHeld, workflow
-from fusee.engine.run_state import Hold
+from fusee.engine.runs.run_state import Hold
 from fusee.sdk.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.testing.world.world import World

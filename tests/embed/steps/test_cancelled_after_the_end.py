@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from fusee import Context, Signal, StepCancelled, workflow
-from fusee.engine.lifecycle import reload
+from fusee.engine.runs.lifecycle import reload
 from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened

@@ -11,7 +11,7 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, Retry, current_step
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
 from fusee.record.kinds import Heartbeat
 from fusee.testing import Faults, Simulator
 from sim.harness.engine_group import Group

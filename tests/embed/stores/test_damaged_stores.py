@@ -10,7 +10,7 @@ import pytest
 
 from fusee import Context, Engine, Signal, workflow
 from fusee.base.errors import EngineError, RunStoreDamaged
-from fusee.engine.run_table import WAITING_CALLS_ID
+from fusee.engine.runs.run_table import WAITING_CALLS_ID
 from fusee.record.kinds import CallStored
 from fusee.store.location import FILE
 from tests.support.aio import in_loop

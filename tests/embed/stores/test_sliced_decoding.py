@@ -9,10 +9,10 @@ import pytest
 
 from fusee import Completion, Context, Engine, Update, workflow
 from fusee.api.requests import JournalPageRequest
-from fusee.engine.encryption import without_data
-from fusee.engine.long_replay import decoder_if_long
+from fusee.engine.encryption.policy import without_data
 from fusee.engine.reports import journal_entries
-from fusee.engine.run_state import records_of
+from fusee.engine.runs.run_state import records_of
+from fusee.engine.turns.long_replay import decoder_if_long
 from fusee.record.encryption import turns
 from tests.embed.stores.test_long_journals import reads_a_journal, statements_of
 from tests.support.aio import in_loop, until
@@ -78,7 +78,7 @@ CALLS = {
 
 @pytest.mark.parametrize("call", CALLS)
 def test_a_call_to_a_parked_run_decodes_it_in_slices(tmp_path, monkeypatch, call):
-    monkeypatch.setattr("fusee.engine.journal_decoder.PIECE_TURNS_MAX", 1)
+    monkeypatch.setattr("fusee.engine.turns.journal_decoder.PIECE_TURNS_MAX", 1)
     monkeypatch.setattr("fusee.engine.reports.journal_reader.INDEXED_TURNS_AT_ONCE", 10)
 
     async def check(engine):

@@ -42,7 +42,7 @@ CALLS = {
 
 @pytest.mark.parametrize("call", CALLS)
 def test_no_callback_plans_a_whole_journal(tmp_path, monkeypatch, call):
-    monkeypatch.setattr("fusee.engine.journal_decoder.PIECE_TURNS_MAX", 1)
+    monkeypatch.setattr("fusee.engine.turns.journal_decoder.PIECE_TURNS_MAX", 1)
     planned_at_once = []
     at_once = reset_plan.at_once
     monkeypatch.setattr(reset_plan, "at_once", lambda s: planned_at_once.append(s) or at_once(s))

@@ -13,7 +13,7 @@ from fusee import Context, Engine, Queue, Signal
 from fusee.engine.queues.admitter import Admitter
 from fusee.engine.queues.runs import QueuedRuns
 from fusee.engine.residency.park import RunParker
-from fusee.engine.run_table import QUEUES_ID
+from fusee.engine.runs.run_table import QUEUES_ID
 from fusee.runtime.store_sync.eviction import EvictionScanner
 from tests.support.aio import in_loop, spin, until
 from tests.support.locked_store import locked_store
@@ -96,7 +96,7 @@ async def test_only_the_front_of_a_moving_queue_waits_in_memory_until_a_scan(tmp
 @in_loop
 async def test_a_run_that_waits_briefly_is_neither_parked_nor_read_again(tmp_path, monkeypatch):
     calls = []
-    monkeypatch.setattr("fusee.engine.turns.build_history", calls.append)
+    monkeypatch.setattr("fusee.engine.turns.runner.build_history", calls.append)
     monkeypatch.setattr(RunParker, "park", lambda _, run: calls.append(run))
     monkeypatch.setattr(EvictionScanner, "schedule", lambda _: None)
     async with Engine.open(tmp_path, workflows=[task]) as engine:

@@ -10,7 +10,7 @@ from msgspec import Meta
 
 from fusee.api import requests
 from fusee.base.limits import LIMIT_SIZE_MAX
-from fusee.engine.permits import LimitInfo
+from fusee.engine.steps.permits import LimitInfo
 from fusee.sdk.limits import check_limit_name, check_period
 from fusee.web.api.route import ApiCall, ApiRoute
 from fusee.web.api.schemas import Duration, NoParameters, ReasonBody

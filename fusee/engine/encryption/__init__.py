@@ -1,0 +1,1 @@
+"""Whether an engine encrypts, and whether its keys fit its peers and its data."""
