@@ -1,7 +1,7 @@
 """Measure the journal and the memory of an agent loop, for three ways in which its history changes.
 
-The loop is that of `tests.support.long_agent`. Its first process exits in the last step, so that
-the second has to replay the whole run.
+The loop is that of `tests.support.apps.long_agent`. Its first process exits in the last step, so
+that the second has to replay the whole run.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ SHAPES = {
 
 def last_report(*arguments: object) -> dict[str, int]:
     """Run the loop in a new process, and return what it printed last."""
-    command = [sys.executable, "-m", "tests.support.long_agent", *map(str, arguments)]
+    command = [sys.executable, "-m", "tests.support.apps.long_agent", *map(str, arguments)]
     return json.loads(subprocess.check_output(command, cwd=ROOT).splitlines()[-1])
 
 

@@ -143,7 +143,7 @@ def test_a_planted_import_is_found_with_the_modules_that_it_brings(sources, stat
 def test_the_first_use_of_each_feature_works_after_the_package_was_removed(tmp_path):
     # Other processes write compiled modules meanwhile, under names that come and go.
     shutil.copytree(ROOT / "fusee", tmp_path / "fusee", ignore=shutil.ignore_patterns("*.pyc.*"))
-    shutil.copy(ROOT / "tests/support/deployed_app.py", tmp_path)
+    shutil.copy(ROOT / "tests/support/apps/deployed_app.py", tmp_path)
     shutil.copy(ROOT / "tests/support/waiting.py", tmp_path)
 
     output = subprocess.check_output(

@@ -210,7 +210,7 @@ def _serve(application):
 
     from fusee.runtime.late_imports import import_late_modules
     from fusee.server import Server
-    from tests.support.clusters import found
+    from tests.support.groups.clusters import found
 
     import_late_modules()
     gc.freeze()  # Or each engine would scan, and so copy, the objects of the framework.

@@ -7,7 +7,7 @@ import socket
 from fusee import BackupConfig
 from fusee.cli.cluster.recover_backup import compare_with_backup
 from fusee.io.wal.read_only import read_replica_log
-from tests.support.members import MemberLog, member_device
+from tests.support.groups.members import MemberLog, member_device
 
 
 def test_an_object_store_that_does_not_answer_is_given_up(tmp_path):

@@ -27,10 +27,10 @@ from fusee.vr.ready import Keep
 from tests.archive.helpers import archived, document, outage, report_when
 from tests.archive.shop import WORKFLOWS, order
 from tests.support.aio import in_loop
-from tests.support.clusters import NAMES, Replicas, found
+from tests.support.groups.clusters import NAMES, Replicas, found
+from tests.support.groups.members import MemberLog, member_device
+from tests.support.groups.timings import PATIENT
 from tests.support.logs import SMALL
-from tests.support.members import MemberLog, member_device
-from tests.support.timings import PATIENT
 
 SEGMENT_BYTES = SMALL.next_bytes
 BATCHES_PER_SEGMENT = 4

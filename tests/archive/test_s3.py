@@ -23,7 +23,7 @@ from fusee.runtime.config_loader import load_config
 from tests.archive.helpers import archived, document, fusee, runs_in
 from tests.archive.shop import WORKFLOWS, order
 from tests.support import children
-from tests.support.clusters import NAMES, free_addresses
+from tests.support.groups.clusters import NAMES, free_addresses
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -30,9 +30,9 @@ from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.store.stores import StoreFiles
 from tests.budgets.test_local import COUNT, chain
+from tests.support.apps.counter_app import count_up
 from tests.support.call_counts import CallCounts, counted_calls
-from tests.support.clusters import found
-from tests.support.counter_app import count_up
+from tests.support.groups.clusters import found
 from tests.support.virtual_time import SIZES, TimedDevice, VirtualClock, VirtualTimeLoop
 
 if TYPE_CHECKING:

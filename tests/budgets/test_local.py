@@ -15,8 +15,8 @@ import pytest
 
 from bench import loads
 from bench.payloads import ORDER_LINES
+from tests.support.apps.counter_app import count_up
 from tests.support.call_counts import CallCounts, counted_calls
-from tests.support.counter_app import count_up
 from tests.support.virtual_time import run_in_virtual_time
 
 if TYPE_CHECKING:

@@ -9,9 +9,9 @@ import pytest
 from click.testing import CliRunner
 
 from fusee.cli.main import cli
-from tests.support import dev_shop as shop
+from tests.support.apps import dev_shop as shop
 from tests.support.children import ROOT, environment
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.embed.messages.test_completions import approval, sent, token_of
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 
 
 @pytest.fixture

@@ -160,7 +160,7 @@ def test_run_serves_a_replica_that_commands_find_without_flags(fusee, start_fuse
         f'dir = "data"\n[cluster]\nme = "a"\nreplicas = {{ a = "127.0.0.1:{port}" }}\n'
         'cert_file = "tls/a.pem"\nkey_file = "tls/a.key"\nca_file = "tls/ca.pem"'
     )
-    process = start_fusee("run", "tests.support.dev_shop:checkout", "--config", file)
+    process = start_fusee("run", "tests.support.apps.dev_shop:checkout", "--config", file)
     while "runs checkout@1 as replica a" not in (line := process.stderr.readline()):
         assert line, "the process has ended"
 

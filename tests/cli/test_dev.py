@@ -12,10 +12,10 @@ import pytest
 
 from fusee.admin.messages import AskRun, RunReply
 from fusee.admin.socket.client import NoOwner, OwnerClient
-from tests.support import dev_shop as shop
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
 
-SHOP = "tests.support.dev_shop"
+SHOP = "tests.support.apps.dev_shop"
 pytestmark = pytest.mark.real
 
 
@@ -201,7 +201,7 @@ def test_a_locked_directory_is_refused_naming_its_holder(start_fusee, shop_dir):
 @pytest.mark.parametrize(
     ("target", "texts"),
     [
-        ("tests.support.dev_shop", ["names no workflows; name it as MODULE:ATTR"]),
+        ("tests.support.apps.dev_shop", ["names no workflows; name it as MODULE:ATTR"]),
         ("tests.support.nowhere:x", ["there is no module 'tests.support.nowhere' here"]),
         ("nowhere.app:x", ["there is no module 'nowhere' here", "project's directory"]),
         ("shop/app.py:x", ["'shop/app.py' is a path, not a module; name it as MODULE:ATTR"]),
@@ -209,7 +209,10 @@ def test_a_locked_directory_is_refused_naming_its_holder(start_fusee, shop_dir):
         (f"{SHOP}:number", ["shop:number is 7; it must be", "checkout"]),
         (f"{SHOP}:nothing", ["shop:nothing is []; it must be"]),
         (f"{SHOP}:twice", ["two workflows are registered as checkout@1"]),
-        ("tests.support.broken_app:x", ["importing tests.support.broken_app failed", "1 / 0"]),
+        (
+            "tests.support.apps.broken_app:x",
+            ["importing tests.support.apps.broken_app failed", "1 / 0"],
+        ),
     ],
 )
 def test_a_wrong_target_is_wrong_usage_and_opens_nothing(start_fusee, tmp_path, target, texts):

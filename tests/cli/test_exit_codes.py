@@ -30,11 +30,11 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log import superblock as sb
-from tests.support import dev_shop as shop
+from tests.support.apps import dev_shop as shop
 from tests.support.children import environment
+from tests.support.fakes.owners import live, strange
+from tests.support.fakes.submitters import InlineSubmitter
 from tests.support.logs import next_batch
-from tests.support.owners import live, strange
-from tests.support.submitters import InlineSubmitter
 
 
 def ends(result, code, *texts):

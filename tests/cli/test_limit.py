@@ -8,7 +8,7 @@ import re
 import pytest
 
 from tests.embed.steps.test_limits import held, one_step, start_all
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 
 
 def test_limits_are_listed_changed_and_reset(fusee, tmp_path):

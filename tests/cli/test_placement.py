@@ -9,7 +9,7 @@ from fusee import Engine
 from fusee.admin.status.fleets import WAITING_MS_MAX, fleet_problems, notes_on
 from fusee.base.fleets import FleetInfo
 from tests.cli import placed_app
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 from tests.support.waiting import wait_until
 
 APP = "tests.cli.placed_app"

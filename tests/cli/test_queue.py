@@ -8,7 +8,7 @@ import pytest
 
 from tests.embed.runs.test_debounce import slow
 from tests.embed.runs.test_queues import job
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 
 
 def test_runs_are_queued_and_their_queue_is_listed_and_changed(fusee, tmp_path):

@@ -11,16 +11,16 @@ import pytest
 
 from fusee.cli.dev.reload import _Reloader
 from fusee.cli.exit_codes import CommandFailed
-from tests.support import dev_shop as shop
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
 
 pytest.importorskip("watchfiles")
 pytestmark = pytest.mark.real
 
-SHOP = "tests.support.dev_shop"
+SHOP = "tests.support.apps.dev_shop"
 APP = """
 from fusee import Context, workflow
-from tests.support.dev_shop import slow
+from tests.support.apps.dev_shop import slow
 
 @workflow
 async def first(ctx: Context) -> None:
@@ -258,7 +258,7 @@ WITHOUT = """
 import sys
 sys.modules["watchfiles"] = None
 from fusee.cli.main import main
-sys.argv = ["fusee", "dev", "tests.support.dev_shop:workflows", "--reload"]
+sys.argv = ["fusee", "dev", "tests.support.apps.dev_shop:workflows", "--reload"]
 sys.stderr = sys.stdout
 main()
 """

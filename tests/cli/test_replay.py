@@ -100,7 +100,9 @@ def test_a_renamed_field_is_a_warning(start_fusee, tmp_path):
 
 def test_bad_arguments_are_refused(fusee, tmp_path):
     assert fusee("replay", tmp_path, "no_colon").exit_code == 2
-    assert fusee("replay", tmp_path / "missing", "tests.support.dev_shop:checkout").exit_code == 9
+    assert (
+        fusee("replay", tmp_path / "missing", "tests.support.apps.dev_shop:checkout").exit_code == 9
+    )
 
 
 def test_a_run_is_replayed_under_pdb_and_stops_at_a_breakpoint(tmp_path):

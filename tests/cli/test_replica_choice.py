@@ -12,7 +12,7 @@ from fusee.cli.target.group import GroupTarget
 from fusee.cli.target.replicas import ReplicaClient
 from fusee.engine.reports.list_types import RunCount
 from fusee.wire.admin_messages import GetStatus, PeerReport, RunsAnswer
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
 
 PRIMARY, SEED = 0, 1
 SILENT = tuple(PeerReport(slot, is_connected=True, heard_ms=9_000) for slot in range(3))

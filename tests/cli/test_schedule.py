@@ -8,7 +8,7 @@ import json
 import pytest
 
 from fusee import Context, Engine, Every, workflow
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 from tests.support.waiting import wait_until
 
 

@@ -12,7 +12,7 @@ import pytest
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, workflow
 from tests.server.page_worker import PageWorker
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 from tests.support.waiting import wait_until
 
 

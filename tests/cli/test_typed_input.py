@@ -14,8 +14,8 @@ from fusee import Context, workflow
 from fusee.cli.options import Seconds
 from fusee.cli.seed_options import parse_addresses
 from fusee.cli.values import payload_of
-from tests.support import dev_shop as shop
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
 
 FORGED = "a\nCRITICAL forged \x1b[2J\x9b"
 ESCAPED = r"a\nCRITICAL forged \x1b[2J\x9b"

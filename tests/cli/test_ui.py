@@ -10,9 +10,9 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Engine
-from tests.support import talk
-from tests.support import ui_shop as shop
-from tests.support.clusters import NAMES, replicas
+from tests.support.apps import talk
+from tests.support.apps import ui_shop as shop
+from tests.support.groups.clusters import NAMES, replicas
 from tests.support.trimmed_directories import trim
 from tests.support.waiting import wait_until
 from tests.support.web import Client
@@ -20,7 +20,7 @@ from tests.web.test_actions import followed, outcomes_in
 from tests.web.test_ui import Browser
 
 pytestmark = pytest.mark.real
-APP = "tests.support.ui_shop:WORKFLOWS"
+APP = "tests.support.apps.ui_shop:WORKFLOWS"
 WITHOUT_EXTRA = f"""
 import sys
 sys.modules["jinja2"] = None

@@ -12,9 +12,9 @@ import pytest
 from fusee.admin.status.poll import ask
 from fusee.base.addresses import split_address
 from fusee.wire.admin_messages import GetStatus
-from tests.support.clusters import NAMES, free_addresses
-from tests.support.order_group import order_group
-from tests.support.order_replica import STEPS
+from tests.support.apps.order_replica import STEPS
+from tests.support.groups.clusters import NAMES, free_addresses
+from tests.support.groups.order_group import order_group
 from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -118,7 +118,7 @@ def copy(directory, to):
 def start_copy(group, directory, name, addresses):
     table = ",".join(f"{one}={address}" for one, address in addresses.items())
     arguments = [str(group.directory / directory), name, table]
-    group.start_python(directory, ["-m", "tests.support.order_replica", *arguments])
+    group.start_python(directory, ["-m", "tests.support.apps.order_replica", *arguments])
 
 
 def test_a_copy_beside_its_original_gets_no_address_and_no_vote(group, tmp_path):

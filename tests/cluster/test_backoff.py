@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.clusters import NAMES
-from tests.support.order_group import order_group
+from tests.support.groups.clusters import NAMES
+from tests.support.groups.order_group import order_group
 
 PAUSE_S = 4
 

@@ -11,8 +11,8 @@ from click.testing import CliRunner
 
 from fusee.cli.main import cli
 from tests.support.children import environment
-from tests.support.clusters import free_addresses
-from tests.support.order_group import OrderGroup
+from tests.support.groups.clusters import free_addresses
+from tests.support.groups.order_group import OrderGroup
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -37,7 +37,7 @@ class Servers(OrderGroup):
     def join(self, name):
         url = "fusee://" + ",".join(self.listen.values())
         arguments = [str(self.directory / name), url, name.split("-")[-1]]
-        self.start_python(name, ["-m", "tests.support.order_worker", *arguments])
+        self.start_python(name, ["-m", "tests.support.apps.order_worker", *arguments])
 
     def do(self, name, command, prefix):
         self.tell(name, f"{command} {prefix}")

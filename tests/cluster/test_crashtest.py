@@ -7,7 +7,7 @@ import pytest
 from cluster.crashtest.logs import differences
 from fusee.log.superblock import BatchId
 from tests.support.children import run
-from tests.support.members import chain
+from tests.support.groups.members import chain
 
 
 @pytest.mark.real

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.clusters import found
+from tests.support.groups.clusters import found
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -13,8 +13,8 @@ from fusee.admin.plans.add_learners import make_learner
 from fusee.admin.status.poll import ask
 from fusee.cli.target.group import GroupTarget
 from fusee.wire.admin_messages import GetStatus
-from tests.support.order_group import HANG_S, order_group
-from tests.support.order_replica import STEPS
+from tests.support.apps.order_replica import STEPS
+from tests.support.groups.order_group import HANG_S, order_group
 from tests.support.release import FIVE_LANGUAGES_RELEASE, release_environment, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

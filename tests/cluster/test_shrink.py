@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from fusee.cli.cluster.handover import operator_name
-from tests.support.order_group import order_group
-from tests.support.order_replica import STEPS
+from tests.support.apps.order_replica import STEPS
+from tests.support.groups.order_group import order_group
 from tests.support.release import TYPESCRIPT_RELEASE, release_environment, unpack_release
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from sim.cluster.starvation import CALLS_MAX
-from tests.support.clusters import found
+from tests.support.groups.clusters import found
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -1,4 +1,4 @@
-"""`tests.support.order_worker`, whose commands also use a queue, a stream and the audit trail.
+"""`tests.support.apps.order_worker`, whose commands also use a queue, a stream and the audit trail.
 
 It uses only the public API of `TYPESCRIPT_RELEASE`.
 """
@@ -11,7 +11,7 @@ import sys
 
 import fusee
 from fusee import Context, Engine, Queue, Stream
-from tests.support import order_worker
+from tests.support.apps import order_worker
 
 PACKING = Queue("packing", concurrency_per_key=1)
 progress = Stream[str]("progress")

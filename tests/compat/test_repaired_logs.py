@@ -10,9 +10,9 @@ import pytest
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.segment import DATA_START, segment_name
+from tests.support.fakes.ram_device import BLOCK_SIZE, RamDevice
+from tests.support.groups.members import MEMBERS, MemberLog
 from tests.support.logs import GROUP
-from tests.support.members import MEMBERS, MemberLog
-from tests.support.ram_device import BLOCK_SIZE, RamDevice
 from tests.support.release import release_environment, unpack_release
 
 pytestmark = pytest.mark.skipif(

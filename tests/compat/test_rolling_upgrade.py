@@ -10,9 +10,9 @@ from itertools import count
 import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from tests.support.clusters import NAMES
-from tests.support.order_group import HANG_S, OrderGroup, order_group
-from tests.support.order_replica import STEPS
+from tests.support.apps.order_replica import STEPS
+from tests.support.groups.clusters import NAMES
+from tests.support.groups.order_group import HANG_S, OrderGroup, order_group
 from tests.support.release import RELEASE, RELEASES, release_environment, unpack_release
 from tests.web.test_overview import command_ui, totals_in
 

@@ -11,8 +11,8 @@ from click.testing import CliRunner
 from cluster.local.ports import free_ports
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.main import cli
-from tests.support.clusters import NAMES
-from tests.support.order_group import OrderGroup
+from tests.support.groups.clusters import NAMES
+from tests.support.groups.order_group import OrderGroup
 from tests.support.release import (
     RELEASES,
     SERVER_RELEASE,
@@ -31,7 +31,9 @@ class Deployment(OrderGroup):
         super().__init__(directory)
         self.old_level = RELEASES[commit]
         self.program = (
-            "tests.compat.level_5_worker" if self.old_level >= 5 else "tests.support.order_worker"
+            "tests.compat.level_5_worker"
+            if self.old_level >= 5
+            else "tests.support.apps.order_worker"
         )
         self.servers = servers
         self.ports = dict(zip(servers, free_ports(len(servers)), strict=True))

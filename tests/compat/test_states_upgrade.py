@@ -17,8 +17,8 @@ from tests.compat import level_4_runs, troubled_runs
 from tests.compat.record_fixture import FIXTURES
 from tests.compat.troubled_runs import STATES
 from tests.support.aio import in_loop
-from tests.support.clusters import NAMES
-from tests.support.order_group import HANG_S, OrderGroup, order_group
+from tests.support.groups.clusters import NAMES
+from tests.support.groups.order_group import HANG_S, OrderGroup, order_group
 from tests.support.release import SERVER_RELEASE, release_environment, unpack_release
 
 pytestmark = pytest.mark.real

@@ -14,7 +14,7 @@ from fusee import Context, Query, Reject, Retry, Signal, Update, current_step, w
 from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.io.encryption.keys import cipher_of
 from fusee.wire.calls import StepReport
-from tests.support.step_workers import ScriptedWorker
+from tests.support.fakes.step_workers import ScriptedWorker
 from tests.support.waiting import until
 
 KEY, OTHER_KEY = bytes(range(32)), bytes(range(1, 33))

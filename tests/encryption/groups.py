@@ -13,7 +13,7 @@ from fusee.runtime.backends.replicated import open_replicated_backend
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
-from tests.support.clusters import NAMES, Replicas, found, free_addresses
+from tests.support.groups.clusters import NAMES, Replicas, found, free_addresses
 
 
 class KeyedReplicas(Replicas):

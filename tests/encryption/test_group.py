@@ -26,8 +26,8 @@ from tests.encryption.canaries import (
 )
 from tests.encryption.groups import keyed_replicas
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, free_addresses, make_directory
-from tests.support.replica_statuses import GROUP
+from tests.support.fakes.replica_statuses import GROUP
+from tests.support.groups.clusters import NAMES, free_addresses, make_directory
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

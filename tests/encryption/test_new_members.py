@@ -18,8 +18,8 @@ from fusee.cli.main import cli
 from fusee.wire.admin_messages import GetStatus
 from tests.encryption.canaries import KEY
 from tests.support.aio import in_loop, until
-from tests.support.clusters import free_addresses
-from tests.support.replica_statuses import blank, dead, heard, standing
+from tests.support.fakes.replica_statuses import blank, dead, heard, standing
+from tests.support.groups.clusters import free_addresses
 
 
 def check_replacement(settings, **of_members):

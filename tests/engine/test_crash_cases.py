@@ -16,12 +16,12 @@ from fusee.base.ids import Ticket
 from fusee.io.disk.directory import Directory
 from fusee.sdk.workflow import Workflow
 from tests.support.aio import until
-from tests.support.crash_device import CrashDevice, Death
+from tests.support.apps.shop import Shop
 from tests.support.engines import engine_of, formatted
 from tests.support.facts import facts_of
-from tests.support.ledger import ExternalService, Ledger
-from tests.support.nodes import WatchedNode, remade
-from tests.support.shop import Shop
+from tests.support.fakes.crash_device import CrashDevice, Death
+from tests.support.fakes.ledger import ExternalService, Ledger
+from tests.support.fakes.nodes import WatchedNode, remade
 from tests.support.world import World
 
 

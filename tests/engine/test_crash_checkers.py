@@ -15,11 +15,11 @@ from fusee.base.errors import AcknowledgedDataLost
 from fusee.node.local_node import LocalNode
 from fusee.record.kinds import Completed, SignalReceived
 from fusee.sdk.workflow import Workflow
-from tests.support.crash_device import Death
+from tests.support.apps.shop import Shop, approve, progress
 from tests.support.facts import Facts
-from tests.support.ledger import ExternalService, Ledger
-from tests.support.nodes import EagerForEnds, EagerForStarts, EagerForSteps, LazyNode, remade
-from tests.support.shop import Shop, approve, progress
+from tests.support.fakes.crash_device import Death
+from tests.support.fakes.ledger import ExternalService, Ledger
+from tests.support.fakes.nodes import EagerForEnds, EagerForStarts, EagerForSteps, LazyNode, remade
 from tests.support.world import World
 
 

@@ -1,6 +1,6 @@
 """A crash at every call of the disk, with every fate of the write in flight, breaks no promise.
 
-The promises are those of docs/internals/runtime.md; `tests.support.ledger` checks them at the
+The promises are those of docs/internals/runtime.md; `tests.support.fakes.ledger` checks them at the
 moment something leaves and against every later disk.
 """
 
@@ -14,9 +14,9 @@ import pytest
 
 from fusee.log.segment import SegmentSizes
 from fusee.node.local_node import LocalNode
-from tests.support.crash_device import Death, Failure, Fate
-from tests.support.nodes import DyingNode, LazyNode, remade
-from tests.support.shop import Shop
+from tests.support.apps.shop import Shop
+from tests.support.fakes.crash_device import Death, Failure, Fate
+from tests.support.fakes.nodes import DyingNode, LazyNode, remade
 from tests.support.world import SMALL, MakeNode, World
 
 FATES: list[tuple[Fate, int]] = [("lost", 0), ("landed", 0), ("torn", 1), ("torn", 2)]

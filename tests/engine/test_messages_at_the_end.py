@@ -6,8 +6,8 @@ import asyncio
 from typing import Any
 
 from fusee import Context, Signal, WorkflowFinished, workflow
-from tests.support.crash_device import CrashDevice
 from tests.support.engines import engine_of, formatted
+from tests.support.fakes.crash_device import CrashDevice
 
 ping = Signal[str]("ping")
 

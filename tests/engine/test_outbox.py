@@ -20,9 +20,9 @@ from sim.scenarios.engine.children_start_and_report_once import Echoes
 from sim.scenarios.engine.close_policies_reach_every_child import Family
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.embed.children.flows import FLOWS, go, spawner, status_of, waiter
-from tests.support.crash_device import CrashDevice
 from tests.support.engines import engine_of, formatted
 from tests.support.facts import facts_of
+from tests.support.fakes.crash_device import CrashDevice
 from tests.support.waiting import until
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from fusee import Context
 from fusee.executor.lag_admission import BURST, CPU_NS_MAX, LAG_NS_MAX, LagAdmission
 from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 
 LATE_NS = LAG_NS_MAX + 1
 

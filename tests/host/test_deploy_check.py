@@ -8,7 +8,7 @@ import pytest
 from cluster.local.ports import free_ports
 from tests.host.driver import Program
 from tests.host.test_groups import command, wait_until_it_waits
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

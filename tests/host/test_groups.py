@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from cluster.local.ports import free_ports
 from fusee.cli.main import cli
 from tests.host.driver import HANG_S, Continue, Failure, Program, clock_ms
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 from tests.support.release import SERVER_RELEASE, release_environment, unpack_release
 from tests.support.waiting import wait_until
 

@@ -13,7 +13,7 @@ import fusee
 from cluster.local.ports import free_ports
 from tests.host.conftest import held
 from tests.host.driver import HANG_S, Failure, Stopped, Until, clock_ms
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real

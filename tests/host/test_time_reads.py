@@ -5,7 +5,7 @@ import random
 import pytest
 
 from tests.host.driver import Until
-from tests.support.edited_programs import PAUSES, Traces, builds_of, pauses_of, plan_of
+from tests.support.apps.edited_programs import PAUSES, Traces, builds_of, pauses_of, plan_of
 from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

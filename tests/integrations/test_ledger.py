@@ -23,7 +23,7 @@ from tests.integrations.apps import (
 )
 from tests.integrations.ledger import Ledger
 from tests.support import children
-from tests.support.order_group import order_group
+from tests.support.groups.order_group import order_group
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 STORE_RESULT = "INSERT INTO fusee_results" if HAS_POSTGRESQL else "UPDATE fusee_results SET"

@@ -21,7 +21,7 @@ from fusee.engine.runs.lifecycle import reload
 from fusee.loop.install import install_run_semantics
 from tests.support.aio import in_loop
 from tests.support.children import ROOT, environment
-from tests.support.loop_host import finish
+from tests.support.fakes.loop_host import finish
 from tests.support.memory_worlds import opened
 from tests.support.prefixes import crash_at_every_point
 

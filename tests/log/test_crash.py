@@ -15,8 +15,8 @@ from fusee.log.boot import SEQ_GAP
 from fusee.log.frame import encode_frame_into, frame_bytes
 from fusee.log.recovery.log_end import EndClass
 from fusee.log.superblock import Checkpoint
+from tests.support.fakes.ram_device import PowerLost, RamDevice
 from tests.support.logs import Opened, next_batch, open_log
-from tests.support.ram_device import PowerLost, RamDevice
 
 SIZES = (0, 100, 3_000, 9_000, 25_000)
 

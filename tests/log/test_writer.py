@@ -7,8 +7,8 @@ import pytest
 from fusee.log.segment import DATA_START, make_header, segment_name, spare_name
 from fusee.log.standalone_writer import LogWriter
 from fusee.log.superblock import Checkpoint
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import SMALL, open_log
-from tests.support.ram_device import RamDevice
 
 
 def writer() -> LogWriter:

@@ -26,7 +26,7 @@ from fusee.loop.install import install_run_semantics
 from fusee.loop.ordered import install_ordered_set
 from fusee.loop.semantics import Semantics
 from fusee.loop.wait_for import install_wait_for
-from tests.support.loop_host import Run
+from tests.support.fakes.loop_host import Run
 
 ORDERS = Path(__file__).with_name("orders.json")
 VERSIONS = ((3, 11), (3, 13), (3, 15))

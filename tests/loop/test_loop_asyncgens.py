@@ -20,7 +20,7 @@ from fusee.loop import asyncgen_bytecode, asyncgen_references
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.semantics import CURRENT, Semantics
 from fusee.loop.tracers import is_traced
-from tests.support.loop_host import Run, finish
+from tests.support.fakes.loop_host import Run, finish
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Generator

@@ -12,7 +12,7 @@ import pytest
 from fusee.loop.install import install_run_semantics
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask
-from tests.support.loop_host import SECOND, Run, finish, this_loop
+from tests.support.fakes.loop_host import SECOND, Run, finish, this_loop
 
 install_run_semantics()
 

@@ -13,7 +13,7 @@ import pytest
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.evict import Evicted
 from tests.support.eviction import Log, Saga, ctx_call, evict
-from tests.support.loop_host import Run, this_loop
+from tests.support.fakes.loop_host import Run, this_loop
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.support.eviction import Saga, ctx_call, evict
-from tests.support.loop_host import Run, this_loop
+from tests.support.fakes.loop_host import Run, this_loop
 
 if TYPE_CHECKING:
     from collections.abc import Callable

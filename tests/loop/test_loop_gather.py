@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from fusee.loop.gather import install_gather
-from tests.support.loop_host import finish, this_loop
+from tests.support.fakes.loop_host import finish, this_loop
 
 install_gather()
 

@@ -14,7 +14,7 @@ import pytest
 
 from fusee.loop.ordered import check_ordered_set, install_ordered_set
 from fusee.loop.ordered_set import OrderedSet
-from tests.support.loop_host import finish
+from tests.support.fakes.loop_host import finish
 
 ROOT = Path(__file__).parents[2]
 PROCESSES = 20

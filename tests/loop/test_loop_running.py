@@ -6,7 +6,7 @@ import asyncio
 
 from fusee.loop.current_loop import RunningLoop
 from tests.support.aio import in_loop
-from tests.support.loop_host import Run
+from tests.support.fakes.loop_host import Run
 
 
 @in_loop

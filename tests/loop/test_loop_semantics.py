@@ -13,7 +13,7 @@ import pytest
 from fusee.loop.install import install_run_semantics
 from fusee.loop.semantics import CURRENT, Semantics, semantics_of
 from tests.loop.random_programs import ORDERS, VERSIONS, digest, trace
-from tests.support.loop_host import finish
+from tests.support.fakes.loop_host import finish
 
 install_run_semantics()
 

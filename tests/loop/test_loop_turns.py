@@ -14,7 +14,7 @@ import pytest
 
 from fusee.base.errors import IllegalInWorkflow
 from fusee.loop.workflow_loop import WorkflowLoop
-from tests.support.loop_host import ManualHost, Run, finish, this_loop
+from tests.support.fakes.loop_host import ManualHost, Run, finish, this_loop
 
 if TYPE_CHECKING:
     from collections.abc import Callable

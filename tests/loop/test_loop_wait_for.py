@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from fusee.loop.wait_for import install_wait_for
-from tests.support.loop_host import Run, finish
+from tests.support.fakes.loop_host import Run, finish
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -16,7 +16,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from fusee import Engine
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 from tests.support.virtual_time import run_in_virtual_time
 
 

@@ -19,9 +19,9 @@ from fusee.store.search.executor import SearchExecutor
 from sim.harness.engine_group import Group
 from tests.admin.scrapes import Scrape, scrape
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
-from tests.support.counter_app import add_one, count_up
-from tests.support.held_writes import SlowDisk
+from tests.support.apps.counter_app import add_one, count_up
+from tests.support.fakes.held_writes import SlowDisk
+from tests.support.groups.clusters import replicas
 from tests.support.virtual_time import run_in_virtual_time
 
 

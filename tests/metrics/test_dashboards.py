@@ -26,8 +26,8 @@ from tests.archive.helpers import archived, beside, document
 from tests.server.supervised import balanced, client, supervised
 from tests.server.supervised_app import job
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, replicas
-from tests.support.probes import ask
+from tests.support.groups.clusters import NAMES, replicas
+from tests.support.groups.probes import ask
 
 ROOT = Path(__file__).parents[2]
 FILES = sorted((ROOT / "cluster/grafana/dashboards").glob("*.json"))

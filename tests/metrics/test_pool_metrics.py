@@ -3,7 +3,7 @@
 from tests.embed.steps.test_pools import opened, started
 from tests.metrics.test_counters import measured, scraped
 from tests.support.aio import in_loop, spin
-from tests.support.step_workers import ScriptedWorker
+from tests.support.fakes.step_workers import ScriptedWorker
 
 
 def usage(engine):

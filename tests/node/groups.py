@@ -18,7 +18,7 @@ from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.vr.state import ProtocolTiming
 from sim.protocol.disk import MemberDisk
 from sim.protocol.short_path import CheckedNode
-from tests.support.member_disks import DiskStorage
+from tests.support.fakes.member_disks import DiskStorage
 
 MS = 1_000_000
 NET_NS = MS // 10

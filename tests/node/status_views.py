@@ -13,7 +13,7 @@ from fusee.node.admin.handler import AdminHandler
 from fusee.node.admin.handover import HandoverBridge
 from fusee.wire.admin_messages import GetStatus, StatusReply
 from tests.node.groups import Group
-from tests.support.replica_statuses import heard
+from tests.support.fakes.replica_statuses import heard
 from tests.wire.groups import replica
 
 

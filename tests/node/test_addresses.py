@@ -11,7 +11,7 @@ from cluster.local.ports import free_ports
 from fusee.admin.status.poll import ask
 from fusee.wire.admin_messages import OperationStarted, Redirect
 from tests.support.aio import in_loop, until
-from tests.support.clusters import Replicas, found
+from tests.support.groups.clusters import Replicas, found
 
 pytestmark = pytest.mark.real
 

@@ -15,7 +15,7 @@ from fusee.wire.admin_messages import PeerReport
 from tests.admin.scrapes import scrape
 from tests.node.groups import Group
 from tests.node.status_views import look, vitals
-from tests.support.replica_statuses import heard, standing
+from tests.support.fakes.replica_statuses import heard, standing
 
 
 def may_be_lost(view):

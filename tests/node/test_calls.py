@@ -6,7 +6,7 @@ import asyncio
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from tests.support.aio import in_loop, until
-from tests.support.node_threads import Member, group
+from tests.support.groups.node_threads import Member, group
 
 
 class Talker:

@@ -14,7 +14,7 @@ from fusee.wire.frame import WireFrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from fusee.wire.session import Session, message_frame
 from tests.support.aio import in_loop
-from tests.support.node_threads import group, primary
+from tests.support.groups.node_threads import group, primary
 from tests.wire.groups import GROUP, replica
 
 OTHER = b"another group!!!"

@@ -21,7 +21,7 @@ from fusee.record.group import decode_section, encode_group
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
 from tests.support.aio import in_loop
-from tests.support.node_threads import group, primary
+from tests.support.groups.node_threads import group, primary
 from tests.wire.groups import GROUP, members
 
 KIB = 1024

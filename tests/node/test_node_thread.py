@@ -14,7 +14,7 @@ from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
 from tests.embed.lifecycle.test_few_threads import no_more_threads
 from tests.support.aio import in_loop, until
-from tests.support.node_threads import SHARD, Member, group, primary
+from tests.support.groups.node_threads import SHARD, Member, group, primary
 from tests.support.threads import NewThreads
 
 

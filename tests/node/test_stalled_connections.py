@@ -19,8 +19,8 @@ from tests.io.net.test_peers import Replica, view
 from tests.io.net.test_rpc import ENDED, caller, listener
 from tests.node.groups import MS, Desk, Group
 from tests.support.aio import in_loop, until
-from tests.support.node_threads import Member, primary
-from tests.support.stalling_proxy import StallingProxy
+from tests.support.fakes.stalling_proxy import StallingProxy
+from tests.support.groups.node_threads import Member, primary
 from tests.wire.groups import replica
 
 

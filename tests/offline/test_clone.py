@@ -30,7 +30,7 @@ from fusee.store.validation import open_database
 from fusee.vr.ready import Write
 from tests.offline.test_directory import echo, fill
 from tests.offline.test_runs import damage, ids
-from tests.support.members import MemberLog
+from tests.support.groups.members import MemberLog
 from tests.support.trimmed_directories import files_of, founded, trim
 
 

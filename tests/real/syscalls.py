@@ -4,7 +4,7 @@
     python -m tests.real.syscalls --all      everything, until a run survives
     python -m tests.real.syscalls --all --only 'pwritev2 lost'
 
-The workload is the shop (tests/support/shop.py): five starts, effectful and read-only steps, a
+The workload is the shop (tests/support/apps/shop.py): five starts, effectful and read-only steps, a
 gather, retries, sleeps, signals from outside and between runs, queries, refusals and a failing
 run, some thirty operations on segments so small that several are made.
 

@@ -6,7 +6,7 @@ import pytest
 
 from fusee import Engine, StorageFull
 from tests.support.aio import in_loop
-from tests.support.shop import Shop
+from tests.support.apps.shop import Shop
 
 
 class Service:

@@ -30,8 +30,8 @@ from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from tests.real import load, sequences
 from tests.real.outside import Line
+from tests.support.apps.shop import Shop
 from tests.support.devices import open_device
-from tests.support.shop import Shop
 
 FINISHED, STOPPED, REFUSED, TURNED_AWAY = 0, 71, 72, 73
 LIFE_S = 300.0

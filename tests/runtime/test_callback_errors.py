@@ -10,7 +10,7 @@ from fusee.io.disk.write_methods import candidate_methods
 from fusee.server import Server
 from tests.real.lives import THREAD_NS, calibrate_as
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 from tests.support.virtual_time import run_in_virtual_time
 
 

@@ -12,7 +12,7 @@ from fusee import Context, Engine, workflow
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.runtime.pump import WRITE_TURNS
 from tests.support.aio import spin
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 from tests.support.virtual_time import run_in_virtual_time
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.runtime.tick_scheduler import DELAY_S, DUE_BYTES
 from tests.support.aio import in_loop, spin, until
+from tests.support.apps.counter_app import count_up
 from tests.support.call_counts import counted_calls
-from tests.support.counter_app import count_up
-from tests.support.held_writes import SlowDisk
+from tests.support.fakes.held_writes import SlowDisk
 from tests.support.virtual_time import run_in_virtual_time
 
 if TYPE_CHECKING:

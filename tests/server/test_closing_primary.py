@@ -8,7 +8,7 @@ from fusee.admin.status.poll import ask
 from fusee.wire.admin_messages import Drain, GetStatus
 from tests.server.test_group import servers
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES
+from tests.support.groups.clusters import NAMES
 
 pytestmark = pytest.mark.real
 

@@ -21,8 +21,8 @@ from fusee.wire.calls import StartReply
 from fusee.wire.certificate_roles import worker_certificate_name
 from tests.server.scripted import LEASE_S, Site, close, encode, start, turn
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, found
-from tests.support.timings import PATIENT
+from tests.support.groups.clusters import NAMES, Replicas, found
+from tests.support.groups.timings import PATIENT
 
 pytestmark = pytest.mark.real
 

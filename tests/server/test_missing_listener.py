@@ -12,7 +12,7 @@ from fusee.admin.status.poll import poll_group
 from fusee.base.replica_settings import LISTEN, NOT_SET, ReplicaSettings, lacks_listener
 from tests.server.test_group import Servers
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, found, free_addresses
+from tests.support.groups.clusters import NAMES, found, free_addresses
 
 WITH, WITHOUT = ReplicaSettings({LISTEN: "set"}), ReplicaSettings({LISTEN: NOT_SET})
 EMBEDDED = ReplicaSettings()

@@ -15,8 +15,8 @@ from fusee.testing.world.disk import Disk
 from sim.checkers.recovery_oracle import Forecast, forecast
 from sim.checkers.reopen_result import check_opened, check_refused
 from sim.checkers.written_frames import WriteHistory
+from tests.support.fakes.submitters import InlineSubmitter
 from tests.support.logs import NEW, SMALL, next_batch
-from tests.support.submitters import InlineSubmitter
 
 UNIT = 512
 FILE = segment_name(1)

@@ -4,7 +4,7 @@ import pytest
 
 from fusee import Context, Engine, Limit, remote_step, workflow
 from tests.support.aio import in_loop, until
-from tests.support.step_workers import ScriptedWorker
+from tests.support.fakes.step_workers import ScriptedWorker
 
 export = remote_step[str, None]("export", pool="gpu")
 ONE_AT_A_TIME = Limit("exports", 1)

@@ -8,8 +8,8 @@ from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import UNIT_SIZE
 from fusee.log.frame import FrameKind, encode_frame_into, frame_bytes
 from fusee.log.recovery.log_end import EndClass
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import Opened, next_batch, open_log
-from tests.support.ram_device import RamDevice
 
 TAG_PLACE = UNIT_SIZE - 8
 

@@ -15,10 +15,10 @@ from fusee.runtime.backends.standalone import open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-from tests.support.crash_device import CrashDevice
-from tests.support.ledger import UncheckedService
+from tests.support.fakes.crash_device import CrashDevice
+from tests.support.fakes.ledger import UncheckedService
+from tests.support.fakes.submitters import InlineSubmitter
 from tests.support.logs import GROUP, INCARNATION
-from tests.support.submitters import InlineSubmitter
 from tests.support.world import SMALL, Scenario
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sim.checkers import facts
 from sim.checkers.facts import Facts, batch_of
-from tests.support.ram_device import RamDevice
+from tests.support.fakes.ram_device import RamDevice
 
 __all__ = ["Facts", "batch_of", "facts_of"]
 

@@ -10,8 +10,8 @@ import pytest
 
 from fusee import Context, Query, QueryFailed, Signal, WorkflowFailed, workflow
 from fusee.record.failure.encode import decode_failure, encode_failure
-from tests.support.crash_device import CrashDevice
 from tests.support.engines import engine_of
+from tests.support.fakes.crash_device import CrashDevice
 
 proceed: Signal[None] = Signal[None]("proceed")
 raise_it: Query[None, None] = Query[None, None]("raise_it")

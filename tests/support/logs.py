@@ -6,8 +6,8 @@ from fusee.io.wal.files import NewGroup
 from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
 from fusee.log.batch import Batch, build_batch
 from fusee.log.segment import SegmentSizes
-from tests.support.ram_device import RamDevice
-from tests.support.submitters import InlineSubmitter
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.fakes.submitters import InlineSubmitter
 
 GROUP = bytes(range(16))
 INCARNATION = bytes(range(16, 32))

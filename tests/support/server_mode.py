@@ -32,8 +32,8 @@ from fusee.server import Server
 from fusee.wire.worker_messages import Append
 from fusee.worker.backend import open_worker_backend
 from tests.support import memory_worlds
+from tests.support.fakes.pipes import Pipes
 from tests.support.memory_worlds import Log, ManualClock, World, groups_of
-from tests.support.pipes import Pipes
 from tests.support.waiting import until
 
 LEASE_S = 600.0

@@ -20,7 +20,7 @@ from fusee.node.admin.bootstrap import make_initial_checkpoint
 from fusee.store.location import FileLocation
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database
-from tests.support.submitters import InlineSubmitter
+from tests.support.fakes.submitters import InlineSubmitter
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -25,10 +25,10 @@ from fusee.runtime.backends.standalone import StandaloneBackend, open_device_bac
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-from tests.support.crash_device import CrashDevice, Death, Failure
 from tests.support.facts import facts_of
-from tests.support.ledger import ExternalService, Ledger
-from tests.support.ram_device import PowerLost
+from tests.support.fakes.crash_device import CrashDevice, Death, Failure
+from tests.support.fakes.ledger import ExternalService, Ledger
+from tests.support.fakes.ram_device import PowerLost
 
 SMALL = SegmentSizes(first_bytes=256 * 1024, next_bytes=512 * 1024)
 FINISH_S = 300.0

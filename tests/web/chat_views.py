@@ -19,7 +19,7 @@ from starlette.routing import Mount
 
 import fusee
 from fusee.embed.streams import StreamReader
-from tests.support.talk import recipes
+from tests.support.apps.talk import recipes
 
 tokens = fusee.Stream[str]("tokens")
 say = fusee.Signal[str]("say")

@@ -16,7 +16,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from fusee import Context, Engine, Retry, step, workflow
-from tests.support import ui_shop
+from tests.support.apps import ui_shop
 from tests.support.browser import chromium
 
 IMAGES = Path(__file__).parents[2] / "docs" / "images"

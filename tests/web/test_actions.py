@@ -17,7 +17,7 @@ import pytest
 import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, WebConfig, workflow
-from tests.support import ui_shop as shop
+from tests.support.apps import ui_shop as shop
 from tests.support.waiting import wait_until
 from tests.web.test_roles import SECRET, bearer
 from tests.web.test_ui import Browser

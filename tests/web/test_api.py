@@ -21,7 +21,7 @@ from fusee.base.checksum import shard_of
 from fusee.base.limits import PAYLOAD_BYTES_MAX, SHARD_COUNT, WEB_BODY_BYTES_MAX
 from fusee.record.completion_token import parse_token
 from tests.across_workers.cluster import cluster_of
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 from tests.support.waiting import until, wait_until
 from tests.support.web import TEA, WORKFLOWS, Client, completion_urls, run_path, served_api
 

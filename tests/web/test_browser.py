@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import fusee
-from tests.support import ui_shop as shop
 from tests.support.aio import in_loop
+from tests.support.apps import ui_shop as shop
 from tests.support.browser import chromium, find_chromium
 from tests.web import long_content
 from tests.web.screenshots import PAGES

@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl
 import pytest
 
 from fusee.web.ui.overview import KINDS
-from tests.support import ui_shop as shop
+from tests.support.apps import ui_shop as shop
 from tests.web.test_actions import followed
 from tests.web.test_ui import Browser
 

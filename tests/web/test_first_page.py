@@ -11,8 +11,8 @@ from fusee.cli.ui.target import CommandTarget
 from fusee.web.ui.status_problems import replica_problem_lines
 from tests.admin.status.test_peer_reports import HANG_S, delay, with_peers
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, replicas
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
+from tests.support.groups.clusters import NAMES, replicas
 from tests.web.test_overview import browser_of, job
 
 

@@ -22,7 +22,7 @@ from fusee.client.stored_calls import StoringCaller
 from fusee.record.codec.payload import codec_for
 from fusee.runtime.admin_target import OwnerTarget
 from tests.support.aio import in_loop
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 from tests.support.waiting import until
 from tests.support.web import Client
 from tests.web.test_actions import problem_in

@@ -16,7 +16,7 @@ import pytest
 from cluster.local.ports import free_ports
 from fusee import Engine, WebConfig
 from fusee.io.net.dev_certificates import Authority
-from tests.support import talk
+from tests.support.apps import talk
 from tests.support.children import ROOT
 from tests.support.waiting import wait_until
 from tests.support.web import TEA, WORKFLOWS, Client, completion_urls, run_path

@@ -12,7 +12,7 @@ from fusee.web.target import GroupAddress
 from fusee.web.ui import outage
 from fusee.web.ui.page import Page, PageCall
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 from tests.web.test_overview import browser_of, check_jobs, command_ui, job, run_jobs
 
 

@@ -25,9 +25,9 @@ from fusee.web.ui.app import create_ui
 from fusee.web.ui.charts import duration_rows, percentiles
 from tests.archive.helpers import archived, document
 from tests.compat.record_fixture import FIXTURES
-from tests.support import ui_shop as shop
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.apps import ui_shop as shop
+from tests.support.groups.clusters import replicas
 from tests.web.test_ui import Browser
 
 MARKUP = "<script>alert('1')</script> & \"x\""

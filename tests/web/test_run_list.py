@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl
 import pytest
 
 from fusee import Context, Engine, WorkflowFailed, workflow
-from tests.support import ui_shop as shop
+from tests.support.apps import ui_shop as shop
 from tests.web.test_overview import browser_of
 from tests.web.test_ui import Browser
 

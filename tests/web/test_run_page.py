@@ -14,7 +14,7 @@ from cluster.local.ports import free_ports
 from fusee import Engine, WebConfig
 from fusee.cli.main import cli
 from tests.encryption.canaries import KEY
-from tests.support import incident
+from tests.support.apps import incident
 from tests.support.browser import chromium, find_chromium
 from tests.support.waiting import wait_until
 from tests.support.web import Client

@@ -14,10 +14,10 @@ from cluster.local.ports import free_ports
 from fusee import Context, Engine, WebConfig, workflow
 from fusee.web.ui.streams import SHOWN_CHARS_MAX, streams_of
 from tests.encryption.canaries import KEY
-from tests.support import talk
 from tests.support.aio import in_loop
+from tests.support.apps import talk
+from tests.support.apps.talk import DONE, FAIL, new_id, say
 from tests.support.browser import chromium, find_chromium
-from tests.support.talk import DONE, FAIL, new_id, say
 from tests.web.test_ui import Browser
 
 

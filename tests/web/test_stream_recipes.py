@@ -13,8 +13,8 @@ from importlib.util import find_spec
 import pytest
 
 from cluster.local.ports import free_ports
+from tests.support.apps.talk import parsed, recipes, summary
 from tests.support.children import ROOT, environment
-from tests.support.talk import parsed, recipes, summary
 from tests.support.waiting import wait_until
 from tests.support.web import Client
 from tests.web.test_nginx import KINDS_OF_BUFFER, NGINX

@@ -35,11 +35,11 @@ from fusee.web.server import WebServer
 from fusee.web.stream_events import StreamEvents
 from tests.embed.streams.reading import speaker
 from tests.encryption.canaries import KEY
-from tests.support import talk
 from tests.support.aio import in_loop
+from tests.support.apps import talk
+from tests.support.apps.talk import DONE, FAIL, listening, new_id, parsed, say, summary
 from tests.support.children import ROOT, environment
-from tests.support.clusters import replicas
-from tests.support.talk import DONE, FAIL, listening, new_id, parsed, say, summary
+from tests.support.groups.clusters import replicas
 from tests.support.waiting import wait_until
 from tests.support.web import Client
 

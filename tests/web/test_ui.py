@@ -18,8 +18,8 @@ from fusee import Engine, EngineConfig, WebConfig
 from fusee.server import Server
 from fusee.web.access import AccessPolicy
 from fusee.web.server import WebServer
-from tests.support import ui_shop as shop
-from tests.support.clusters import replicas
+from tests.support.apps import ui_shop as shop
+from tests.support.groups.clusters import replicas
 from tests.support.waiting import until, wait_until
 from tests.support.web import Client
 

@@ -43,7 +43,7 @@ from fusee.wire.frame import HEADER_SIZE, BadFrame, WireFrameKind, encode_frame
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello, AdminWelcome, HandshakeRefusal
 from fusee.wire.member_table import is_table
 from fusee.wire.session import Session
-from tests.support.replica_statuses import GROUP, blank, standing, table
+from tests.support.fakes.replica_statuses import GROUP, blank, standing, table
 from tests.wire.groups import blank as blank_self
 from tests.wire.groups import certificate, replica
 

@@ -18,8 +18,8 @@ from fusee.server import Server
 from fusee.testing.world.threads import NoPeriodicCheck
 from fusee.worker.backend import open_worker_backend
 from tests.support.aio import advance, spin, until
+from tests.support.fakes.pipes import Pipes
 from tests.support.memory_worlds import MORNING_US
-from tests.support.pipes import Pipes
 
 LEASE_S = 60.0
 GRACE_S = 20.0

@@ -11,7 +11,7 @@ from fusee.admin.status.problems import EngineFacts, problems_of
 from tests.server.scripted import with_manual_time
 from tests.server.test_group import Servers
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, found, free_addresses
+from tests.support.groups.clusters import NAMES, found, free_addresses
 from tests.worker.deployment import deployed, in_time
 
 

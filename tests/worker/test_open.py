@@ -18,9 +18,9 @@ from fusee.runtime.admin_target import OwnerTarget
 from fusee.server import Server
 from fusee.wire.certificate_roles import worker_certificate_name
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, found, free_ports
+from tests.support.groups.clusters import NAMES, found, free_ports
+from tests.support.groups.timings import PATIENT
 from tests.support.steps import Held
-from tests.support.timings import PATIENT
 from tests.worker.deployment import deployed, id_of, shards_of
 from tests.worker.flows import one_step, sleeper
 

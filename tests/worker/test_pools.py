@@ -14,7 +14,7 @@ from fusee.wire.calls import Offer, StepPoll
 from tests.embed.group.test_calls import three
 from tests.embed.steps.test_pools import embedding, started
 from tests.server.scripted import with_manual_time
-from tests.support.step_workers import ScriptedWorker, in_time, pass_time
+from tests.support.fakes.step_workers import ScriptedWorker, in_time, pass_time
 from tests.support.waiting import until
 from tests.worker.deployment import deployed, id_of, shards_of
 

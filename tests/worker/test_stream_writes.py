@@ -9,7 +9,7 @@ from fusee.record.items import STEP_COUNTS_MAX
 from tests.embed.steps.test_pools import embedding, started
 from tests.embed.streams.writing import RESTART, entries, out
 from tests.server.scripted import with_manual_time
-from tests.support.step_workers import ScriptedWorker
+from tests.support.fakes.step_workers import ScriptedWorker
 from tests.support.steps import Held
 from tests.support.waiting import until
 from tests.worker.deployment import deployed, id_of

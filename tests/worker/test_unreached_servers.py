@@ -14,7 +14,7 @@ from fusee.wire.worker_messages import ServersReached
 from tests.server.scripted import served, with_manual_time
 from tests.server.test_group import Servers
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, found, free_addresses
+from tests.support.groups.clusters import NAMES, found, free_addresses
 from tests.support.memory_worlds import ManualClock
 from tests.worker.test_open import double
 

@@ -12,7 +12,7 @@ from fusee import Engine
 from fusee.admin.health.asgi import HealthApp
 from fusee.admin.health.checks import EngineStage, Vitals
 from tests.support.aio import in_loop
-from tests.support.probes import ask, until_code
+from tests.support.groups.probes import ask, until_code
 
 
 async def called(app: HealthApp, **scope: Any) -> list[Any]:

@@ -17,7 +17,7 @@ from fusee.admin.health.http import HEAD_BYTES_MAX
 from fusee.admin.health.server import HealthServer
 from fusee.base.limits import HEALTH_CONNECTIONS_MAX
 from tests.support.children import ROOT
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 
 
 @contextmanager

@@ -12,8 +12,8 @@ from fusee.io.host.environment import Environment
 from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
 from fusee.wire.admin_messages import GetStatus, ReplicaCondition
 from tests.support.aio import in_loop
-from tests.support.ram_device import RamDevice
-from tests.support.replica_statuses import GROUP, blank, heard, standing, table
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.fakes.replica_statuses import GROUP, blank, heard, standing, table
 
 
 def group(size):

@@ -9,7 +9,7 @@ from fusee.admin.plans.grow import slots_of
 from fusee.admin.plans.replace import check_old
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.base.replica_settings import MODE, ReplicaSettings
-from tests.support.replica_statuses import blank, dead, heard, standing
+from tests.support.fakes.replica_statuses import blank, dead, heard, standing
 
 ENGINE, SERVER = ReplicaSettings({MODE: "embedded"}), ReplicaSettings({MODE: "server"})
 

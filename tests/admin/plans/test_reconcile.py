@@ -10,7 +10,7 @@ from fusee.admin.plans.reconcile import Change, Wait, next_step
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.admin_messages import PeerReport, StatusReply
-from tests.support.replica_statuses import GROUP, blank, dead, heard, standing, table
+from tests.support.fakes.replica_statuses import GROUP, blank, dead, heard, standing, table
 
 ROWS = table(5)
 

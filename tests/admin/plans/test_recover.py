@@ -11,9 +11,9 @@ from fusee.io.wal.read_only import read_replica_log
 from fusee.log.superblock import Checkpoint, Role
 from fusee.vr.messages import NOTHING
 from fusee.wire.admin_messages import ReplicaCondition
+from tests.support.fakes.replica_statuses import heard, standing
+from tests.support.groups.members import MEMBERS, MemberLog, chain, id_of, member_device
 from tests.support.logs import GROUP, filled
-from tests.support.members import MEMBERS, MemberLog, chain, id_of, member_device
-from tests.support.replica_statuses import heard, standing
 
 BATCHES = chain(NOTHING, 9)
 

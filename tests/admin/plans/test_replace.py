@@ -24,8 +24,8 @@ from fusee.wire.admin_messages import (
     Reserved,
 )
 from tests.support.aio import in_loop
-from tests.support.ram_device import RamDevice
-from tests.support.replica_statuses import GROUP, blank, dead, heard, standing, table
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.fakes.replica_statuses import GROUP, blank, dead, heard, standing, table
 
 
 def without(slot):

@@ -12,7 +12,7 @@ from fusee.admin.plans.unreadable_batch import (
 )
 from fusee.admin.status.evaluate import evaluate_group
 from fusee.wire.admin_messages import BlockingBatch, GiveUp, MemberBatchState, ReplicaCondition
-from tests.support.replica_statuses import GROUP, blank, dead, heard, standing
+from tests.support.fakes.replica_statuses import GROUP, blank, dead, heard, standing
 
 HASH = b"h" * 16
 

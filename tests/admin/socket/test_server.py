@@ -38,8 +38,8 @@ from fusee.base.errors import EngineStopped
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
 from fusee.engine.reports.list_types import ListRequest, RunCount
 from fusee.wire.frame import WireFrameKind, encode_frame
-from tests.support import dev_shop as shop
-from tests.support.owners import live, strange
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live, strange
 
 
 def ask(directory, request, timeout_s=20.0):

@@ -31,8 +31,8 @@ from fusee.io.net.tls import Tls
 from fusee.runtime.config import EngineConfig
 from fusee.wire.admin_messages import PeerReport
 from tests.support.aio import in_loop, until
+from tests.support.fakes.replica_statuses import NOW_US, heard, standing, table
 from tests.support.problems import Surfaces
-from tests.support.replica_statuses import NOW_US, heard, standing, table
 
 DAY_S = 86_400
 

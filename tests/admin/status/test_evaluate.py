@@ -11,7 +11,7 @@ from fusee.admin.status.group_view import ReasonCode, ReplicaRole, State
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.base.deploy_verdict import DeployState, DeployVerdict
 from fusee.wire.admin_messages import PeerReport, ReplicaCondition
-from tests.support.replica_statuses import blank, dead, heard, standing, table
+from tests.support.fakes.replica_statuses import blank, dead, heard, standing, table
 
 
 def look(*asked, earlier=()):

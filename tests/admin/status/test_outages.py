@@ -8,7 +8,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.problems import EngineFacts, problems_of, state_of
 from fusee.base.worker_report import WorkerInfo, WorkerReport
 from tests.admin.status.test_peer_reports import with_peers
-from tests.support.replica_statuses import heard, standing
+from tests.support.fakes.replica_statuses import heard, standing
 
 
 def server(workers, unowned=0, **shards):

@@ -20,8 +20,8 @@ from fusee.cli.main import cli
 from fusee.cli.target.group import GroupTarget
 from fusee.cli.target.replicas import ReplicaClient
 from fusee.wire.admin_messages import OperationStarted, RequestRefusal
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import blank, dead, heard, standing
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import blank, dead, heard, standing
 
 HANG_S = 120
 

@@ -31,8 +31,8 @@ from fusee.wire.frame import (
 )
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from tests.support.aio import TIME_LIMIT_S, LoopAhead, in_loop, in_loop_ahead, let_pass, until
-from tests.support.fake_replicas import ScriptedHandler, listening, staged
-from tests.support.replica_statuses import standing
+from tests.support.fakes.fake_replicas import ScriptedHandler, listening, staged
+from tests.support.fakes.replica_statuses import standing
 
 ask = partial(ask_for, timeout_s=60)
 HELLO = encode_frame(WireFrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))

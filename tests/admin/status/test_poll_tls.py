@@ -16,8 +16,8 @@ from fusee.io.net.tls import Tls
 from fusee.wire.admin_messages import GetStatus
 from fusee.wire.frame import MAGIC
 from tests.support.aio import in_loop
-from tests.support.fake_replicas import ScriptedHandler, listening
-from tests.support.replica_statuses import standing
+from tests.support.fakes.fake_replicas import ScriptedHandler, listening
+from tests.support.fakes.replica_statuses import standing
 
 
 def secured(path, name, cluster="orders"):

@@ -27,7 +27,7 @@ from tests.admin.scrapes import scrape
 from tests.admin.status.problem_examples import EXAMPLES, healthy
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, let_pass, until
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
 from tests.support.problems import Surfaces
 
 RULES = Path(__file__).parents[3] / "cluster/prometheus/fusee.rules.yml"

@@ -12,7 +12,7 @@ from tests.agents.kills import MODES
 from tests.agents.langgraph.programs import PROGRAMS, asking, effect, node, sequence
 from tests.agents.langgraph.support import effects
 from tests.support.aio import in_loop
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 from tests.support.memory_worlds import opened
 from tests.support.waiting import until
 

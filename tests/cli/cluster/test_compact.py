@@ -21,8 +21,8 @@ from fusee.cli.main import cli
 from fusee.store.checkpoint.export import StoreBuilder, read_chunks
 from fusee.store.location import FileLocation
 from tests.support import children
-from tests.support.clusters import NAMES, found
-from tests.support.order_group import HANG_S, OrderGroup
+from tests.support.groups.clusters import NAMES, found
+from tests.support.groups.order_group import HANG_S, OrderGroup
 from tests.support.release import (
     PREVIOUS_RELEASE,
     RELEASES,
@@ -77,7 +77,7 @@ class Shop(OrderGroup):
         if len(self.names) > 1:
             settings |= {"cluster.me": name, "cluster.silence_timeout": "5s"}
             settings |= {f"cluster.replicas.{one}": at for one, at in self.addresses.items()}
-        command = ["-m", "tests.support.customer_app", *watched]
+        command = ["-m", "tests.support.apps.customer_app", *watched]
         if self.has_servers:
             command = ["-m", "fusee.cli", "server", "--listen", f"127.0.0.1:{self.ports[name]}"]
         self._launch(name, command, settings)
@@ -96,7 +96,7 @@ class Shop(OrderGroup):
         if self.has_servers:
             url = "fusee://" + ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
             settings = {"dir": url, **self.worker_settings}
-            self._launch("worker", ["-m", "tests.support.customer_app"], settings)
+            self._launch("worker", ["-m", "tests.support.apps.customer_app"], settings)
         self.until_healthy()
         return "worker" if self.has_servers else "a"
 

@@ -25,8 +25,8 @@ from fusee.wire.admin_messages import (
     Reserved,
 )
 from tests.cli.cluster.test_replace import learning, run
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import GROUP, blank, heard, standing
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import GROUP, blank, heard, standing
 from tests.support.virtual_time import VirtualClock, VirtualTimeLoop
 from tests.support.waiting import until
 

@@ -11,7 +11,7 @@ from fusee.wire.admin_messages import (
     PeerReport,
     ReplicaCondition,
 )
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
 
 DROP = ("cluster", "decide", "--drop-op", 9, "--accept-data-loss")
 

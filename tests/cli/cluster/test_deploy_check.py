@@ -8,7 +8,7 @@ import pytest
 from tests.replay.releases import first, reordered
 from tests.replay.test_standalone_check import waits
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, found
+from tests.support.groups.clusters import NAMES, Replicas, found
 
 
 @pytest.mark.real

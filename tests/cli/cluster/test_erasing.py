@@ -38,11 +38,11 @@ from fusee.server import Server
 from fusee.store.location import FileLocation
 from fusee.store.stores import StoreFiles
 from tests.support.aio import in_loop
+from tests.support.apps.customer_app import WORKFLOWS, customer, noise, note, order
 from tests.support.children import ROOT
-from tests.support.clusters import NAMES, found
-from tests.support.customer_app import WORKFLOWS, customer, noise, note, order
+from tests.support.groups.clusters import NAMES, found
+from tests.support.groups.timings import PATIENT
 from tests.support.server_mode import LEASE_S
-from tests.support.timings import PATIENT
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.manual]

@@ -18,8 +18,8 @@ from fusee.wire.admin_messages import (
     ReplicaCondition,
     RequestRefusal,
 )
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import GROUP
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import GROUP
 
 
 def run(fusee, group, *command, slot=1):

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from fusee import Cluster, Engine
 from fusee.cli.main import cli
 from tests.support.aio import in_loop
-from tests.support.clusters import free_addresses
+from tests.support.groups.clusters import free_addresses
 
 
 @pytest.mark.real

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from fusee.io.wal.bootstrap import BootstrapPoint, new_learner
 from fusee.wire.admin_messages import GetStatus
-from tests.support.clusters import NAMES, found, make_directory
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import GROUP, blank, table
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import GROUP, blank, table
+from tests.support.groups.clusters import NAMES, found, make_directory
 
 
 def lead_into(group, other):

@@ -16,9 +16,9 @@ from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.clock import SystemClock
 from fusee.io.wal.replica_open import open_replica_log
-from tests.support import dev_shop as shop
+from tests.support.apps import dev_shop as shop
 from tests.support.children import ROOT, environment
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
@@ -42,7 +42,7 @@ class Machines:
             [
                 sys.executable,
                 "-m",
-                "tests.support.member_process",
+                "tests.support.groups.member_process",
                 str(self.path / f"r{slot}"),
                 f"r{slot}",
                 str(self.ports[slot]),

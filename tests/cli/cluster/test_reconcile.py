@@ -7,8 +7,8 @@ import json
 import pytest
 
 from fusee.wire.admin_messages import GetStatus
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import blank
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import blank
 
 
 def pairs(group):

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from fusee.cli.cluster.learners import POLL_S
 from fusee.wire.admin_messages import Replace, Replaced, ReplicaCondition, RequestRefusal
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import GROUP, blank
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import GROUP, blank
 
 
 def run(fusee, group, name, address, *options):

@@ -12,8 +12,8 @@ from fusee.wire.admin_messages import (
     RequestRefusal,
     SetAddresses,
 )
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import blank
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import blank
 
 
 @pytest.fixture

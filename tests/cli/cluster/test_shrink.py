@@ -6,7 +6,7 @@ import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.admin_messages import PeerReport, RequestRefusal, Shrink
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
 
 
 def shrink(fusee, group, names, *options):

@@ -11,7 +11,7 @@ import pytest
 
 from fusee import Cluster, Engine
 from tests.support.aio import in_loop
-from tests.support.clusters import free_addresses
+from tests.support.groups.clusters import free_addresses
 
 
 @pytest.mark.real

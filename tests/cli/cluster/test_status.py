@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.wire.admin_messages import PeerReport, ViewBegun, ViewHistoryReply
-from tests.support.fake_replicas import staged
-from tests.support.replica_statuses import NOW_US, table
+from tests.support.fakes.fake_replicas import staged
+from tests.support.fakes.replica_statuses import NOW_US, table
 
 
 def ask(fusee, group, *command, slot=1, **options):

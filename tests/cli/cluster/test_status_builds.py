@@ -8,7 +8,7 @@ import pytest
 from fusee import Context, Engine, workflow
 from fusee.server import Server
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, found
+from tests.support.groups.clusters import NAMES, Replicas, found
 
 
 @workflow

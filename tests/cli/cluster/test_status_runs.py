@@ -9,8 +9,8 @@ import pytest
 
 from fusee import Context, workflow
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, found
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
+from tests.support.groups.clusters import NAMES, Replicas, found
 
 
 @workflow(name="order", version="1")

@@ -8,7 +8,7 @@ import pytest
 
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.admin_messages import InterruptedStep, RaiseLevel, Replaced, RequestRefusal
-from tests.support.fake_replicas import staged
+from tests.support.fakes.fake_replicas import staged
 
 
 def run(fusee, group, *command):

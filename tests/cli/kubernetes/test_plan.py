@@ -11,7 +11,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.worker_report import WorkerInfo
 from fusee.cli.kubernetes.plan import next_step, workers_step
 from fusee.cli.kubernetes.state import Pod, State
-from tests.support.replica_statuses import blank, dead, heard, standing, table
+from tests.support.fakes.replica_statuses import blank, dead, heard, standing, table
 
 ROWS = tuple(replace(one, name=f"shop-{one.slot}") for one in table(5))
 SILENT = {"down", "crashing", "pending", "gone"}

@@ -15,8 +15,8 @@ from fusee.api.requests import ControlRequest
 from fusee.base.errors import NoQuorum, StorageFull
 from fusee.runtime.admin_target import OwnerTarget
 from tests.support.aio import in_loop
-from tests.support.clusters import replicas
-from tests.support.owners import live
+from tests.support.fakes.owners import live
+from tests.support.groups.clusters import replicas
 
 RUNS = 211
 QUERY = "--query", "run = 1 ORDER BY started", "--yes"

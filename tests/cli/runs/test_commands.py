@@ -13,8 +13,8 @@ import pytest
 from fusee import Context, workflow
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.cli.runs.show import JOURNAL_HEADER, RESULT_CHARS_MAX
-from tests.support import dev_shop as shop
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
 
 LONG = "x" * 300_000
 
@@ -353,6 +353,6 @@ def test_the_footer_says_where_the_code_waits(fusee, shop_dir):
     *_, from_files = lines_of(fusee("runs", "show", "order-1", "--dir", shop_dir))
 
     keys, code = footer.split("      code: ")
-    assert re.fullmatch(r"tests/support/dev_shop\.py:\d+ in checkout", code)
+    assert re.fullmatch(r"tests/support/apps/dev_shop\.py:\d+ in checkout", code)
     assert document["run"]["code"] == code
     assert from_files == keys

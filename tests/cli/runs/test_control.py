@@ -9,8 +9,8 @@ import pytest
 
 from fusee import WorkflowCancelled
 from fusee.client.actor import process_user
-from tests.support import dev_shop as shop
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
 
 
 def info_of(fusee, directory, name):

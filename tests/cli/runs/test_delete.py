@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from tests.support import dev_shop as shop
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
 
 
 def ids_of(fusee, directory):

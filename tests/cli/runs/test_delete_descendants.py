@@ -11,7 +11,7 @@ from fusee import Context, Signal, workflow
 from fusee.cli.runs import descendants
 from fusee.cli.runs.bulk import BulkCommand
 from fusee.cli.target.caller import Target
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 from tests.support.waiting import wait_until
 
 go = Signal[None]("go")

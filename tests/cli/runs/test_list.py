@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, Retry, SearchKey, workflow
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.runs.bulk import each
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 from tests.support.waiting import wait_until
 
 size = SearchKey[int]("Size")

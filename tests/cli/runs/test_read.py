@@ -15,10 +15,10 @@ from fusee.io.encryption.keys import format_key
 from fusee.server import Server
 from tests.embed.streams.reading import speaker
 from tests.encryption.canaries import KEY
-from tests.support import talk
 from tests.support.aio import in_loop
-from tests.support.clusters import replicas
-from tests.support.talk import DONE, FAIL, new_id, say
+from tests.support.apps import talk
+from tests.support.apps.talk import DONE, FAIL, new_id, say
+from tests.support.groups.clusters import replicas
 
 
 @workflow

@@ -8,10 +8,10 @@ import json
 import pytest
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from tests.support import dev_shop as shop
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, replicas
-from tests.support.owners import live
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
+from tests.support.groups.clusters import NAMES, replicas
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ import pytest
 
 from fusee import WorkflowFailed, WorkflowTimedOut
 from tests.embed.runs.test_reset import checkout_of
-from tests.support import dev_shop as shop
-from tests.support.owners import live
-from tests.support.payments import Bank, review
+from tests.support.apps import dev_shop as shop
+from tests.support.fakes.owners import live
+from tests.support.fakes.payments import Bank, review
 
 
 def test_a_reset_needs_confirmation_and_works_without_an_engine(fusee, shop_dir):

@@ -12,7 +12,7 @@ from fusee.cli.runs.tree import drawn
 from fusee.engine.reports.describe import RunInfo, RunStatus
 from fusee.engine.reports.tree import RunTree, grow
 from tests.embed.children.flows import awaiter, waiter
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 
 go = Signal[str]("go")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.embed.messages.test_updates import account
-from tests.support.owners import live
+from tests.support.fakes.owners import live
 
 
 def test_an_update_prints_its_result_and_a_repeated_id_prints_it_again(fusee, tmp_path):

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from fusee import Context, RunNotFound, workflow
 from fusee.api.requests import ListRunsRequest, ShowRequest
-from tests.support.owners import live, strange
+from tests.support.fakes.owners import live, strange
 
 GONE = RunNotFound("it is gone")
 

@@ -32,8 +32,8 @@ from fusee.runtime.backends.standalone import (
 )
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, free_addresses
-from tests.support.clusters import found as made
+from tests.support.groups.clusters import NAMES, free_addresses
+from tests.support.groups.clusters import found as made
 from tests.support.trimmed_directories import trim
 
 pytestmark = pytest.mark.real

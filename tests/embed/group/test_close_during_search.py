@@ -8,7 +8,7 @@ import pytest
 from fusee import Context, workflow
 from fusee.store.search.executor import SearchExecutor
 from tests.support.aio import in_loop
-from tests.support.clusters import Replicas, found
+from tests.support.groups.clusters import Replicas, found
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.real

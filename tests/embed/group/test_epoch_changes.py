@@ -14,7 +14,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.wire.admin_messages import GetViewHistory, RaiseLevel, Replaced
 from tests.embed.group.test_format_levels import group_at_level_1
 from tests.support.aio import in_loop, until
-from tests.support.replica_statuses import GROUP
+from tests.support.fakes.replica_statuses import GROUP
 
 pytestmark = pytest.mark.real
 LONG_MS = 240_000

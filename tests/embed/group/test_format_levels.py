@@ -26,9 +26,9 @@ from fusee.offline.directory import read_superblock
 from fusee.wire.admin_messages import RaiseLevel, Replaced, RequestRefusal, RequestRefusalReason
 from tests.offline.test_clone import copy
 from tests.support.aio import in_loop, until
-from tests.support.clusters import Replicas, free_addresses, make_directory
+from tests.support.fakes.replica_statuses import GROUP, blank, heard, standing, table
+from tests.support.groups.clusters import Replicas, free_addresses, make_directory
 from tests.support.payload_models import Job
-from tests.support.replica_statuses import GROUP, blank, heard, standing, table
 
 
 @workflow

@@ -11,7 +11,7 @@ import pytest
 from fusee import Cluster, Context, Engine, Stream, current_step, workflow
 from tests.embed.group.test_bootstrap import found
 from tests.support.aio import in_loop, until
-from tests.support.clusters import free_addresses
+from tests.support.groups.clusters import free_addresses
 from tests.support.trimmed_directories import trim
 
 pytestmark = pytest.mark.real

@@ -14,8 +14,8 @@ from fusee.log.frame import ENVELOPE_SIZE, BadFrame, FrameKind, decode_envelope
 from fusee.log.segment import DATA_START, segment_name
 from fusee.offline.inspect_log import inspect_log
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, replicas
-from tests.support.lost_groups import fusee
+from tests.support.groups.clusters import NAMES, Replicas, replicas
+from tests.support.groups.lost_groups import fusee
 
 pytestmark = pytest.mark.real
 

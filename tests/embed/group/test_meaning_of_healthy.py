@@ -26,7 +26,7 @@ from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from tests.encryption.canaries import KEY, OTHER_KEY
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, found, free_addresses
+from tests.support.groups.clusters import NAMES, Replicas, found, free_addresses
 from tests.support.problems import Surfaces
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -10,8 +10,8 @@ import pytest
 
 from fusee import Engine
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, replicas
-from tests.support.lost_groups import added, fusee, go
+from tests.support.groups.clusters import NAMES, Replicas, replicas
+from tests.support.groups.lost_groups import added, fusee, go
 
 pytestmark = pytest.mark.real
 

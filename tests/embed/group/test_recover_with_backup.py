@@ -14,8 +14,8 @@ from fusee.archive.objects import open_objects
 from fusee.offline.directory import read_superblock
 from fusee.runtime.archive_service import address_of
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, replicas
-from tests.support.lost_groups import added, fusee
+from tests.support.groups.clusters import NAMES, replicas
+from tests.support.groups.lost_groups import added, fusee
 
 pytestmark = pytest.mark.real
 

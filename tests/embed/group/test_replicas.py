@@ -14,7 +14,7 @@ from fusee.runtime.backends.replicated import ReplicatedBackend
 from fusee.vr.status import Cause
 from fusee.wire.admin_messages import OperationStarted, RequestRefusal
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, free_addresses, replicas
+from tests.support.groups.clusters import NAMES, Replicas, free_addresses, replicas
 
 pytestmark = pytest.mark.real
 go = Signal[int]("go")

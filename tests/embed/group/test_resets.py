@@ -11,7 +11,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from tests.embed.group.test_calls import three
 from tests.embed.runs.test_reset import bulky_of, checkout_of, note
 from tests.support.aio import in_loop, until
-from tests.support.payments import Bank, review
+from tests.support.fakes.payments import Bank, review
 
 
 @pytest.mark.parametrize("verb", ["reset", "retry"])

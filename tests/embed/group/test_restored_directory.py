@@ -14,7 +14,7 @@ from fusee.admin.status.replies import Reply
 from fusee.base.errors import DirectoryRefused
 from fusee.io.wal.replica_open import MemberBarred
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, Replicas, replicas
+from tests.support.groups.clusters import NAMES, Replicas, replicas
 from tests.support.trimmed_directories import killed
 
 pytestmark = pytest.mark.real

@@ -12,7 +12,7 @@ from fusee.admin.status.poll import ask
 from fusee.engine.steps.broker import Broker
 from fusee.wire.admin_messages import Drain
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, replicas
+from tests.support.groups.clusters import NAMES, replicas
 
 calls = Counter()
 

@@ -20,8 +20,8 @@ from fusee.runtime.archive_service import address_of
 from fusee.vr.state import ProtocolTiming
 from tests.real.lives import calibrate_as
 from tests.support.aio import in_loop, until
-from tests.support.clusters import Replicas, replicas
-from tests.support.lost_groups import added, fusee, go
+from tests.support.groups.clusters import Replicas, replicas
+from tests.support.groups.lost_groups import added, fusee, go
 
 pytestmark = pytest.mark.real
 

@@ -16,7 +16,7 @@ from fusee.node.status import command_of
 from fusee.vr.status import Cause, ViewChange
 from fusee.wire.admin_messages import GetViewHistory, ViewBegun
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, replicas
+from tests.support.groups.clusters import NAMES, replicas
 from tests.wire.groups import members
 
 VIEWS = (ViewChange(1_000, 4, 1, Cause.HANDOVER, 12.5, 0, "operator@host"),)

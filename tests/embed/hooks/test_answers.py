@@ -11,8 +11,8 @@ import fusee
 from fusee import Answer, Completion, Context, Engine, Retry, current_step, workflow
 from fusee.testing import Faults, Simulator
 from tests.support.aio import in_loop
+from tests.support.fakes.step_workers import ScriptedWorker
 from tests.support.memory_worlds import opened, records_in
-from tests.support.step_workers import ScriptedWorker
 
 
 @dataclass

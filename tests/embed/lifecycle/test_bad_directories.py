@@ -22,7 +22,7 @@ from fusee.log.segment import DATA_START, SegmentSizes
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.sdk.registry import Registry
 from fusee.store.location import FILE
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 from tests.support.devices import open_device
 
 SIZES = SegmentSizes(first_bytes=64 * 1024, next_bytes=64 * 1024)

@@ -16,7 +16,7 @@ from fusee.io.host.clock import SystemClock
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 from tests.support.devices import open_device
 from tests.support.memory_worlds import MORNING_US, ManualClock, opened
 

@@ -21,10 +21,10 @@ from fusee.log.device import NoSpace
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.runtime.backends.standalone import LogMaintenanceService, abandon
 from tests.support.aio import until
-from tests.support.crash_device import CrashDevice, Failure
+from tests.support.apps.shop import Shop
 from tests.support.engines import engine_on, formatted
-from tests.support.ledger import UncheckedService
-from tests.support.shop import Shop
+from tests.support.fakes.crash_device import CrashDevice, Failure
+from tests.support.fakes.ledger import UncheckedService
 from tests.support.world import World
 
 FAILURES = [

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.real
 HOLDER = """
 import asyncio, sys
 from fusee import Engine
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 
 async def main():
     async with Engine.open(sys.argv[1], workflows=[count_up], drain=1) as engine:
@@ -27,7 +27,7 @@ asyncio.run(main())
 OPENER = """
 import asyncio, sys
 from fusee import DirectoryLocked, Engine
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 
 async def main():
     try:
@@ -44,7 +44,7 @@ import asyncio, os, signal, sys, traceback
 from contextlib import suppress
 from pathlib import Path
 from fusee import Engine, EngineStopped, ForkedEngine
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 
 def content():
     files = Path(sys.argv[1]).iterdir()

@@ -9,11 +9,11 @@ import pytest
 
 import fusee
 from fusee import Context, workflow
-from tests.support.counter_app import count_up
-from tests.support.crash_device import CrashDevice
+from tests.support.apps.counter_app import count_up
 from tests.support.engines import engine_of, formatted
 from tests.support.facts import batch_of
-from tests.support.held_writes import SlowDisk
+from tests.support.fakes.crash_device import CrashDevice
+from tests.support.fakes.held_writes import SlowDisk
 
 pytestmark = pytest.mark.stays("how many turns and records a write carries")
 

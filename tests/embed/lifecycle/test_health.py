@@ -20,8 +20,8 @@ from fusee.sdk.registry import Registry
 from fusee.wire.admin_messages import Drain
 from tests.admin.scrapes import Scrape
 from tests.support.aio import in_loop, until
-from tests.support.clusters import NAMES, free_addresses, replicas
-from tests.support.probes import ask, probe, until_code, until_said
+from tests.support.groups.clusters import NAMES, free_addresses, replicas
+from tests.support.groups.probes import ask, probe, until_code, until_said
 
 
 @workflow

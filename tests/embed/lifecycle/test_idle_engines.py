@@ -17,7 +17,7 @@ from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.tick_scheduler import DELAY_S
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, until
-from tests.support.held_writes import SlowDisk
+from tests.support.fakes.held_writes import SlowDisk
 from tests.support.memory_worlds import ManualClock, opened
 
 word: Signal[str] = Signal[str]("word")

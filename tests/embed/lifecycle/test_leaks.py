@@ -11,9 +11,9 @@ from dataclasses import dataclass
 import pytest
 
 from fusee import Context, Engine, Retry, Signal, workflow
-from tests.support.counter_app import add_one, count_up
-from tests.support.crash_device import CrashDevice
+from tests.support.apps.counter_app import add_one, count_up
 from tests.support.engines import engine_of, formatted
+from tests.support.fakes.crash_device import CrashDevice
 from tests.support.live_objects import piled_up, remains, stored
 
 FINISHED_BYTES_MAX = 60

@@ -14,7 +14,7 @@ from fusee.runtime.backends.standalone import open_device_backend
 from fusee.sdk.registry import Registry
 from fusee.store.location import FILE, FileLocation
 from tests.support.aio import in_loop
-from tests.support.ram_device import RamDevice
+from tests.support.fakes.ram_device import RamDevice
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -15,7 +15,7 @@ from fusee import Cluster, Engine
 from fusee.base.addresses import split_address
 from fusee.embed import loop_bridge
 from tests.embed.lifecycle.test_sync import doubled
-from tests.support.clusters import found, free_addresses
+from tests.support.groups.clusters import found, free_addresses
 
 
 @pytest.fixture

@@ -18,8 +18,8 @@ from fusee import Engine, EngineStopped
 from fusee.runtime.config import EngineConfig
 from fusee.runtime.backends.standalone import open_device_backend
 from fusee.sdk.registry import Registry
-from tests.support.counter_app import count_up
-from tests.support.crash_device import CrashDevice, Failure
+from tests.support.apps.counter_app import count_up
+from tests.support.fakes.crash_device import CrashDevice, Failure
 
 async def main():
     device = CrashDevice()

@@ -11,7 +11,7 @@ from fusee import Context, workflow
 from fusee.base.durations import instant_us
 from fusee.record.kinds import Drawn, MapLimited, Scheduled
 from tests.support.aio import in_loop
-from tests.support.edited_programs import Traces, builds_of, pauses_of, plan_of
+from tests.support.apps.edited_programs import Traces, builds_of, pauses_of, plan_of
 from tests.support.memory_worlds import MORNING_US, ManualClock, opened
 
 pytestmark = pytest.mark.since_level(7, "an older run is held")

@@ -12,7 +12,7 @@ from fusee.client import bulk
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from tests.embed.runs.test_reset import checkout_of
 from tests.support.aio import in_loop, until
-from tests.support.payments import Bank
+from tests.support.fakes.payments import Bank
 
 note: Signal[str] = Signal[str]("note")
 team = SearchKey[str]("Team")

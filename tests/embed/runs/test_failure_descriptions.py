@@ -14,9 +14,9 @@ from fusee.api.requests import DeleteRequest, JournalPageRequest, ShowRequest
 from fusee.engine.reports.describe import LISTED_ATTEMPTS_MAX, LaterRun
 from fusee.engine.reports.unread_signal import signal_warning
 from fusee.record.kinds import Parked
-from tests.support import incident
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.apps import incident
+from tests.support.groups.clusters import replicas
 from tests.support.memory_worlds import opened
 
 

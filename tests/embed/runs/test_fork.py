@@ -28,8 +28,8 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from tests.embed.runs.test_queues import ONE, admitted, end, job, start_all
 from tests.embed.runs.test_reset import bulky_of, checkout_of, note
 from tests.support.aio import in_loop, until
+from tests.support.fakes.payments import Bank, review
 from tests.support.memory_worlds import groups_of, opened, records_in
-from tests.support.payments import Bank, review
 
 add = Update[int, int]("add")
 stage = SearchKey[str]("Stage")

@@ -23,8 +23,8 @@ from fusee.base.limits import GROUP_BYTES_MAX, MIB
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import Reset
 from tests.support.aio import in_loop
+from tests.support.fakes.payments import Bank, review
 from tests.support.memory_worlds import groups_of, opened, records_in
-from tests.support.payments import Bank, review
 
 note: Signal[str] = Signal[str]("note")
 add = Update[int, int]("add")

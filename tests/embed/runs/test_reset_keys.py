@@ -11,8 +11,8 @@ import pytest
 
 from fusee import Context, ResetRefused, current_step, workflow
 from tests.support.aio import in_loop
+from tests.support.fakes.payments import review
 from tests.support.memory_worlds import opened
-from tests.support.payments import review
 
 
 class Service:

@@ -8,8 +8,8 @@ import pytest
 
 from fusee import Context, ResetRefused, Retry, WorkflowFailed, workflow
 from tests.support.aio import in_loop
+from tests.support.fakes.payments import Bank, review
 from tests.support.memory_worlds import opened
-from tests.support.payments import Bank, review
 
 
 def checkout_of(bank: Bank):

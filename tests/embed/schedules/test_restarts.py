@@ -14,7 +14,7 @@ from fusee.sdk.registry import Registry
 from fusee.testing.world.world import World
 from tests.admin.scrapes import scrape
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 
 
 @workflow

@@ -347,7 +347,7 @@ def test_a_cancellation_that_meets_a_result_wins(style: str) -> None:
 
 def test_an_engine_gives_wait_for_the_meaning_of_3_12() -> None:
     # In a process of its own: other tests of this one have exchanged the function already.
-    done = children.run("tests.support.wait_program")
+    done = children.run("tests.support.apps.wait_program")
 
     assert (done.stdout, done.stderr) == ("True\n", "")
 

@@ -222,7 +222,7 @@ async def test_the_log_warns_three_times_before_a_run_is_held_for_its_size(caplo
 @pytest.mark.parametrize("shape", ["growing", "window", "edited"])
 def test_a_thousand_turns_fit_10_mib_of_journal_and_200_mib_of_memory(tmp_path, shape):
     def reports(*more):
-        done = children.run("tests.support.long_agent", str(tmp_path), shape, *more)
+        done = children.run("tests.support.apps.long_agent", str(tmp_path), shape, *more)
         assert (done.returncode, done.stderr) == (0, "")
         return map(json.loads, done.stdout.splitlines())
 

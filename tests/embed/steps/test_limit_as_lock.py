@@ -16,7 +16,7 @@ from fusee.executor.freed_slots import CHECK_AFTER_S
 from fusee.runtime.config import EngineConfig
 from tests.embed.group.test_calls import three
 from tests.server.scripted import with_manual_time
-from tests.support.step_workers import ScriptedWorker, in_time, pass_time
+from tests.support.fakes.step_workers import ScriptedWorker, in_time, pass_time
 from tests.support.waiting import until, wait_until
 from tests.worker.deployment import deployed, id_of
 

@@ -15,7 +15,7 @@ from fusee.offline.export import export_sample
 from fusee.testing import Faults, Simulator
 from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, in_loop_ahead, let_pass, spin, until
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 from tests.support.steps import Held
 
 PAIR = Limit("pair", 2)

@@ -14,7 +14,7 @@ from fusee.testing import Faults, Simulator
 from tests.embed.replay.test_holds import in_each_mode, waiting_run
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop
-from tests.support.step_workers import ScriptedWorker
+from tests.support.fakes.step_workers import ScriptedWorker
 
 pytestmark = pytest.mark.since_level(7, "naive datetimes and NaN")
 Row = tuple[datetime, float, int, dict]

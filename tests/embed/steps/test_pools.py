@@ -14,7 +14,7 @@ from fusee.executor import pools
 from fusee.io.encryption.keys import cipher_of
 from fusee.wire.calls import StepReport
 from tests.server.scripted import with_manual_time
-from tests.support.step_workers import ScriptedWorker, in_time, pass_time
+from tests.support.fakes.step_workers import ScriptedWorker, in_time, pass_time
 from tests.support.waiting import until
 
 

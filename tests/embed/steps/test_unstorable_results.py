@@ -12,7 +12,7 @@ from tests.embed.replay.test_diagnostics import codes_in
 from tests.embed.replay.test_holds import CONFIG, in_each_mode, waiting_run
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, until
-from tests.support.step_workers import ScriptedWorker
+from tests.support.fakes.step_workers import ScriptedWorker
 
 OPENING = "step 'charge' has run, but its result cannot be stored: "
 HELD = "diagnostic:unstorable-result"

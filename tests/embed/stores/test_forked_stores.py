@@ -11,7 +11,7 @@ pytestmark = pytest.mark.real
 OUTLIVED = """
 import asyncio, os, sys
 from fusee import DirectoryRefused, Engine
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 
 async def reopen():
     try:
@@ -46,7 +46,7 @@ asyncio.run(outer())
 KILLED = """
 import asyncio, os, signal, sys
 from fusee import Engine
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 
 async def main():
     async with Engine.open(sys.argv[1], workflows=[count_up]) as engine:

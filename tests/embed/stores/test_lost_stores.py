@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, Engine, workflow
 from tests.embed.group.test_bootstrap import found
 from tests.support.aio import in_loop, until
-from tests.support.clusters import Replicas, free_addresses, replicas
+from tests.support.groups.clusters import Replicas, free_addresses, replicas
 from tests.support.trimmed_directories import trim
 
 pytestmark = pytest.mark.real

@@ -14,7 +14,7 @@ from fusee import Context, workflow
 from tests.embed.stores.test_lost_stores import ALL, applied_op, doubled, let_lead, listens
 from tests.real.capabilities import needs
 from tests.support.aio import in_loop, until
-from tests.support.clusters import replicas
+from tests.support.groups.clusters import replicas
 
 pytestmark = pytest.mark.real
 

@@ -23,7 +23,7 @@ from fusee.store.location import FILE, OLD
 from sim.files.locations import VfsLocation
 from sim.files.volume import NEW, SurvivingFiles, Volume
 from tests.support.aio import in_loop
-from tests.support.counter_app import count_up
+from tests.support.apps.counter_app import count_up
 from tests.support.descriptors import no_descriptors_left
 from tests.support.devices import open_device
 from tests.support.unsupported import skipped_if_not_here

@@ -11,7 +11,7 @@ from tests.embed.steps.test_pools import embedding, failure_of, opened, started
 from tests.embed.streams.writing import RESTART, entries
 from tests.server.scripted import with_manual_time
 from tests.support.aio import spin
-from tests.support.step_workers import ScriptedWorker, in_time
+from tests.support.fakes.step_workers import ScriptedWorker, in_time
 
 
 @with_manual_time

@@ -26,8 +26,8 @@ from tests.embed.streams.reading import (
 )
 from tests.server.scripted import with_manual_time
 from tests.support.aio import in_loop, spin, until
-from tests.support.crash_device import CrashDevice, Failure
 from tests.support.engines import engine_of, formatted
+from tests.support.fakes.crash_device import CrashDevice, Failure
 from tests.worker.deployment import deployed, in_time
 
 

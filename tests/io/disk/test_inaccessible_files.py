@@ -8,8 +8,8 @@ from itertools import count
 
 import pytest
 
+from tests.support.groups.members import MemberLog, member_device
 from tests.support.logs import filled, open_log
-from tests.support.members import MemberLog, member_device
 
 
 class Barred:

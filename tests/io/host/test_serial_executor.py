@@ -11,7 +11,7 @@ from fusee.io.host.wakeup import wake_loop
 from fusee.io.wal.maintenance import LogMaintenance
 from tests.embed.lifecycle.test_few_threads import no_more_threads
 from tests.support.aio import in_loop, spin, until
-from tests.support.members import MemberLog, member_device
+from tests.support.groups.members import MemberLog, member_device
 
 
 @in_loop

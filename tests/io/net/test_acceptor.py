@@ -22,7 +22,7 @@ from fusee.io.net.listener import Listener
 from tests.support.aio import in_loop
 from tests.support.children import ROOT, environment
 from tests.support.descriptors import no_descriptors_left
-from tests.support.probes import probe
+from tests.support.groups.probes import probe
 from tests.support.waiting import until
 
 SERVER = """

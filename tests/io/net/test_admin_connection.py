@@ -9,7 +9,7 @@ from fusee.io.net.admin_connection import AdminConnection
 from fusee.wire.admin_messages import GetStatus, RequestRefusal, encode
 from fusee.wire.frame import FrameDecoder, WireFrameKind, encode_frame
 from tests.support.aio import in_loop, until
-from tests.support.fake_replicas import ScriptedHandler
+from tests.support.fakes.fake_replicas import ScriptedHandler
 
 QUESTION = encode_frame(WireFrameKind.REQUEST, encode(GetStatus()))
 

@@ -23,8 +23,8 @@ from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from tests.io.net.test_peers import group
 from tests.io.net.test_tls import DAY_S
 from tests.support.aio import in_loop, spin, until
-from tests.support.fake_replicas import ScriptedHandler
-from tests.support.replica_statuses import standing
+from tests.support.fakes.fake_replicas import ScriptedHandler
+from tests.support.fakes.replica_statuses import standing
 from tests.wire.groups import replica
 
 HELLO = encode_frame(WireFrameKind.HELLO, msgspec.msgpack.encode(AdminHello(ADMIN_FORMAT)))

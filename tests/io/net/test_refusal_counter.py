@@ -19,8 +19,8 @@ from fusee.io.net.tls import Tls
 from fusee.wire.admin_messages import GetStatus
 from tests.io.net.test_peers import group
 from tests.support.aio import in_loop, spin
-from tests.support.fake_replicas import ScriptedHandler, listening
-from tests.support.replica_statuses import standing
+from tests.support.fakes.fake_replicas import ScriptedHandler, listening
+from tests.support.fakes.replica_statuses import standing
 from tests.support.waiting import until
 from tests.wire.groups import replica
 

@@ -9,9 +9,9 @@ from fusee.base.errors import DirectoryRefused
 from fusee.io.wal.bootstrap import BootstrapPoint, create_group_from_log, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Checkpoint
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.groups.members import MEMBERS, MemberLog
 from tests.support.logs import INCARNATION, filled, open_log
-from tests.support.members import MEMBERS, MemberLog
-from tests.support.ram_device import RamDevice
 
 TABLE = (msgspec.structs.replace(MEMBERS[0], incarnation=INCARNATION), *MEMBERS[1:])
 

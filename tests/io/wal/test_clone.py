@@ -18,8 +18,8 @@ from fusee.log.superblock import Origin
 from fusee.offline.directory import closed_directory
 from fusee.record.group import decode_section, encode_group, encode_section
 from tests.support.children import run
+from tests.support.fakes.ram_device import PowerLost, RamDevice
 from tests.support.logs import GROUP, open_log
-from tests.support.ram_device import PowerLost, RamDevice
 
 NEW = NewGroup(b"n" * 16, b"i" * 16, origin=Origin("recovered", 5, GROUP))
 RECORDS = b"\x90"

@@ -8,9 +8,9 @@ from fusee.base.errors import AcknowledgedDataLost
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.vr.state import Limits, ProtocolTiming
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.groups.members import MEMBERS, MemberLog
 from tests.support.logs import GROUP
-from tests.support.members import MEMBERS, MemberLog
-from tests.support.ram_device import RamDevice
 
 
 def filled(count: int) -> MemberLog:

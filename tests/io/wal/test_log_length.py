@@ -6,8 +6,8 @@ from fusee.base.limits import STORAGE_RESERVE_BYTES
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Checkpoint
 from fusee.vr.ready import Keep
+from tests.support.groups.members import MemberLog, member_device
 from tests.support.logs import SMALL
-from tests.support.members import MemberLog, member_device
 
 SHORT = SegmentSizes(SMALL.first_bytes, SMALL.next_bytes, kept_bytes=8 * SMALL.next_bytes)
 """A log of which four segments stay, and 64 for who is late."""

@@ -13,8 +13,8 @@ import pytest
 from fusee.base.errors import AcknowledgedDataLost
 from fusee.io.wal.standalone import LogTrimmed
 from fusee.log.superblock import Checkpoint
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import Opened, filled, open_log
-from tests.support.ram_device import RamDevice
 
 
 @pytest.mark.parametrize("reopened", [False, True])

@@ -8,9 +8,9 @@ from fusee.base.errors import DirectoryRefused
 from fusee.io.wal.read_only import ReadOnlyLog, read_replica_log, read_whole
 from fusee.log.superblock import Checkpoint
 from fusee.vr.messages import NOTHING
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.groups.members import MemberLog, chain, frames, garble, id_of, member_device
 from tests.support.logs import filled
-from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
-from tests.support.ram_device import RamDevice
 
 BATCHES = chain(NOTHING, 12, size=3_000)
 

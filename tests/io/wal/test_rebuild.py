@@ -13,9 +13,9 @@ from fusee.log.device import NoSpace
 from fusee.log.frame import ENVELOPE_SIZE, FrameKind
 from fusee.log.segment import SegmentSizes, segment_name, segment_number
 from fusee.log.superblock import FILE
+from tests.support.fakes.ram_device import BLOCK_SIZE, PowerLost, RamDevice
+from tests.support.groups.members import At, MemberLog, frames, id_of, member_device
 from tests.support.logs import GROUP
-from tests.support.members import At, MemberLog, frames, id_of, member_device
-from tests.support.ram_device import BLOCK_SIZE, PowerLost, RamDevice
 
 COUNT = 30
 

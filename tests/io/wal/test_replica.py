@@ -16,10 +16,10 @@ from fusee.io.host.clock import SystemClock
 from fusee.io.wal.replica_open import MemberBarred, open_replica_log
 from fusee.log.superblock import COPY_DISTANCE, UncertainOps
 from fusee.vr.ready import Install, ReadLog, Save, Write
+from tests.support.fakes.ram_device import PowerLost, RamDevice
+from tests.support.fakes.submitters import HeldSubmitter
+from tests.support.groups.members import MemberLog, chain, id_of, member_device
 from tests.support.logs import SMALL, filled, open_log
-from tests.support.members import MemberLog, chain, id_of, member_device
-from tests.support.ram_device import PowerLost, RamDevice
-from tests.support.submitters import HeldSubmitter
 
 # ---------------------------------------------------------------- opening
 

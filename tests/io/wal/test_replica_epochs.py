@@ -10,9 +10,9 @@ from fusee.log.superblock import BatchId, Role
 from fusee.vr.ready import Save
 from fusee.vr.reconfig.members import GUESTS_FROM, MemberTable, is_replaced
 from fusee.vr.state import Limits, ProtocolTiming
+from tests.support.fakes.ram_device import RamDevice
+from tests.support.groups.members import MEMBERS, MemberLog, member_device
 from tests.support.logs import GROUP
-from tests.support.members import MEMBERS, MemberLog, member_device
-from tests.support.ram_device import RamDevice
 
 NEW = replace(MEMBERS[1], address="elsewhere:7001", incarnation=b"another disk....")
 NEXT = MemberTable(2, (MEMBERS[0], NEW, MEMBERS[2]), BatchId(7, b"the last batch.."), 4)

@@ -13,8 +13,8 @@ from fusee.io.wal.files import format_directory
 from fusee.io.wal.replica_open import open_replica_log
 from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, Install, Save, Write
+from tests.support.groups.members import MEMBERS, chain, id_of
 from tests.support.logs import GROUP, SMALL
-from tests.support.members import MEMBERS, chain, id_of
 
 
 @pytest.mark.parametrize("flush_ns", [85_000, 1_000_000])

@@ -14,9 +14,9 @@ from fusee.io.wal.reservation import (
     load_reservation,
     save_reservation,
 )
-from tests.support.crash_device import CrashDevice, Death
-from tests.support.members import MEMBERS, MemberLog, member_device
-from tests.support.ram_device import PowerLost, RamDevice
+from tests.support.fakes.crash_device import CrashDevice, Death
+from tests.support.fakes.ram_device import PowerLost, RamDevice
+from tests.support.groups.members import MEMBERS, MemberLog, member_device
 
 GROUP = b"a group to found"
 MINE = Reservation(GROUP, 1, MEMBERS[1].incarnation)

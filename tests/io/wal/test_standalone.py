@@ -21,9 +21,9 @@ from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.frame import frame_bytes
 from fusee.log.segment import segment_name, spare_name
 from fusee.log.superblock import COPY_DISTANCE, Checkpoint
+from tests.support.fakes.ram_device import PowerLost, RamDevice
+from tests.support.fakes.submitters import HeldSubmitter
 from tests.support.logs import NEW, SMALL, Opened, filled, next_batch, open_log
-from tests.support.ram_device import PowerLost, RamDevice
-from tests.support.submitters import HeldSubmitter
 
 # ---------------------------------------------------------------- formatting and opening
 

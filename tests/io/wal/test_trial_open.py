@@ -23,9 +23,9 @@ from fusee.log.segment import DATA_START, SegmentSizes, segment_name, segment_nu
 from fusee.log.superblock import BatchId, Checkpoint
 from fusee.vr.ready import Keep, Write
 from tests.support.advice import unconditional_advice
+from tests.support.fakes.ram_device import BLOCK_SIZE
+from tests.support.groups.members import MEMBERS, MemberLog, chain, frames, id_of, member_device
 from tests.support.logs import GROUP
-from tests.support.members import MEMBERS, MemberLog, chain, frames, id_of, member_device
-from tests.support.ram_device import BLOCK_SIZE
 
 SEEDS = int(os.environ.get("FUSEE_TEST_SEEDS", "48"))
 SIZES = SegmentSizes(32 * 1024, 64 * 1024, kept_bytes=0)

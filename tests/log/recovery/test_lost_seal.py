@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from fusee.log.recovery.standalone_scan import LogScan
 from tests.support.damage import Written, lost
-from tests.support.members import MemberLog, member_device
+from tests.support.groups.members import MemberLog, member_device
 
 
 def lose_seal(log):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from fusee.log.segment import segment_number
-from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device
-from tests.support.ram_device import UNIT_SIZE
+from tests.support.fakes.ram_device import UNIT_SIZE
+from tests.support.groups.members import MemberLog, chain, frames, garble, id_of, member_device
 
 
 def eventful() -> MemberLog:

@@ -12,8 +12,16 @@ from fusee.log.frame import FrameKind
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, Rewrite, Write
-from tests.support.members import MemberLog, chain, frames, garble, id_of, member_device, undecided
-from tests.support.ram_device import BLOCK_SIZE
+from tests.support.fakes.ram_device import BLOCK_SIZE
+from tests.support.groups.members import (
+    MemberLog,
+    chain,
+    frames,
+    garble,
+    id_of,
+    member_device,
+    undecided,
+)
 
 ENVELOPE, BODY = 0, 2
 """Units of a frame."""

@@ -8,8 +8,8 @@ from fusee.base.errors import AcknowledgedDataLost
 from fusee.base.limits import BLOCK_SIZE, KIB
 from fusee.log.recovery.damage import SEARCH_BYTES
 from fusee.log.segment import DATA_START, SegmentSizes, segment_name
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import open_log
-from tests.support.ram_device import RamDevice
 
 SIZES = SegmentSizes(first_bytes=SEARCH_BYTES + 256 * KIB, next_bytes=64 * KIB)
 FIRST, LAST_OFFSET = segment_name(1), DATA_START + BLOCK_SIZE

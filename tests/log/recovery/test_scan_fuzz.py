@@ -14,8 +14,8 @@ from fusee.log.recovery.log_end import EndClass
 from fusee.log.recovery.read_window import ReadWindow, read_blocks
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_name
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import Opened, open_log
-from tests.support.ram_device import RamDevice
 
 
 def sample() -> Opened:

@@ -7,7 +7,7 @@ import pytest
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.log.tags import BLOCK_UNITS
 from tests.support.damage import Written, lost
-from tests.support.members import MemberLog, member_device
+from tests.support.groups.members import MemberLog, member_device
 
 
 def test_a_lone_log_does_not_end_at_a_frame_that_came_back():

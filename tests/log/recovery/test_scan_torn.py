@@ -6,8 +6,8 @@ from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.log.recovery.log_end import EndClass
 from fusee.log.superblock import Checkpoint
 from tests.support.damage import Written, expect, put_frame
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import open_log
-from tests.support.ram_device import RamDevice
 
 
 def test_case_1_an_older_tag_is_the_end_of_the_log():

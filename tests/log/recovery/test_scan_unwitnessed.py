@@ -10,8 +10,8 @@ from fusee.log.recovery.damage import DamageFinding, Evidence, end_class
 from fusee.log.recovery.log_end import EndClass, LogPosition
 from fusee.log.superblock import BatchId
 from tests.support.damage import Written, expect
+from tests.support.fakes.ram_device import RamDevice
 from tests.support.logs import open_log
-from tests.support.ram_device import RamDevice
 
 
 def test_case_4_damaged_content_keeps_its_identity_and_is_reported_loudly():

@@ -33,11 +33,11 @@ from fusee.wire.admin_messages import (
     StatusReply,
 )
 from tests.support.aio import in_loop
-from tests.support.crash_device import CrashDevice, Death, Failure
+from tests.support.fakes.crash_device import CrashDevice, Death, Failure
+from tests.support.fakes.ram_device import PowerLost
+from tests.support.fakes.replica_statuses import GROUP, standing, table
+from tests.support.fakes.submitters import InlineSubmitter
 from tests.support.logs import INCARNATION, filled, open_log
-from tests.support.ram_device import PowerLost
-from tests.support.replica_statuses import GROUP, standing, table
-from tests.support.submitters import InlineSubmitter
 
 SEEDS = tuple(f"r{slot}:7001" for slot in range(3))
 FRESH = b"a fresh identity"

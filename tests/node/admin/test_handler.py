@@ -40,7 +40,7 @@ from fusee.wire.admin_messages import (
     ViewHistoryReply,
 )
 from tests.support.aio import in_loop, until
-from tests.support.node_threads import group, primary
+from tests.support.groups.node_threads import group, primary
 from tests.wire.groups import GROUP, incarnation, members
 
 

@@ -1,6 +1,6 @@
 """One replica as a process: blank until it is founded, then a member on real files.
 
-    python -m tests.support.member_process DIR NAME PORT
+    python -m tests.support.groups.member_process DIR NAME PORT
 
 It says `blank` or `member` when it listens. Each line on stdin is committed if this replica
 leads; `committed` is said when it is, `no` when it does not lead, `unknown` when the lead was lost
@@ -28,7 +28,7 @@ from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.wire.hello import local_identity
-from tests.support.timings import PATIENT
+from tests.support.groups.timings import PATIENT
 
 HOST = "127.0.0.1"
 SMALL = SegmentSizes(first_bytes=1 << 20, next_bytes=1 << 20)

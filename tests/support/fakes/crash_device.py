@@ -17,7 +17,7 @@ from random import Random
 from threading import Lock
 from typing import Literal
 
-from tests.support.ram_device import UNIT_SIZE, PowerLost, RamDevice
+from tests.support.fakes.ram_device import UNIT_SIZE, PowerLost, RamDevice
 
 Fate = Literal["lost", "landed", "torn"]
 

@@ -12,7 +12,7 @@ from fusee.log.superblock import BatchId
 from fusee.vr.ready import Duty, ReadLog, Write
 from fusee.vr.state import Limits, ProtocolTiming, ReplicaState
 from sim.protocol.disk import MemberDisk
-from tests.support.timings import SHORTEST
+from tests.support.groups.timings import SHORTEST
 
 OnDone = Callable[[BaseException | None], None]
 

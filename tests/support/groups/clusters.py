@@ -25,7 +25,7 @@ from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.vr.state import ProtocolTiming
 from fusee.wire.admin_messages import Answer, GetStatus, HandOver, StatusReply
-from tests.support.timings import PATIENT
+from tests.support.groups.timings import PATIENT
 from tests.support.waiting import until
 
 NAMES = ("a", "b", "c")

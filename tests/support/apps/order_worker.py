@@ -1,6 +1,6 @@
 """A worker or client of a small application. It uses only the public API of `SERVER_RELEASE`.
 
-    python -m tests.support.order_worker DIR URL worker|client
+    python -m tests.support.apps.order_worker DIR URL worker|client
 
 Its name is that of DIR, and each call of `extend` is noted in `DIR/../calls`. Commands come on
 stdin, and it prints `done COMMAND PREFIX` after each:
@@ -21,8 +21,8 @@ from pathlib import Path
 
 import fusee
 from fusee import At, Context, Engine, Limit, RateLimit, Signal, Update, WorkerConfig
+from tests.support.apps.order_replica import STEPS, order
 from tests.support.children import print_line
-from tests.support.order_replica import STEPS, order
 
 RUNS = 6
 FIRED_AT = datetime(2026, 1, 1, tzinfo=UTC)

@@ -13,8 +13,8 @@ from fusee.runtime.backends.standalone import StandaloneBackend, open_device_bac
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-from tests.support.crash_device import CrashDevice
 from tests.support.engines import formatted
+from tests.support.fakes.crash_device import CrashDevice
 from tests.support.world import SMALL
 
 

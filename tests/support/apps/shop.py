@@ -17,7 +17,7 @@ from fusee.base.errors import (
     WorkflowFinished,
 )
 from fusee.sdk.workflow import Workflow
-from tests.support.ledger import ExternalService, Ledger
+from tests.support.fakes.ledger import ExternalService, Ledger
 
 approve = Signal[str]("approve")
 booked = Signal[str]("booked")

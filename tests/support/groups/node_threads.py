@@ -14,8 +14,8 @@ from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.node.node_thread import NodeThread, OpenedLog
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.vr.reconfig.members import MemberTable
-from tests.support.member_disks import DiskStorage
-from tests.support.timings import PATIENT
+from tests.support.fakes.member_disks import DiskStorage
+from tests.support.groups.timings import PATIENT
 from tests.wire.groups import incarnation, members, replica
 
 SHARD = ShardId(0)

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from fusee import Engine
 from fusee.admin.messages import OwnerInfo
 from fusee.admin.socket.server import AdminServer
-from tests.support import dev_shop as shop
+from tests.support.apps import dev_shop as shop
 from tests.support.waiting import wait_until
 
 

@@ -1,6 +1,6 @@
 """One replica of a small application. It uses only the public API of the first release.
 
-    python -m tests.support.order_replica DIR NAME a=HOST:PORT,b=HOST:PORT,c=HOST:PORT
+    python -m tests.support.apps.order_replica DIR NAME a=HOST:PORT,b=HOST:PORT,c=HOST:PORT
 
 Each call of a step appends its key and input to `DIR/../calls`. Commands come on stdin:
 

@@ -1,4 +1,4 @@
-"""Processes of `tests.support.order_replica`, each on the release or on this tree."""
+"""Processes of `tests.support.apps.order_replica`, each on the release or on this tree."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 
 from fusee.cli.main import cli
 from tests.support import children
-from tests.support.clusters import NAMES, free_addresses
+from tests.support.groups.clusters import NAMES, free_addresses
 from tests.support.release import ROOT
 from tests.support.waiting import wait_until
 
@@ -33,7 +33,13 @@ class OrderGroup:
 
     def start(self, name: str, environment: dict[str, str] | None = None) -> None:
         group = ",".join(f"{one}={address}" for one, address in self.addresses.items())
-        command = ["-m", "tests.support.order_replica", str(self.directory / name), name, group]
+        command = [
+            "-m",
+            "tests.support.apps.order_replica",
+            str(self.directory / name),
+            name,
+            group,
+        ]
         self.start_python(name, command, environment)
 
     def start_python(

@@ -1,6 +1,6 @@
 """A small shop for tests of disk space and erasure. Its configuration comes from the environment.
 
-    python -m tests.support.customer_app [kill|pause FUNCTION COUNT]
+    python -m tests.support.apps.customer_app [kill|pause FUNCTION COUNT]
 
 With arguments, the process is killed, or a thread pauses, when a function of that qualified name is
 entered for the COUNT-th time. It first prints `reached FUNCTION`. A pause ends when stdin says

@@ -11,8 +11,8 @@ import msgspec
 from fusee.io.net.peers import Peers
 from fusee.wire.admin_messages import GetStatus, RequestRefusal
 from fusee.wire.hello import LocalIdentity
-from tests.support.owners import Loop
-from tests.support.replica_statuses import standing
+from tests.support.fakes.owners import Loop
+from tests.support.fakes.replica_statuses import standing
 
 
 class NullPeersOwner:

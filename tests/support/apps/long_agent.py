@@ -1,6 +1,6 @@
 """An agent loop of 1,000 turns of 1 KB. It prints its journal's size and its peak memory as JSON.
 
-    python -m tests.support.long_agent DIRECTORY SHAPE [die]
+    python -m tests.support.apps.long_agent DIRECTORY SHAPE [die]
 
 With `die`, the process exits in the last step, so that the next one has to replay the whole run.
 """

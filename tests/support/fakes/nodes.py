@@ -12,7 +12,7 @@ from fusee.node.local_node import LocalNode
 from fusee.node.storage import Storage
 from fusee.record.group import CLOSES, STARTS, decode_section, encode_section
 from fusee.vr.state import ReplicaState
-from tests.support.ram_device import PowerLost
+from tests.support.fakes.ram_device import PowerLost
 
 
 def remade(node: LocalNode, node_class: type[LocalNode]) -> LocalNode:

@@ -14,9 +14,9 @@ from fusee.log.segment import DATA_START, SegmentSizes, segment_name, segment_nu
 from fusee.log.superblock import BatchId, Member, UncertainOps
 from fusee.vr.messages import NOTHING, BodyState
 from fusee.vr.ready import Duty, Install, Rewrite, Save, Stage, Write
+from tests.support.fakes.ram_device import BLOCK_SIZE, UNIT_SIZE, RamDevice
+from tests.support.fakes.submitters import InlineSubmitter
 from tests.support.logs import GROUP, SMALL, next_batch
-from tests.support.ram_device import BLOCK_SIZE, UNIT_SIZE, RamDevice
-from tests.support.submitters import InlineSubmitter
 
 MEMBERS = tuple(Member(i, f"m{i}", f"m{i}:7001", bytes([i + 1]) * 16) for i in range(3))
 

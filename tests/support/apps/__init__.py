@@ -1,0 +1,1 @@
+"""Applications and workflows that tests run."""

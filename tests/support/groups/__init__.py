@@ -1,0 +1,1 @@
+"""Groups of replicas, and their members."""
