@@ -24,7 +24,7 @@ from typing import Any
 import msgspec
 
 from bench import code_cache, cpu, ratios, store_bytes, zones
-from bench.deployment import (
+from bench.harness.deployment import (
     ROOT,
     BenchmarkError,
     compile_native,
@@ -32,10 +32,10 @@ from bench.deployment import (
     extract_commit,
     resolve_commit,
 )
-from bench.gains import BEFORE_NATIVE, REFERENCE
-from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
-from bench.rounds import Plan
-from bench.rows import Row, checked, exit_code, failed_row, progress, table
+from bench.harness.gains import BEFORE_NATIVE, REFERENCE
+from bench.harness.machine import CpuShare, NotADisk, check_disk, describe, header, warning
+from bench.harness.rounds import Plan
+from bench.harness.rows import Row, checked, exit_code, failed_row, progress, table
 from bench.shapes import measures as shapes
 from bench.tails import measures as tails
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from threading import Thread
 from time import perf_counter, sleep, thread_time
 
-from bench.rows import UNREST, Limit, Row
-from bench.stats import p50, spread
+from bench.harness.rows import UNREST, Limit, Row
+from bench.harness.stats import p50, spread
 from fusee.io.host.environment import Environment
 from fusee.store.database import Database
 from fusee.store.location import FileLocation

@@ -14,9 +14,9 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-from bench.deployment import ROOT, BenchmarkError, ChildProcess
+from bench.harness.deployment import ROOT, BenchmarkError, ChildProcess
+from bench.harness.rows import Row, failed_row, progress
 from bench.parked import impatient, resident_mib, until
-from bench.rows import Row, failed_row, progress
 from bench.shapes.steps import Order, revise_model, value_of
 from fusee import Context, Signal, workflow
 from fusee.base.limits import MEMORY_BYTES, MIB

@@ -20,11 +20,11 @@ import pydantic_core
 from msgspec.structs import replace
 
 from bench.__main__ import new_parser, run
-from bench.deployment import BenchmarkError
-from bench.gains import Gain
-from bench.loads import Load, first_input
-from bench.paired import QUICK, Side, Window, mean_cpu_us, measure_pair, shortened
-from bench.rows import Row, failed_row, progress
+from bench.harness.deployment import BenchmarkError
+from bench.harness.gains import Gain
+from bench.harness.loads import Load, first_input
+from bench.harness.paired import QUICK, Side, Window, mean_cpu_us, measure_pair, shortened
+from bench.harness.rows import Row, failed_row, progress
 
 WINDOW = Window(seconds=2.5, samples=2)
 EMPTY = Load(runs=500)

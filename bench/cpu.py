@@ -8,13 +8,13 @@ from statistics import fmean
 
 from msgspec.structs import replace
 
-from bench.deployment import BenchmarkError
-from bench.gains import Gain, Pair
-from bench.loads import Load, Sample
-from bench.paired import QUICK, Side, Window, mean_cpu_us, measure_pair, shortened
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import Limit, Row, failed_row, progress
-from bench.stats import p50
+from bench.harness.deployment import BenchmarkError
+from bench.harness.gains import Gain, Pair
+from bench.harness.loads import Load, Sample
+from bench.harness.paired import QUICK, Side, Window, mean_cpu_us, measure_pair, shortened
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import Limit, Row, failed_row, progress
+from bench.harness.stats import p50
 
 WINDOW = Window(seconds=2.5, samples=2)
 MINUTES = 6.5

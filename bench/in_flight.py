@@ -26,10 +26,10 @@ from typing import Any
 
 from bench.__main__ import new_parser, run
 from bench.engines.phases import arrivals
+from bench.harness.raw import RawWrites
+from bench.harness.rows import Row, progress
+from bench.harness.stats import p50, p99, spread
 from bench.ratios import alternate
-from bench.raw import RawWrites
-from bench.rows import Row, progress
-from bench.stats import p50, p99, spread
 from bench.submit_switch import exact_sleeps
 
 DISKS = {"real": "this disk", "parallel": "1 ms, parallel", "serial": "1 ms, serial"}

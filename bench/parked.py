@@ -19,8 +19,8 @@ from pathlib import Path
 from time import perf_counter
 from typing import Any
 
-from bench.rows import Limit, Row
-from bench.stats import p50, p99
+from bench.harness.rows import Limit, Row
+from bench.harness.stats import p50, p99
 from fusee import Context, Engine, Signal, Workflow, workflow
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.host.environment import Environment

@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from bench.deployment import ROOT, Deployment
-from bench.gains import Gain, Pair
-from bench.raw import RawWrites
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import UNREST, Row
-from bench.stats import p50, unrest
+from bench.harness.deployment import ROOT, Deployment
+from bench.harness.gains import Gain, Pair
+from bench.harness.raw import RawWrites
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import UNREST, Row
+from bench.harness.stats import p50, unrest
 
 
 @dataclass(frozen=True)

@@ -24,8 +24,8 @@ from pathlib import Path
 from time import perf_counter
 from typing import NoReturn
 
-from bench.rows import Limit, Row, no_worse
-from bench.stats import p50
+from bench.harness.rows import Limit, Row, no_worse
+from bench.harness.stats import p50
 from fusee import Context, Engine, workflow
 from fusee.base.clock import Clock
 from fusee.engine.runs.run_index import NothingStored

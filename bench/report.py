@@ -17,15 +17,15 @@ from typing import Any
 
 import msgspec
 
-from bench import plots, summary, tables
-from bench.deployment import ROOT
 from bench.engines.results import Results
 from bench.engines.verdicts import p99_rows
-from bench.gains import BASELINES, REFERENCE
-from bench.machine import warning
+from bench.harness.deployment import ROOT
+from bench.harness.gains import BASELINES, REFERENCE
+from bench.harness.machine import warning
+from bench.harness.rows import Row
+from bench.harness.stats import p50
 from bench.reopen import opening_row
-from bench.rows import Row
-from bench.stats import p50
+from bench.reporting import plots, summary, tables
 
 RESULTS = ROOT / "bench" / "results"
 SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)

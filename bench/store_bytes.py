@@ -15,13 +15,13 @@ from contextlib import closing
 from pathlib import Path
 
 import fusee
-from bench.deployment import ROOT, BenchmarkError, ChildProcess, check_source
-from bench.gains import Gain, Pair
-from bench.loads import chain
-from bench.payloads import ORDER_LINES
+from bench.harness.deployment import ROOT, BenchmarkError, ChildProcess, check_source
+from bench.harness.gains import Gain, Pair
+from bench.harness.loads import chain
+from bench.harness.payloads import ORDER_LINES
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import Row, failed_row, progress
 from bench.preload import preloading
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import Row, failed_row, progress
 
 NAME = "store_bytes"
 WAVES, WAVE_RUNS, STEPS = 20, 100, 10

@@ -17,10 +17,10 @@ import sys
 from pathlib import Path
 from time import perf_counter
 
-from bench.filled import CUSTOMERS, WORKFLOWS, customer, fill
+from bench.harness.filled import CUSTOMERS, WORKFLOWS, customer, fill
+from bench.harness.rows import Limit, Row, table
+from bench.harness.stats import p50, p99
 from bench.parked import id_of, latencies_ms, resident_mib, signal_some, waits
-from bench.rows import Limit, Row, table
-from bench.stats import p50, p99
 from fusee import Engine
 from fusee.store.location import FILE
 

@@ -11,15 +11,15 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import worker
-from bench.deployment import FUSEE_COMMAND, ROOT, BenchmarkError, ChildProcess
+from bench.harness import worker
+from bench.harness.deployment import FUSEE_COMMAND, ROOT, BenchmarkError, ChildProcess
+from bench.harness.raw import RawWrites
+from bench.harness.rows import UNREST, Limit, Row, failed_row, progress
+from bench.harness.slow_link import ONE_WAY_NS, SlowLinks
+from bench.harness.stats import p50, spread
+from bench.harness.tls_group import TlsGroup
 from bench.preload import preloading
-from bench.raw import RawWrites
-from bench.rows import UNREST, Limit, Row, failed_row, progress
-from bench.slow_link import ONE_WAY_NS, SlowLinks
-from bench.stats import p50, spread
-from bench.tables import duration
-from bench.tls_group import TlsGroup
+from bench.reporting.tables import duration
 
 RATIO_MAX = 1.5
 FLUSH_US, ROUND_TRIP_US = 1000, 2 * ONE_WAY_NS / 1000

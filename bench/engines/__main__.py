@@ -20,17 +20,17 @@ from time import monotonic
 import msgspec
 
 from bench.__main__ import run
-from bench.deployment import ROOT
 from bench.engines import shapes
 from bench.engines.catalog import CONTENDERS, Contender
 from bench.engines.install import install_all
 from bench.engines.results import Results, Trial, engine_result
 from bench.engines.schedule import TrialRunner, run_rounds
 from bench.engines.verdicts import p99_rows
-from bench.machine import NotADisk, check_disk, describe, header, warning
-from bench.rows import exit_code, table
-from bench.stats import p50
-from bench.tables import duration, engine_tables
+from bench.harness.deployment import ROOT
+from bench.harness.machine import NotADisk, check_disk, describe, header, warning
+from bench.harness.rows import exit_code, table
+from bench.harness.stats import p50
+from bench.reporting.tables import duration, engine_tables
 
 WINDOW_S, WINDOW_S_QUICK = 0.8, 0.1
 

@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import Any
 
 from bench.agent_loops import FRAMEWORKS
-from bench.agents import TURNS, TURNS_QUICK, Samples, trial
-from bench.deployment import BenchmarkError
 from bench.engines.catalog import CONTENDERS, DBOS_AGENTS_SDK, Contender
 from bench.engines.command import main
 from bench.engines.queues import FUSEE, NAMES
-from bench.rows import Limit, Row, no_worse, progress
-from bench.stats import p50
+from bench.features.agents import TURNS, TURNS_QUICK, Samples, trial
+from bench.harness.deployment import BenchmarkError
+from bench.harness.rows import Limit, Row, no_worse, progress
+from bench.harness.stats import p50
 
 ENGINES = [replace(one, sdk=one.sdk and DBOS_AGENTS_SDK) for one in CONTENDERS if one.name in NAMES]
 PAIRS = 5

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from bench.__main__ import new_parser, run
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import Contender
 from bench.engines.install import install_all
-from bench.rows import Row
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.rows import Row
 
 Compare = Callable[[argparse.Namespace, list[Contender], Path, dict[str, Any]], list[Row]]
 """Like `bench.__main__.Measure`. It also gets the selected engines, which are installed."""

@@ -10,10 +10,10 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from bench.deployment import ROOT
 from bench.engines.catalog import GO_CONTENDERS
 from bench.engines.command import main
 from bench.engines.sdk import Language, measure, run_build
+from bench.harness.deployment import ROOT
 
 DRIVERS = ROOT / "go" / "bench"
 MODULES = {"restate": "github.com/restatedev/sdk-go", "temporal": "go.temporal.io/sdk"}

@@ -14,13 +14,13 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import GRAPH_CONTENDERS, LANGGRAPH_SDK, Contender
 from bench.engines.command import main
 from bench.engines.graph_trial import NODES
-from bench.rows import Limit, Row, progress
-from bench.stats import median_ratio, p50
-from bench.tables import duration
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.rows import Limit, Row, progress
+from bench.harness.stats import median_ratio, p50
+from bench.reporting.tables import duration
 
 FUSEE, MEMORY, *_ = GRAPH_CONTENDERS
 STYLES = ("async", "sync")

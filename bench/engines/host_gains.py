@@ -20,17 +20,17 @@ from time import perf_counter
 from typing import Any, NamedTuple
 
 from bench.__main__ import add_time_limit, new_parser, run
-from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit
 from bench.engines.sdk_trial import Ask, running
 from bench.engines.shapes_trial import TYPESCRIPT_SHAPES, Side, take_turns
 from bench.engines.typescript import build, node
 from bench.engines.usage import process_cpu_us
-from bench.gains import REFERENCE, Gain, Pair
+from bench.harness.deployment import ROOT, BenchmarkError, compile_tree, extract_commit
+from bench.harness.gains import REFERENCE, Gain, Pair
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import Row
+from bench.harness.stats import p50
 from bench.ratios import alternate
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import Row
 from bench.shapes.catalog import TYPESCRIPT
-from bench.stats import p50
 
 
 class Load(NamedTuple):

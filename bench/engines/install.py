@@ -10,8 +10,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from bench.deployment import ROOT
 from bench.engines.catalog import OBELISK, OBELISK_TOOLS, Component, Contender
+from bench.harness.deployment import ROOT
 
 TIMEOUT_S = 600
 COMPILE_TIMEOUT_S = 7200

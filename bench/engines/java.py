@@ -13,10 +13,10 @@ from functools import partial
 from pathlib import Path
 from xml.etree import ElementTree
 
-from bench.deployment import ROOT
 from bench.engines.catalog import JAVA_CONTENDERS
 from bench.engines.command import main
 from bench.engines.sdk import Language, measure, run_build
+from bench.harness.deployment import ROOT
 
 SDK = ROOT / "java"
 RIVALS = SDK / "bench" / "rivals"

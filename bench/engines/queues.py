@@ -13,11 +13,11 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import CONTENDERS, Contender
 from bench.engines.command import main
-from bench.rows import Limit, Row, progress
-from bench.stats import median_ratio, p50
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.rows import Limit, Row, progress
+from bench.harness.stats import median_ratio, p50
 
 NAMES = FUSEE, *_ = "fusee-local", "dbos-sqlite", "dbos-postgresql"
 ENGINES = [one for one in CONTENDERS if one.name in NAMES]

@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from bench.engines.catalog import Contender
 from bench.engines.trial import Samples, Workload
-from bench.stats import p50, p99
+from bench.harness.stats import p50, p99
 
 
 @dataclass

@@ -11,10 +11,10 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from bench.deployment import ROOT
 from bench.engines.catalog import RUST_CONTENDERS
 from bench.engines.command import main
 from bench.engines.sdk import Language, measure, run_build
+from bench.harness.deployment import ROOT
 
 SDK = ROOT / "rust"
 FUSEE, RIVALS = SDK / "bench", SDK / "bench" / "rivals"

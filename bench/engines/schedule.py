@@ -15,13 +15,13 @@ from typing import TypeVar
 
 import msgspec
 
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import Contender
 from bench.engines.results import Trial
 from bench.engines.trial import RESULT_FILE, Samples
-from bench.machine import CpuShare
-from bench.raw import RawWrites
-from bench.stats import p50
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.machine import CpuShare
+from bench.harness.raw import RawWrites
+from bench.harness.stats import p50
 
 T = TypeVar("T")
 

@@ -14,13 +14,13 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bench.deployment import BenchmarkError
 from bench.engines.catalog import PYTHON, Contender
 from bench.engines.schedule import TRIAL_TIMEOUT_S, TrialRunner, rotated
 from bench.engines.sdk_trial import ORDERS_KB, Memory, Speed, runs_with
-from bench.rows import Limit, Row, progress
-from bench.stats import median_ratio, p50, p99
-from bench.tables import duration
+from bench.harness.deployment import BenchmarkError
+from bench.harness.rows import Limit, Row, progress
+from bench.harness.stats import median_ratio, p50, p99
+from bench.reporting.tables import duration
 
 MEMORY = Contender("parked", "Fusee", PYTHON.durability)
 """Lets `--only` select the rows of memory and threads."""

@@ -46,7 +46,7 @@ from bench.engines.servers import (
 )
 from bench.engines.step import recording
 from bench.engines.trial import run_trial, settle
-from bench.payloads import ORDER_LINES
+from bench.harness.payloads import ORDER_LINES
 
 _LINE_BYTES_MAX = 2**24
 WARM_BURST_WINDOWS, WARM_CHAIN_WINDOWS, BURST_WINDOWS = 15, 2, 2

@@ -14,16 +14,16 @@ from pathlib import Path
 from typing import Any
 
 from bench.__main__ import new_parser, run
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines import typescript
 from bench.engines.catalog import RESTATE, RESTATE_NODE_SDK, RESTATE_SDK
 from bench.engines.install import Missing, require
 from bench.engines.schedule import TrialRunner
 from bench.engines.shapes_trial import Costs
-from bench.rows import Limit, Row, failed_row, progress
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.rows import Limit, Row, failed_row, progress
+from bench.harness.stats import median_ratio, p50
+from bench.reporting.tables import duration
 from bench.shapes.catalog import ENCRYPTED, PYTHON, ROUNDS, TYPESCRIPT, WAKES
-from bench.stats import median_ratio, p50
-from bench.tables import duration
 
 MODES = {
     "local": "Python",

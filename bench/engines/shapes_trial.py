@@ -14,15 +14,15 @@ from dataclasses import asdict, dataclass
 from functools import partial
 from typing import NamedTuple
 
-from bench.deployment import FUSEE_COMMAND, ROOT, run_fusee
 from bench.engines import usage
 from bench.engines.catalog import RESTATE_SDK
 from bench.engines.sdk_trial import Ask, hosted, on_restate, running
 from bench.engines.servers import Servers, start_restate
 from bench.engines.trial import run_trial, settle
 from bench.engines.typescript import node
+from bench.harness.deployment import FUSEE_COMMAND, ROOT, run_fusee
+from bench.harness.tls_group import TlsGroup
 from bench.shapes.catalog import TYPESCRIPT
-from bench.tls_group import TlsGroup
 
 BACKGROUND_S = 0.1
 """The CPU time of a round includes so long a time after it, for the work that an engine defers."""

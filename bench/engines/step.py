@@ -25,8 +25,8 @@ import asyncio
 import math
 from time import perf_counter
 
-from bench import payloads
-from bench.payloads import Order, State
+from bench.harness import payloads
+from bench.harness.payloads import Order, State
 
 ORDER = payloads.order()
 """The first value of a run: a pydantic model of about 1 KB."""

@@ -10,10 +10,10 @@ import sys
 from functools import partial
 from pathlib import Path
 
-from bench.deployment import ROOT
 from bench.engines.catalog import TYPESCRIPT_CONTENDERS
 from bench.engines.command import main
 from bench.engines.sdk import OVER_RESTATE, Language, Target, measure, run_build
+from bench.harness.deployment import ROOT
 
 
 def node(driver: str, tree: Path = ROOT) -> list[str]:

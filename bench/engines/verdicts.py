@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bench.engines.results import EngineResult, Results
-from bench.rows import Limit, Row
+from bench.harness.rows import Limit, Row
 
 RUNS_MIN = 300
 """With fewer runs at a load, its p99 is too close to the slowest run to count."""

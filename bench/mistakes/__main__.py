@@ -16,10 +16,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import fusee
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import DBOS_SDK, TEMPORAL, TEMPORAL_SDK
 from bench.engines.install import Missing, require
 from bench.engines.servers import ServerError, Servers, start_temporal
+from bench.harness.deployment import ROOT, BenchmarkError
 from bench.mistakes.results import TITLES, Column, missed_bounds, publish, table
 from bench.mistakes.scenarios import SCENARIOS
 from bench.mistakes.trial import Outcome, Setup, outcome_of

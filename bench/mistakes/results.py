@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from bench.deployment import ROOT
+from bench.harness.deployment import ROOT
 from bench.mistakes.scenarios import SCENARIOS
 from bench.mistakes.trial import Outcome
-from bench.tables import markdown
+from bench.reporting.tables import markdown
 
 TITLES = {"fusee": "Fusee", "strict": "Fusee, `strict`", "temporal": "Temporal", "dbos": "DBOS"}
 WRONG_MAX = 5

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Literal, NamedTuple
 
-from bench.deployment import ROOT, BenchmarkError
+from bench.harness.deployment import ROOT, BenchmarkError
 from bench.mistakes.life import ENDING_FILE
 from bench.mistakes.programs import source_of
 from bench.mistakes.scenarios import Scenario

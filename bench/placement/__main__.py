@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from bench.__main__ import new_parser, run
-from bench.deployment import ROOT, compile_tree
 from bench.engines.catalog import TASK_CONTENDERS
 from bench.engines.install import install_all
+from bench.harness.deployment import ROOT, compile_tree
+from bench.harness.rows import Row, checked, failed_row, progress
 from bench.placement import tasks
 from bench.placement.measures import MEASURES
-from bench.rows import Row, checked, failed_row, progress
 from bench.server.measures import Plan
 
 MEASURE_S_MAX = 300.0

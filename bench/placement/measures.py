@@ -11,13 +11,13 @@ from functools import partial
 from pathlib import Path
 from tempfile import mkdtemp
 
-from bench.deployment import REPLICAS, ROOT, BenchmarkError, Deployment
+from bench.harness.deployment import REPLICAS, ROOT, BenchmarkError, Deployment
+from bench.harness.rows import Limit, Row
+from bench.harness.stats import p50
 from bench.placement.worker import FLEET_VARIABLE, IDLE
 from bench.placement.workflows import POOL, QUEUES, Span, empty_chain, fan_out
-from bench.rows import Limit, Row
 from bench.server.measures import Plan, ratio_row
 from bench.server.site import Site, cpu_s, new_id, open_site, settled_cpu_s
-from bench.stats import p50
 from cluster.local.children import Child
 
 WORKER = "bench.placement.worker"

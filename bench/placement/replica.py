@@ -1,9 +1,9 @@
-"""A replica that serves the pool with one slot. It takes requests as `bench.worker` does."""
+"""A replica that serves the pool with one slot. It takes the requests of `bench.harness.worker`."""
 
 from __future__ import annotations
 
+from bench.harness.worker import Worker, main
 from bench.placement.workflows import POOL, STEPS, Span, fan_out
-from bench.worker import Worker, main
 from fusee import Engine
 
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import msgspec
 
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.catalog import Contender
-from bench.rows import Row, checked, failed_row, progress
-from bench.stats import median_ratio, p50, p99
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.rows import Row, checked, failed_row, progress
+from bench.harness.stats import median_ratio, p50, p99
 
 SERVED = "fusee-served"
 TRIALS = 3

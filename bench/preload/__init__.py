@@ -8,7 +8,7 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from bench.deployment import BenchmarkError
+from bench.harness.deployment import BenchmarkError
 
 
 def preloading(name: str, place: Path) -> dict[str, str]:

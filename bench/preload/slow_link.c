@@ -1,6 +1,6 @@
 /* Copy one direction of a connection, and deliver each chunk a fixed time after it has arrived.
  *
- * The delays of successive chunks overlap, as they do on a long cable. bench/slow_link.py calls this
+ * The delays of successive chunks overlap, as they do on a long cable. bench/harness/slow_link.py calls this
  * in a thread, where it needs neither the interpreter lock nor much CPU time.
  */
 #define _GNU_SOURCE

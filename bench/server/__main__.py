@@ -11,8 +11,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from bench.__main__ import save
-from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
-from bench.rows import Row, checked, exit_code, failed_row, table
+from bench.harness.machine import CpuShare, NotADisk, check_disk, describe, header, warning
+from bench.harness.rows import Row, checked, exit_code, failed_row, table
 from bench.server.measures import MEASURES, Plan
 from fusee.cli.server import raise_file_limit
 from fusee.node.node_thread import new_loop

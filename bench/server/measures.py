@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import mkdtemp
 
-from bench.rows import Limit, Row, no_worse
+from bench.harness.rows import Limit, Row, no_worse
+from bench.harness.stats import gaps, p50, p99, spread, us
 from bench.server.site import (
     Site,
     cpu_s,
@@ -22,7 +23,6 @@ from bench.server.site import (
 )
 from bench.server.transport import Transports, round_trips_ns
 from bench.server.workflows import WORKFLOWS, chain, computation, go, paced, waiter
-from bench.stats import gaps, p50, p99, spread, us
 from cluster.local.failover import measure as measure_failovers
 from fusee import Engine
 from fusee.base.limits import SHARD_COUNT

@@ -11,11 +11,11 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from bench.deployment import ROOT, ChildProcess, run_fusee
-from bench.gains import Gain, Pair
-from bench.paired import on_last_core
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import Row
+from bench.harness.deployment import ROOT, ChildProcess, run_fusee
+from bench.harness.gains import Gain, Pair
+from bench.harness.paired import on_last_core
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import Row
 from bench.shapes.catalog import ENCRYPTED, PYTHON, WAKES
 
 WITH_KEY = "encrypted-"

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 import fusee
-from bench.deployment import ROOT, check_source
 from bench.engines.json_client import JsonClient
 from bench.engines.servers import HOST
+from bench.harness.deployment import ROOT, check_source
 from bench.shapes.catalog import Runs
 from bench.shapes.driver import Driver
 from bench.shapes.steps import READ, REVISE, read_text, revision_of, value_of

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from pydantic import BaseModel, ConfigDict
 
-from bench.payloads import NOW, ORDER_LINES, Line, State
+from bench.harness.payloads import NOW, ORDER_LINES, Line, State
 
 WORDS_PER_KB = 167
 

@@ -6,13 +6,13 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from bench.deployment import BenchmarkError
 from bench.engines.phases import arrivals
-from bench.gains import FLOOR, TAIL_FLOOR, Gain, Pair
+from bench.harness.deployment import BenchmarkError
+from bench.harness.gains import FLOOR, TAIL_FLOOR, Gain, Pair
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import UNREST, Limit, Row, failed_row, progress
+from bench.harness.stats import median_ratio, p50, p99
 from bench.ratios import disk_unrest
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import UNREST, Limit, Row, failed_row, progress
-from bench.stats import median_ratio, p50, p99
 from bench.tails.open_loop import floor_ms
 from bench.tails.trials import FULL, QUICK, Setup, Trials
 from bench.tails.worker import Figures

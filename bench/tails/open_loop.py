@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from bench.raw import RawWrites
+from bench.harness.raw import RawWrites
 
 TICK_S = 0.002
 """The loop is woken at least this often, to see whether it is blocked."""

@@ -11,8 +11,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Literal
 
-from bench.deployment import ATTEMPTS_MAX, ROOT, BenchmarkError, Deployment
-from bench.filled import CUSTOMERS, fill
+from bench.harness.deployment import ATTEMPTS_MAX, ROOT, BenchmarkError, Deployment
+from bench.harness.filled import CUSTOMERS, fill
 from bench.parked import id_of
 from bench.preload import preloading
 from bench.ratios import alternate

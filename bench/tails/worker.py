@@ -1,4 +1,4 @@
-"""A `bench.worker` that runs checkouts: three steps, each of which takes and returns the order."""
+"""A `bench.harness.worker` that runs checkouts: three steps that each take and return the order."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from uuid import uuid4
 
-from bench import worker
-from bench.deployment import BenchmarkError
 from bench.engines.phases import arrivals
-from bench.loads import peak_mib
-from bench.payloads import Order, State, order
-from bench.stats import p50, p99
+from bench.harness import worker
+from bench.harness.deployment import BenchmarkError
+from bench.harness.loads import peak_mib
+from bench.harness.payloads import Order, State, order
+from bench.harness.stats import p50, p99
 from bench.tails.open_loop import offer
 from fusee import Context, Query, step, workflow
 

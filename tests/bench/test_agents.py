@@ -2,10 +2,10 @@
 
 import pytest
 
-from bench.agents import cpu_row, journal_row
 from bench.engines.agents import added_row, ratio_row
 from bench.engines.catalog import CONTENDERS
-from bench.features import rows_of
+from bench.features.__main__ import rows_of
+from bench.features.agents import cpu_row, journal_row
 
 
 def samples(figure, plain, durable):

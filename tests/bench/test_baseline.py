@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from bench.deployment import compile_native, extract_commit
+from bench.harness.deployment import compile_native, extract_commit
 from fusee.record.codec import native
 
 pytest.importorskip("hatchling")

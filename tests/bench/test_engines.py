@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from bench.deployment import BenchmarkError
 from bench.engines import usage
 from bench.engines.__main__ import WINDOW_S, main
 from bench.engines.catalog import CONTENDERS, TEMPORAL, Contender
@@ -25,9 +24,10 @@ from bench.engines.schedule import TrialRunner, fitted_window, rotated, run_roun
 from bench.engines.servers import Servers
 from bench.engines.step import ORDER, count_down, pay_async, recording
 from bench.engines.verdicts import RUNS_MIN, p99_rows
-from bench.machine import NotADisk, check_disk
-from bench.payloads import State
-from bench.tables import headline_table
+from bench.harness.deployment import BenchmarkError
+from bench.harness.machine import NotADisk, check_disk
+from bench.harness.payloads import State
+from bench.reporting.tables import headline_table
 from tests.bench.samples import trial
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the benchmark reads /proc")

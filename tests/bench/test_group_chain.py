@@ -9,8 +9,8 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from bench.deployment import ROOT, ChildProcess
-from bench.tls_group import TlsGroup
+from bench.harness.deployment import ROOT, ChildProcess
+from bench.harness.tls_group import TlsGroup
 from cluster.local.ports import free_ports
 from tests.support.children import command, environment
 

@@ -10,13 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from bench import costs, cpu, paired, ratios
+from bench import costs, cpu, ratios
 from bench.__main__ import GAINS as NAMES
-from bench.deployment import ROOT, BenchmarkError, ChildProcess, Deployment, resolve_commit
-from bench.gains import NATIVE_TARGETS
-from bench.loads import Load, Sample
-from bench.paired import Side, Window, measure_pair
-from bench.rounds import Plan
+from bench.harness import paired
+from bench.harness.deployment import ROOT, BenchmarkError, ChildProcess, Deployment, resolve_commit
+from bench.harness.gains import NATIVE_TARGETS
+from bench.harness.loads import Load, Sample
+from bench.harness.paired import Side, Window, measure_pair
+from bench.harness.rounds import Plan
 
 GAINS = {gain.name: gain for gain in cpu.LOADS}
 RATIOS = {ratio.gain.name: ratio for ratio in (*ratios.LOCAL, *ratios.REPLICATED)}

@@ -11,15 +11,15 @@ import pytest
 
 from bench import report
 from bench.__main__ import save
-from bench.deployment import ROOT
 from bench.engines.catalog import CONTENDERS
 from bench.engines.results import Results, engine_result
 from bench.engines.shapes import count_row, shape_row
-from bench.gains import BASELINES, REFERENCE
-from bench.plots import LogAxis
+from bench.harness.deployment import ROOT
+from bench.harness.gains import BASELINES, REFERENCE
+from bench.harness.rows import Limit, Row, failed_row
 from bench.reopen import opening_row
-from bench.rows import Limit, Row, failed_row
-from bench.tables import duration
+from bench.reporting.plots import LogAxis
+from bench.reporting.tables import duration
 from tests.bench.samples import trial
 from tests.support.release import PREVIOUS_RELEASE
 

@@ -11,12 +11,12 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from bench import rounds
-from bench.deployment import BenchmarkError
-from bench.gains import Gain, Pair
-from bench.rounds import Plan, Series, take_rounds
-from bench.rows import Row, exit_code
-from bench.stats import ROUNDS_MIN, median_interval, p50
+from bench.harness import rounds
+from bench.harness.deployment import BenchmarkError
+from bench.harness.gains import Gain, Pair
+from bench.harness.rounds import Plan, Series, take_rounds
+from bench.harness.rows import Row, exit_code
+from bench.harness.stats import ROUNDS_MIN, median_interval, p50
 
 GAIN, OTHER = Gain("gain", "a gain"), Gain("other", "another gain")
 PLAN = Plan(Path(), Path())

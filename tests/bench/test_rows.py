@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from bench.machine import IN_MEMORY, NotADisk, check_disk, warning
-from bench.raw import RawWrites
-from bench.rows import Limit, Row, checked, exit_code, failed_row, no_worse, table
-from bench.stats import gaps, p50, p99, unrest
+from bench.harness.machine import IN_MEMORY, NotADisk, check_disk, warning
+from bench.harness.raw import RawWrites
+from bench.harness.rows import Limit, Row, checked, exit_code, failed_row, no_worse, table
+from bench.harness.stats import gaps, p50, p99, unrest
 from fusee.io.disk.mounts import find_mount
 
 

@@ -5,9 +5,9 @@ import sys
 import pytest
 
 from bench import code_cache
-from bench.deployment import ROOT
 from bench.engines.shapes import NAMES, count_row, shape_row
-from bench.rounds import Plan
+from bench.harness.deployment import ROOT
+from bench.harness.rounds import Plan
 from bench.shapes import measures
 from bench.shapes.driver import Driver
 from bench.shapes.program import Rounds, WrongResult

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.features import rows_of
+from bench.features.__main__ import rows_of
 
 
 @pytest.mark.real

@@ -14,10 +14,10 @@ from dataclasses import replace
 import pytest
 
 from bench import in_flight, store_bytes
-from bench.deployment import ROOT
+from bench.harness.deployment import ROOT
+from bench.harness.rounds import Plan
 from bench.preload import preloading
-from bench.rounds import Plan
-from bench.tables import tails_table
+from bench.reporting.tables import tails_table
 from bench.tails import measures
 from bench.tails.measures import MEASURES
 from bench.tails.open_loop import Timings, floor_ms, offer

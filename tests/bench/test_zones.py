@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from bench import zones
-from bench.tables import zones_table
+from bench.reporting.tables import zones_table
 
 
 @pytest.mark.parametrize(

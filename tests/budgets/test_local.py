@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from bench import loads
-from bench.payloads import ORDER_LINES
+from bench.harness import loads
+from bench.harness.payloads import ORDER_LINES
 from tests.support.apps.counter_app import count_up
 from tests.support.call_counts import CallCounts, counted_calls
 from tests.support.virtual_time import run_in_virtual_time

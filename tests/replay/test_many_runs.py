@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from bench import filled
+from bench.harness import filled
 from bench.parked import impatient, until_parked
 from fusee.base.deploy_verdict import DeployState
 from fusee.replay import sample

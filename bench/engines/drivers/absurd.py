@@ -26,7 +26,7 @@ from absurd_sdk import Absurd, TaskContext
 from bench.engines.drivers import Driver
 from bench.engines.servers import Servers, run_tool, start_postgresql
 from bench.engines.step import ORDER, count_down, pay
-from bench.payloads import Order, State
+from bench.harness.payloads import Order, State
 
 QUEUE = "bench"
 WORKERS = 8

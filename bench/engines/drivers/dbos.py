@@ -20,7 +20,7 @@ from dbos import DBOS
 from bench.engines.drivers import Driver
 from bench.engines.servers import Servers, start_postgresql
 from bench.engines.step import ORDER, count_down, pay
-from bench.payloads import State
+from bench.harness.payloads import State
 
 THREADS = 16
 """Fewer than the 20 connections of DBOS's pool, so that no workflow waits for a connection."""

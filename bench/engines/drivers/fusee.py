@@ -11,11 +11,11 @@ import sys
 from pathlib import Path
 
 import fusee
-from bench.deployment import ROOT, cluster_command, group_addresses
 from bench.engines.drivers import Driver
 from bench.engines.servers import Servers
 from bench.engines.step import ORDER, count_down_async, pay_async, recording
-from bench.payloads import State
+from bench.harness.deployment import ROOT, cluster_command, group_addresses
+from bench.harness.payloads import State
 from fusee import Cluster, Context, Engine, Queue, workflow
 
 QUEUE = Queue("bench", concurrency=100)

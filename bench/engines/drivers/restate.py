@@ -18,7 +18,7 @@ from bench.engines.drivers import Driver
 from bench.engines.json_client import JsonClient
 from bench.engines.servers import HOST, Servers, restate_settings, start_restate
 from bench.engines.step import ORDER, count_down_async, pay_async
-from bench.payloads import Order, State
+from bench.harness.payloads import Order, State
 from cluster.local.ports import free_ports
 
 RETURNS_INT, RETURNS_ORDER = restate.RunOptions(type_hint=int), restate.RunOptions(type_hint=Order)

@@ -21,7 +21,7 @@ from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 from bench.engines.drivers import Driver
 from bench.engines.servers import Servers, start_temporal
 from bench.engines.step import ORDER, count_down_async, pay_async
-from bench.payloads import State
+from bench.harness.payloads import State
 
 QUEUE = "bench"
 ACTIVITY_TIMEOUT = timedelta(seconds=60)

@@ -19,7 +19,7 @@ from random import Random
 
 import pytest
 
-from bench import filled
+from bench.harness import filled
 from bench.parked import id_of, impatient
 from cluster.local.ports import free_ports
 from fusee import Context, workflow

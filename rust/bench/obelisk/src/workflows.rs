@@ -30,7 +30,7 @@ impl Guest for Chains {
     }
 }
 
-/// Returns the order of `bench/payloads.py`.
+/// Returns the order of `bench/harness/payloads.py`.
 fn first_order() -> Order {
     let line = |quantity| Line {
         sku: format!("SKU-{quantity:06}"),

@@ -1,4 +1,4 @@
-"""Check that children and cancellations scale: `python -m bench.children [COUNT]`.
+"""Check that children and cancellations scale: `python -m bench.features.children [COUNT]`.
 
 Prints three ratios with their bounds, and exits with 1 if one is missed. COUNT is 10,000 by
 default. Each measurement runs in a process of its own, on a directory, and includes the run store's
@@ -18,8 +18,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from bench.harness.rows import Limit, Row, exit_code, table
 from bench.parked import id_of, impatient, resident_mib, until, until_parked
-from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, workflow
 from fusee.base.limits import MIB
 
@@ -101,7 +101,7 @@ def run_parts(place: Path, count: int, *parts: str) -> float:
     output = b""
     with tempfile.TemporaryDirectory(dir=place) as directory:
         for part in parts:
-            command = [sys.executable, "-m", "bench.children", str(count), part, directory]
+            command = [sys.executable, "-m", "bench.features.children", str(count), part, directory]
             output = subprocess.check_output(command)
     return float(output)
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from html import escape
 
 from bench.engines.results import EngineResult, Figures, Results
-from bench.stats import p50
-from bench.tables import duration
+from bench.harness.stats import p50
+from bench.reporting.tables import duration
 
 WIDTH = 840
 INK, MUTED, GRID = "#1f2328", "#59636e", "#d8dee4"

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from bench.engines.results import Results
 from bench.engines.shapes import AHEAD, BEHIND
-from bench.rows import Row
-from bench.stats import p50
-from bench.tables import NOT_MEASURED, WORKLOADS, duration, markdown
+from bench.harness.rows import Row
+from bench.harness.stats import p50
+from bench.reporting.tables import NOT_MEASURED, WORKLOADS, duration, markdown
 
 LANGUAGES = {"typescript": "TypeScript", "go": "Go", "java": "Java", "rust": "Rust"}
 SDK_LOADS = {

@@ -13,10 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bench.agent_loops import FRAMEWORKS
-from bench.deployment import ROOT, BenchmarkError
 from bench.engines.queues import FUSEE
-from bench.rows import Limit, Row
-from bench.stats import p50, spread
+from bench.harness.deployment import ROOT, BenchmarkError
+from bench.harness.rows import Limit, Row
+from bench.harness.stats import p50, spread
 
 TURNS, TURNS_QUICK = 50, 5
 LONG_TURNS, LONG_TURNS_QUICK = 500, 20

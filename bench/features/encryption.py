@@ -5,7 +5,7 @@ figure is the median of the rounds' ratios, and includes the threads of the run 
 exits with 1 if it is above the bound. It also reports the ratio for an engine in memory, where no
 write shares the cost.
 
-Run: python -m bench.encryption [--dir DIR] [--quick]
+Run: python -m bench.features.encryption [--dir DIR] [--quick]
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ import time
 from pathlib import Path
 from statistics import median
 
-from bench.rows import Limit, Row, exit_code, table
-from bench.stats import spread
+from bench.harness.rows import Limit, Row, exit_code, table
+from bench.harness.stats import spread
 from fusee import Context, Engine, workflow
 
 CPU_RATIO_MAX = 1.25

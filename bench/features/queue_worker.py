@@ -1,10 +1,10 @@
-"""The workflow and the queues of `bench.queues`, and a `bench.worker` that has them."""
+"""The workflow and the queues of `bench.features.queues`, and a worker that has them."""
 
 from __future__ import annotations
 
 import time
 
-from bench import worker
+from bench.harness import worker
 from fusee import Context, Queue, workflow
 
 BACKLOG = Queue("backlog", concurrency=100)

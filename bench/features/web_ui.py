@@ -1,6 +1,6 @@
 """Check that the cost of a page does not grow with a run or the store, and that steps stay cheap.
 
-    python -m bench.web_ui [--quick]
+    python -m bench.features.web_ui [--quick]
 
 Every figure is CPU time of the whole process, which has the engine, the UI and an HTTP client. The
 exit code is 1 if a bound is missed. `--quick` uses a tenth of the sizes, except for the smaller
@@ -19,8 +19,8 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from bench import day_of_runs
-from bench.rows import Limit, Row, exit_code, table
+from bench.features import day_of_runs
+from bench.harness.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, WorkflowFinished, workflow
 
 OPERATIONS, RUNS = 100_000, 1_000_000

@@ -1,4 +1,4 @@
-"""Check that the size of a queue's backlog costs nothing: `python -m bench.queues [RUNS]`.
+"""Check that the size of a queue's backlog costs nothing: `python -m bench.features.queues [RUNS]`.
 
 Compares a backlog of RUNS runs (default: 1,000,000) with one of a hundredth, which has a key for
 each run, and exits with 1 if a row misses its bound. bench/METHOD.md has the method.
@@ -21,14 +21,14 @@ from pathlib import Path
 from time import perf_counter, process_time
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from bench import filled, paired
-from bench.deployment import REPLICAS, ROOT, BenchmarkError, Deployment, compile_tree
-from bench.loads import Load
+from bench.features.queue_worker import BACKLOG, OTHER, job, served
+from bench.harness import filled, paired
+from bench.harness.deployment import REPLICAS, ROOT, BenchmarkError, Deployment, compile_tree
+from bench.harness.loads import Load
+from bench.harness.rows import Limit, Row, exit_code, no_worse, progress, table
+from bench.harness.stats import p50
 from bench.parked import id_of, impatient, resident_mib, until
-from bench.queue_worker import BACKLOG, OTHER, job, served
 from bench.ratios import alternate
-from bench.rows import Limit, Row, exit_code, no_worse, progress, table
-from bench.stats import p50
 from fusee import Engine
 from fusee.store.location import FILE
 
@@ -184,7 +184,7 @@ def medians(sample: Callable[[int], float], count: int) -> Pair:
 def start_group(stack: ExitStack, place: Path, origin: Path, store: Path, runs: int) -> Deployment:
     """Make a group from a copy of a standalone directory, and give each replica this store."""
     shutil.copytree(origin, place / REPLICAS[0])
-    group = Deployment(ROOT, place, is_replicated=True, module="bench.queue_worker")
+    group = Deployment(ROOT, place, is_replicated=True, module="bench.features.queue_worker")
     stack.enter_context(closing(group)).start("--from", REPLICAS[0])
     group.settle(REST_S)
     group.close()

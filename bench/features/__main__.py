@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from bench.__main__ import new_parser, run
-from bench.rows import Row, checked, failed_row, progress
+from bench.harness.rows import Row, checked, failed_row, progress
 
 FEATURES = (
     "children",
@@ -36,7 +36,7 @@ FEATURES = (
 
 def rows_of(name: str, above: Path, *, quick: bool) -> list[Row]:
     """Measure one feature. If that breaks, return a failed row, so that the others still run."""
-    measure = importlib.import_module(f"bench.{name}").measure
+    measure = importlib.import_module(f"bench.features.{name}").measure
     with (
         TemporaryDirectory(prefix=f"{name}-", dir=above) as place,
         ProcessPoolExecutor(1, get_context("spawn")) as process,

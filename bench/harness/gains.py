@@ -9,8 +9,8 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from bench.rows import Limit, Row
-from bench.stats import median_interval, p50
+from bench.harness.rows import Limit, Row
+from bench.harness.stats import median_interval, p50
 
 BASELINES = ("dbf1cead", "dc66346a")
 """The releases that have been the baseline. Only gains over one of them are published."""

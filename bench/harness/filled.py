@@ -4,7 +4,7 @@ An engine parks and finishes a few runs. Its store is then exported as chunks an
 checkpoint, with many copies of each run under other IDs. The log is unchanged, so an engine opens
 the directory as usual.
 
-    python -m bench.filled DIR PARKED FINISHED
+    python -m bench.harness.filled DIR PARKED FINISHED
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Compare idle schedules with parked runs, and measure a list of the schedules.
 
-    python -m bench.schedules DIR [COUNT]
+    python -m bench.features.schedules DIR [COUNT]
 
 Each kind is created and parked, and its directory is then opened by a new process, which measures
 some idle seconds. The exit code is 1 if the schedules take more memory or CPU than
@@ -20,8 +20,8 @@ from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
 
+from bench.harness.rows import Limit, Row, exit_code, table
 from bench.parked import id_of, impatient, resident_mib, until_parked
-from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Cron, Engine, workflow
 
 COUNT, COUNT_QUICK = 10_000, 100

@@ -7,7 +7,7 @@ from itertools import zip_longest
 
 from bench.engines.results import EngineResult, Results, Spread, StepFigures
 from bench.engines.trial import Workload
-from bench.rows import Row
+from bench.harness.rows import Row
 
 WORKLOADS: dict[Workload, str] = {"order": "with the order", "empty": "with empty steps"}
 NOT_MEASURED = "not measured"

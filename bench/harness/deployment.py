@@ -24,7 +24,7 @@ import msgspec
 
 from cluster.local.ports import free_ports
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 FUSEE_COMMAND = ("-c", "from fusee.cli.start import main; main()")
 """The arguments with which Python runs the `fusee` command of the tree on its path."""
 REPLICAS = ("a", "b", "c")
@@ -204,7 +204,7 @@ class Deployment:
         *,
         is_replicated: bool,
         has_server: bool = False,
-        module: str = "bench.worker",
+        module: str = "bench.harness.worker",
         variables: Mapping[str, str] | None = None,
     ) -> None:
         self._tree, self._directory, self._module = tree.resolve(), directory, module

@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from bench.deployment import BenchmarkError
-from bench.gains import Gain, Pair
-from bench.rows import Row, failed_row, progress
-from bench.stats import ROUNDS_MIN
+from bench.harness.deployment import BenchmarkError
+from bench.harness.gains import Gain, Pair
+from bench.harness.rows import Row, failed_row, progress
+from bench.harness.stats import ROUNDS_MIN
 
 TakeRound = Callable[[int, list[Gain]], Mapping[Gain, Pair]]
 """Takes a round's number and the gains that need it, and returns the figures of at least those."""

@@ -1,6 +1,6 @@
 """A process that repeats one load, and reports the CPU time of each repetition.
 
-    python -m bench.loads DIRECTORY LOAD
+    python -m bench.harness.loads DIRECTORY LOAD
 
 LOAD is a `Load` as JSON. The process prepares and warms up, prints the directory from which it
 imported Fusee, and waits for a line of input. Then it prints a `Sample` after each repetition,
@@ -32,9 +32,9 @@ from typing import Any
 import msgspec
 
 import fusee
-from bench import payloads
-from bench.deployment import FUSEE_COMMAND, BenchmarkError
-from bench.payloads import Message, Order, PlainOrder, Priority, Shipment, State
+from bench.harness import payloads
+from bench.harness.deployment import FUSEE_COMMAND, BenchmarkError
+from bench.harness.payloads import Message, Order, PlainOrder, Priority, Shipment, State
 from fusee import Context, Engine, Query, Signal, workflow
 
 BATCH_GC_THRESHOLDS, ADVISED_GC_THRESHOLDS = (50_000, 20, 100), (10_000, 1, 100)

@@ -1,7 +1,8 @@
 """Build a directory with a day's history of many runs, as the pages of the web UI meet it.
 
-The runs are copies of a few real ones (`bench.filled`), of as many workflows as the overview shows.
-Their starts are spread evenly over the last 24 hours, and their durations over the chart's bins.
+The runs are copies of a few real ones (`bench.harness.filled`), of as many workflows as the
+overview shows. Their starts are spread evenly over the last 24 hours, and their durations over the
+chart's bins.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from bench import filled
+from bench.harness import filled
 from bench.parked import id_of, impatient, until_parked
 from fusee import Context, Retry, WorkflowFailed, step, workflow
 from fusee.store.search.overview import PAGE_WORKFLOWS
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from bench.filled import Journaled
+    from bench.harness.filled import Journaled
 
 SPAN_US = 24 * 3600 * 1_000_000
 SHARES = {"waits": 49, "completes": 49, "fails": 1, "retries": 1}

@@ -1,4 +1,4 @@
-"""Check that bulk calls scale: `python -m bench.bulk [COUNT]`.
+"""Check that bulk calls scale: `python -m bench.features.bulk [COUNT]`.
 
 Prints the time of each call on COUNT runs, over that on a tenth as many, and exits with 1 if one
 misses its bound. COUNT is 10,000 by default. Each time is the least of three trials on a new
@@ -19,8 +19,8 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from bench.harness.rows import Limit, Row, exit_code, no_worse, table
 from bench.parked import id_of, until
-from bench.rows import Limit, Row, exit_code, no_worse, table
 from fusee import BulkResult, Context, Engine, workflow
 
 if TYPE_CHECKING:

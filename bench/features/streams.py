@@ -15,9 +15,9 @@ from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from bench.harness.rows import Limit, Row
+from bench.harness.stats import gaps, p50, p99, us
 from bench.parked import id_of, impatient, resident_mib, until_parked
-from bench.rows import Limit, Row
-from bench.stats import gaps, p50, p99, us
 from fusee import Context, Engine, Run, Stream, workflow
 from fusee.base.limits import KIB, MIB
 from fusee.log import batch

@@ -20,8 +20,8 @@ from statistics import fmean
 
 import msgspec
 
-from bench.deployment import ROOT, TIMEOUT_S, BenchmarkError, ChildProcess, check_source
-from bench.loads import Load, Sample
+from bench.harness.deployment import ROOT, TIMEOUT_S, BenchmarkError, ChildProcess, check_source
+from bench.harness.loads import Load, Sample
 
 
 @dataclass(frozen=True)
@@ -86,7 +86,12 @@ def on_last_core() -> Generator[None]:
 
 
 def _start(side: Side, directory: Path) -> ChildProcess:
-    arguments = ["-m", "bench.loads", str(directory), msgspec.json.encode(side.load).decode()]
+    arguments = [
+        "-m",
+        "bench.harness.loads",
+        str(directory),
+        msgspec.json.encode(side.load).decode(),
+    ]
     with on_last_core():
         return ChildProcess(side.tree, arguments, directory.with_suffix(".log"), side.python)
 

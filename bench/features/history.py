@@ -11,8 +11,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from bench.deployment import ROOT
-from bench.rows import Row
+from bench.harness.deployment import ROOT
+from bench.harness.rows import Row
 from fusee.base.limits import MIB
 
 SHAPES = {

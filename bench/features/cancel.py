@@ -1,6 +1,6 @@
 """Cancel many parked runs, and compare the growth of memory with the engine's budget for runs.
 
-    python -m bench.cancel DIR [COUNT]
+    python -m bench.features.cancel DIR [COUNT]
 
 Each run is replayed, calls one cleanup step and ends. The exit code is 1 if the resident memory
 grew by more than the budget.

@@ -16,7 +16,7 @@ from contextlib import ExitStack, contextmanager
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from bench.rows import Limit, Row
+from bench.harness.rows import Limit, Row
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, step, workflow
 
@@ -67,7 +67,14 @@ async def fan_out(ctx: Context, count: int) -> None:
 def served(place: Path, workers: int) -> Generator[Engine]:
     """Yield an engine whose step workers have all connected."""
     address = f"127.0.0.1:{free_ports(1)[0]}"
-    command = [sys.executable, "-m", "fusee.cli", "work", "bench.remote_steps", "--pool=bench"]
+    command = [
+        sys.executable,
+        "-m",
+        "fusee.cli",
+        "work",
+        "bench.features.remote_steps",
+        "--pool=bench",
+    ]
     with ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(dir=place))
         engine = stack.enter_context(

@@ -1,6 +1,6 @@
 """A process that hosts one Fusee engine and runs measurements on request.
 
-    python -m bench.worker DIRECTORY [NAME a=HOST:PORT b=HOST:PORT c=HOST:PORT]
+    python -m bench.harness.worker DIRECTORY [NAME a=HOST:PORT b=HOST:PORT c=HOST:PORT]
 
 DIRECTORY may be the URL of a server. The variable BENCH_BACKUP names a directory for a backup, and
 BENCH_CONFIG names a configuration file.
@@ -24,8 +24,8 @@ from pathlib import Path
 from typing import Any
 
 import fusee
-from bench.payloads import Order, State, order
-from bench.stats import gaps, p50
+from bench.harness.payloads import Order, State, order
+from bench.harness.stats import gaps, p50
 from fusee import Cluster, Context, Engine, Signal, Workflow, workflow
 
 RUN_STEPS = 10

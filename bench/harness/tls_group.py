@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from bench.deployment import REPLICAS, ROOT, cluster_command, group_addresses, run_fusee
+from bench.harness.deployment import REPLICAS, ROOT, cluster_command, group_addresses, run_fusee
 
 
 class TlsGroup:

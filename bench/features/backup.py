@@ -10,7 +10,7 @@
 The backup has the default settings and goes to a local directory, unless --config names a file
 with a [backup] table. The restores always use a local one. Exits with 1 if a bound is missed.
 
-Run: python -m bench.backup [--dir DIR] [--config FILE] [--quick]
+Run: python -m bench.features.backup [--dir DIR] [--config FILE] [--quick]
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ import time
 from pathlib import Path
 from statistics import median
 
-from bench.rows import Limit, Row, exit_code, table
-from bench.stats import spread
+from bench.harness.rows import Limit, Row, exit_code, table
+from bench.harness.stats import spread
 from fusee import Context, Engine, step, workflow
 from fusee.api.requests import BackupRequest
 from fusee.runtime.config_loader import load_config

@@ -10,8 +10,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from bench.raw import RawWrites
-from bench.stats import p50, p99, us
+from bench.harness.raw import RawWrites
+from bench.harness.stats import p50, p99, us
 from fusee.io.disk.mounts import find_disk, find_mount
 from fusee.record.codec import native
 

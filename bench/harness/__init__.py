@@ -1,0 +1,1 @@
+"""What the benchmarks share: processes to measure, paired rounds, statistics and verdicts."""

@@ -1,0 +1,15 @@
+"""The commands in the manuals of earlier releases still find what has moved."""
+
+import importlib.util
+from pathlib import Path
+
+import pytest
+
+from tests.support.children import ROOT
+
+
+@pytest.mark.parametrize("name", ["cancel", "children", "queues"])
+def test_a_benchmark_of_a_feature_has_its_earlier_name(name):
+    assert Path(importlib.util.find_spec(f"bench.{name}").origin).samefile(
+        ROOT / f"bench/features/{name}.py"
+    )
