@@ -1,6 +1,6 @@
 """Deliberate bugs (mutants), one per file. They prove that the checkers detect real mistakes.
 
-A bug lives in the folder of the package that it changes, and is named by its file name alone. It
+A bug lives below the folder of the package that it changes, and is named by its file name alone. It
 defines:
 
     DESCRIPTION     the mistake in one sentence, then the ids of the rules that it breaks

@@ -2,7 +2,7 @@
 
     python -m sim.scenarios NAME [--bug NAME]
 
-A scenario lives in the folder of the package that it tests, and is named by its file name alone.
+A scenario lives below the folder of the package that it tests, and is named by its file name alone.
 The first line of its docstring states the claim. Its function `play` takes one parameter, whose
 annotation selects a harness from `sim.harness`.
 

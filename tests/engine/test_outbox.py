@@ -16,8 +16,8 @@ from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing import Simulator
 from sim.harness.roles import RoleHarness
-from sim.scenarios.engine.children_start_and_report_once import Echoes
-from sim.scenarios.engine.close_policies_reach_every_child import Family
+from sim.scenarios.engine.outbox.close_policies_reach_every_child import Family
+from sim.scenarios.engine.projection.children_start_and_report_once import Echoes
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.embed.children.flows import FLOWS, go, spawner, status_of, waiter
 from tests.support.engines import engine_of, formatted

@@ -39,7 +39,7 @@ from sim.checkers.rebuilt_state import compare
 from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.a_deposed_engine_is_as_rebuilt import Orders
-from sim.scenarios.engine.runs_continue_without_a_gap import Relay
+from sim.scenarios.engine.ops.runs_continue_without_a_gap import Relay
 from sim.store.run_log import GROUP_ID, RunLog
 
 IDS = ("a", "b", "c")

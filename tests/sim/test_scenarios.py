@@ -8,7 +8,7 @@ import sim.scenarios
 from sim.harness.engine import EngineHarness
 from sim.harness.standalone_log import StandaloneLogHarness
 from sim.scenarios import ScenarioFailed
-from sim.scenarios.engine.results_are_recorded_before_they_are_used import Chain
+from sim.scenarios.engine.turns.results_are_recorded_before_they_are_used import Chain
 from tests.support.unsupported import skipped_if_not_here
 
 STAYS = {"overdue_timers_fire_in_order": pytest.mark.stays("how soon a run goes on")}

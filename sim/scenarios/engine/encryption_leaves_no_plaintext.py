@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sim.checkers.facts import TEST_KEY
 from sim.harness.engine import EngineHarness
-from sim.scenarios.engine.children_start_and_report_once import Echoes
+from sim.scenarios.engine.projection.children_start_and_report_once import Echoes
 
 
 def play(play: EngineHarness) -> None:

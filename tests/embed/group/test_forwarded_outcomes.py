@@ -20,7 +20,7 @@ from fusee.engine.residency.stall_reports import StalledReign
 from fusee.wire.calls import StepAttempt, StepOutcome
 from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness
-from sim.scenarios.engine.finished_work_counts import Jobs
+from sim.scenarios.engine.steps.finished_work_counts import Jobs
 from tests.support.aio import in_loop, until
 
 

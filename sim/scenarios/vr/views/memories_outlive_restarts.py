@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sim.protocol.restored_disk import copy_of
-from sim.scenarios.vr.older_copies_are_noticed import Behind
+from sim.scenarios.vr.repair.older_copies_are_noticed import Behind
 
 
 def play(play: Behind) -> None:

@@ -9,7 +9,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 from sim.harness.roles import RoleHarness
-from sim.scenarios.engine.finished_work_counts import GIVE_UP, Jobs
+from sim.scenarios.engine.steps.finished_work_counts import GIVE_UP, Jobs
 
 if TYPE_CHECKING:
     from fusee.sdk.current import StepContext

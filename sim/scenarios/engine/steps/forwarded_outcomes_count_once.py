@@ -12,7 +12,7 @@ from fusee.engine.runs.lifecycle import reload
 from fusee.engine.steps.outcome_transfer import accept, pending_attempts
 from fusee.wire.calls import StepOutcome
 from sim.harness.roles import RoleHarness
-from sim.scenarios.engine.finished_work_counts import Jobs
+from sim.scenarios.engine.steps.finished_work_counts import Jobs
 
 if TYPE_CHECKING:
     from sim.harness.engine_group import InMemoryReplica

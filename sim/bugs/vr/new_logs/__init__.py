@@ -1,0 +1,1 @@
+"""Bugs of the choice and the installation of a new view's log in `fusee.vr`."""

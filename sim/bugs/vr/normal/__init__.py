@@ -1,0 +1,1 @@
+"""Bugs of normal operation in `fusee.vr`."""

@@ -1,0 +1,1 @@
+"""Bugs of repair and restarts in `fusee.vr`."""

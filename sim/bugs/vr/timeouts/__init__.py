@@ -1,0 +1,1 @@
+"""Bugs of timeouts in `fusee.vr`."""

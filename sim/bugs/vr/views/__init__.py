@@ -1,0 +1,1 @@
+"""Bugs of view changes in `fusee.vr`."""

@@ -1,0 +1,1 @@
+"""Scenarios that test the choice and the installation of a new view's log in `fusee.vr`."""

@@ -1,0 +1,1 @@
+"""Scenarios that test normal operation in `fusee.vr`."""

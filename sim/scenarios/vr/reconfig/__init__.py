@@ -1,0 +1,1 @@
+"""Scenarios that test `fusee.vr.reconfig`."""

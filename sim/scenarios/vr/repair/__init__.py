@@ -1,0 +1,1 @@
+"""Scenarios that test repair and restarts in `fusee.vr`."""

@@ -1,0 +1,1 @@
+"""Scenarios that test timeouts in `fusee.vr`."""

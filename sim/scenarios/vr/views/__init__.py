@@ -1,0 +1,1 @@
+"""Scenarios that test view changes in `fusee.vr`."""
