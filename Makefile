@@ -387,8 +387,8 @@ test-helm: $(DEV) ## lint and render the Helm chart, without a cluster
 
 PROMTOOL ?= promtool
 alerts: $(DEV) ## test the alert rules and lint a replica's metrics; needs Prometheus's promtool
-	@$(PROMTOOL) check rules --lint-fatal cluster/prometheus/fusee.rules.yml
-	@$(PROMTOOL) test rules cluster/prometheus/fusee.rules.test.yml
+	@$(PROMTOOL) check rules --lint-fatal cluster/deploy/prometheus/fusee.rules.yml
+	@$(PROMTOOL) test rules cluster/deploy/prometheus/fusee.rules.test.yml
 	@$(BIN)/python -m tests.admin.scrapes | $(PROMTOOL) check metrics
 
 PROMETHEUS ?= prometheus

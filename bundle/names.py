@@ -65,7 +65,7 @@ def _read_manifests() -> Names:
         maven=first("java/pom.xml", "<groupId>(.+?)<"),
         crate=first("rust/Cargo.toml", '^name = "(.+)"'),
         galaxy=first("ansible/galaxy.yml", r"^namespace: (\S+)"),
-        chart=first("cluster/helm/fusee/Chart.yaml", r"^name: (\S+)"),
+        chart=first("cluster/deploy/helm/fusee/Chart.yaml", r"^name: (\S+)"),
     )
 
 

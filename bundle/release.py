@@ -93,7 +93,7 @@ def build() -> list[Path]:
     build_wheels(DIST / SOURCE, DIST)
     galaxy = ROOT / ".venv-ansible/bin/ansible-galaxy"
     run(galaxy, "collection", "build", "--force", "--output-path", DIST, ROOT / "ansible")
-    run(HELM, "package", "--destination", DIST / "helm", ROOT / "cluster/helm/fusee")
+    run(HELM, "package", "--destination", DIST / "helm", ROOT / "cluster/deploy/helm/fusee")
     if not NAMES.are_placeholders:  # Anyone could publish the placeholder of the platform package.
         npm.pack_for_registry(DIST / npm.SDK_FILE, DIST / "npm")
     manual = archives.read_folder(ROOT / "build/site")

@@ -47,7 +47,7 @@ def test_only_messages_for_engines_without_peers_advise_a_backup():
 
 @pytest.mark.manual
 def test_no_page_advises_a_backup_without_saying_for_which_engines():
-    patterns = "*.md", "docs/**/*.md", "ansible/**/*.md", "cluster/prometheus/*.yml"
+    patterns = "*.md", "docs/**/*.md", "ansible/**/*.md", "cluster/deploy/prometheus/*.yml"
     pages = [path for pattern in (*patterns, "fusee/**/*.html") for path in ROOT.glob(pattern)]
 
     found = [line for path in pages for line in unconditional_advice(path.read_text())]

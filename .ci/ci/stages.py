@@ -83,7 +83,7 @@ def _python(version: str, minutes: float, targets: str = "test-pythons") -> Stag
         minutes,
         f"make {targets} VERSIONS={version}",
         _INTERPRETER,
-        f"{_ENGINE_TESTS} {_PAGES} cluster/prometheus "
+        f"{_ENGINE_TESTS} {_PAGES} cluster/deploy/prometheus "
         + _below("tests", "budgets compat io node telemetry testing"),
         f".venv-{version}",
     )
@@ -95,7 +95,7 @@ def _loops(part: str, minutes: float) -> Stage:
         minutes,
         f"make test-pythons VERSIONS=3.14 SET_UP_ONLY=1 && make test-loops-{part}",
         _LOOPS,
-        f"{_ENGINE_TESTS} {_PAGES} cluster/prometheus "
+        f"{_ENGINE_TESTS} {_PAGES} cluster/deploy/prometheus "
         + _below("tests", "compat io node telemetry test_loop_option.py"),
         ".venv-3.14",
     )
@@ -169,8 +169,8 @@ _PARTS = (
         "addons",
         4.4,
         "make test-addons",
-        f"fusee {_ADDON_TESTS} tests/support tests/conftest.py bench cluster/*.py cluster/grafana"
-        " cluster/prometheus",
+        f"fusee {_ADDON_TESTS} tests/support tests/conftest.py bench cluster/*.py"
+        " cluster/deploy/grafana cluster/deploy/prometheus",
         f"{_PAGES} {_BOTH_SIDES}",
         "cc",
     ),
@@ -335,7 +335,7 @@ _INTEGRATIONS = (
         "alerts",
         1.2,
         ".ci/alerts",
-        "fusee/admin cluster/grafana cluster/prometheus tests/metrics .ci/alerts",
+        "fusee/admin cluster/deploy/grafana cluster/deploy/prometheus tests/metrics .ci/alerts",
         "tests/admin/scrapes.py",
         "prometheus .venv/prometheus",
     ),
@@ -343,7 +343,7 @@ _INTEGRATIONS = (
         "helm",
         1.0,
         "make test-helm",
-        "cluster/helm cluster/prometheus cluster/grafana tests/helm .ci/helm"
+        "cluster/deploy/helm cluster/deploy/prometheus cluster/deploy/grafana tests/helm .ci/helm"
         " docs/run/kubernetes.md",
         "docs/reference/metrics.md",
         "helm .venv-conda-helm-*",
@@ -352,7 +352,7 @@ _INTEGRATIONS = (
         "ansible",
         3.7,
         "make test-ansible",
-        "ansible cluster/compose cluster/kubernetes examples/shop",
+        "ansible cluster/deploy/compose cluster/deploy/kubernetes examples/shop",
         "fusee docs/reference/metrics.md README.md ansible/*.md bundle/description.py",
         ".venv-ansible",
     ),
@@ -474,7 +474,7 @@ _PLATFORMS = (
         5.4,
         "make test-core-floors",
         "pyproject.toml .ci/floors fusee/store",
-        f"tests {_PAGES} cluster/prometheus examples",
+        f"tests {_PAGES} cluster/deploy/prometheus examples",
         "micromamba .venv-floors .venv-conda-sqlite-*",
     ),
     Stage(
@@ -537,7 +537,7 @@ _PLATFORMS = (
         "kubernetes",
         20.0,
         ".ci/kubernetes",
-        "cluster/kubernetes_lab cluster/helm fusee/cli/kubernetes .ci/kubernetes",
+        "cluster/kubernetes_lab cluster/deploy/helm fusee/cli/kubernetes .ci/kubernetes",
         "examples/shop cluster README.md bundle/description.py",
     ),
 )

@@ -14,10 +14,10 @@ import yaml
 ROOT = Path(__file__).resolve().parents[2]
 KUBERNETES = [
     document
-    for path in sorted((ROOT / "cluster/kubernetes").rglob("*.yml"))
+    for path in sorted((ROOT / "cluster/deploy/kubernetes").rglob("*.yml"))
     for document in yaml.safe_load_all(path.read_text())
 ]
-COMPOSE_DIR = ROOT / "cluster/compose"
+COMPOSE_DIR = ROOT / "cluster/deploy/compose"
 
 
 def fusee(*arguments, **variables):

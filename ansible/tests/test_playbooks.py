@@ -54,8 +54,10 @@ def test_the_argument_specs_describe_every_default(role):
 def test_the_built_collection_has_every_rule_file_and_dashboard():
     cluster = SOURCE.parent / "cluster"
     shipped = (installed() / "roles/fusee_monitoring/files").rglob("*.*")
-    sources = [cluster / "prometheus/fusee.rules.yml"]
-    sources += [path for kind in ("json", "yml") for path in cluster.glob(f"grafana/**/*.{kind}")]
+    sources = [cluster / "deploy/prometheus/fusee.rules.yml"]
+    sources += [
+        path for kind in ("json", "yml") for path in cluster.glob(f"deploy/grafana/**/*.{kind}")
+    ]
 
     assert sorted(p.read_bytes() for p in shipped) == sorted(p.read_bytes() for p in sources)
 

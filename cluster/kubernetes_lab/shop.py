@@ -44,7 +44,7 @@ class Shop:
         """Install or upgrade the release."""
         values = self.values | changes
         settings = (f"--set-json={key}={json.dumps(value)}" for key, value in values.items())
-        upgrade = ("upgrade", "--install", "shop", "cluster/helm/fusee", "--timeout=12m")
+        upgrade = ("upgrade", "--install", "shop", "cluster/deploy/helm/fusee", "--timeout=12m")
         self.target.helm(*upgrade, *flags, *settings)
         self.values = values
 

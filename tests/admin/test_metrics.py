@@ -236,7 +236,7 @@ def test_without_the_extra_probes_answer_and_metrics_say_what_to_install():
 @pytest.mark.manual
 def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
     page = (ROOT / "docs/reference/metrics.md").read_text()
-    rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
+    rules = (ROOT / "cluster/deploy/prometheus/fusee.rules.yml").read_text()
     everything = scrape(knowing_everything())
 
     assert set(re.findall(r"^\| `(fusee_\w+)`", page, re.M)) == NAMES
@@ -251,8 +251,8 @@ def test_each_metric_is_written_down_and_each_alert_asks_for_what_there_is():
 
 @pytest.mark.manual
 def test_each_alert_has_a_test_and_links_to_its_section_of_the_runbook():
-    rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_text()
-    tests = (ROOT / "cluster/prometheus/fusee.rules.test.yml").read_text()
+    rules = (ROOT / "cluster/deploy/prometheus/fusee.rules.yml").read_text()
+    tests = (ROOT / "cluster/deploy/prometheus/fusee.rules.test.yml").read_text()
     sections = re.findall(r"^### (Fusee\w+)$", (ROOT / "docs/monitoring.md").read_text(), re.M)
     alerts = re.findall(r"alert: (\w+)", rules)
 

@@ -94,7 +94,7 @@ def test_the_description_for_pypi_has_no_relative_link():
 
 
 def test_the_chart_has_the_files_behind_its_links_and_renders(tmp_path):
-    rules = (ROOT / "cluster/prometheus/fusee.rules.yml").read_bytes()
+    rules = (ROOT / "cluster/deploy/prometheus/fusee.rules.yml").read_bytes()
     arguments = ("shop", DIST / release.CHART, "--set", "image=shop:1", "--kube-version", "1.30.0")
 
     assert rules in [file.data for file in archives.read(DIST / release.CHART).values()]

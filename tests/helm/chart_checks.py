@@ -18,7 +18,7 @@ from fusee import __version__
 from fusee.cli.kubernetes.plan import FLEET_LABEL
 
 ROOT = Path(__file__).parents[2]
-CHART = ROOT / "cluster/helm/fusee"
+CHART = ROOT / "cluster/deploy/helm/fusee"
 EVERYTHING = {
     "mode": "server",
     "replicas": 5,
@@ -349,8 +349,8 @@ def test_the_chart_has_the_licences_of_the_repository():
 
 
 def test_the_alerts_and_dashboards_are_those_of_the_repository(everything):
-    rules = yaml.safe_load((ROOT / "cluster/prometheus/fusee.rules.yml").read_text())
-    files = (ROOT / "cluster/grafana/dashboards").iterdir()
+    rules = yaml.safe_load((ROOT / "cluster/deploy/prometheus/fusee.rules.yml").read_text())
+    files = (ROOT / "cluster/deploy/grafana/dashboards").iterdir()
     dashboards = everything["ConfigMap/shop-dashboards"]["data"]
 
     assert everything["PrometheusRule/shop"]["spec"] == rules

@@ -30,8 +30,8 @@ from tests.support.groups.clusters import NAMES, replicas
 from tests.support.groups.probes import ask
 
 ROOT = Path(__file__).parents[2]
-FILES = sorted((ROOT / "cluster/grafana/dashboards").glob("*.json"))
-OF_WORKERS = ROOT / "cluster/grafana/dashboards/fusee-workers.json"
+FILES = sorted((ROOT / "cluster/deploy/grafana/dashboards").glob("*.json"))
+OF_WORKERS = ROOT / "cluster/deploy/grafana/dashboards/fusee-workers.json"
 PROMETHEUS = os.environ.get("PROMETHEUS")
 PATIENCE_S = 90
 """Only a failing test waits this long."""
@@ -39,12 +39,14 @@ PATIENCE_S = 90
 
 def test_the_committed_json_is_what_the_source_builds():
     pytest.importorskip("grafana_foundation_sdk")
-    from cluster.grafana.layout import DASHBOARDS
-    from cluster.grafana.panels import json_of
+    from cluster.deploy.grafana.layout import DASHBOARDS
+    from cluster.deploy.grafana.panels import json_of
 
     built = {dashboard.uid: json_of(dashboard) for dashboard in DASHBOARDS}
 
-    assert {path.stem: path.read_text() for path in FILES} == built, "python -m cluster.grafana"
+    assert {path.stem: path.read_text() for path in FILES} == built, (
+        "python -m cluster.deploy.grafana"
+    )
 
 
 def queries_of(path: Path) -> dict[str, str]:
@@ -99,7 +101,7 @@ def prometheus(directory: Path, targets: list[str], port: int, workers: tuple[st
     ]
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-        "rule_files": [str(ROOT / "cluster/prometheus/fusee.rules.yml")],
+        "rule_files": [str(ROOT / "cluster/deploy/prometheus/fusee.rules.yml")],
         "scrape_configs": jobs,
     }
     (directory / "prometheus.yml").write_text(json.dumps(config))

@@ -30,7 +30,7 @@ from tests.support.aio import in_loop, let_pass, until
 from tests.support.fakes.fake_replicas import staged
 from tests.support.problems import Surfaces
 
-RULES = Path(__file__).parents[3] / "cluster/prometheus/fusee.rules.yml"
+RULES = Path(__file__).parents[3] / "cluster/deploy/prometheus/fusee.rules.yml"
 RUNBOOK = Path(__file__).parents[3] / "docs/monitoring.md"
 
 

@@ -1,1 +1,1 @@
-../../../../cluster/prometheus/fusee.rules.yml
+../../../../cluster/deploy/prometheus/fusee.rules.yml

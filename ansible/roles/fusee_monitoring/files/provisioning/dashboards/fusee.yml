@@ -1,1 +1,1 @@
-../../../../../../cluster/grafana/provisioning/dashboards/fusee.yml
+../../../../../../cluster/deploy/grafana/provisioning/dashboards/fusee.yml

@@ -1,1 +1,1 @@
-../../../../../../cluster/grafana/provisioning/datasources/fusee.yml
+../../../../../../cluster/deploy/grafana/provisioning/datasources/fusee.yml

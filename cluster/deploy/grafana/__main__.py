@@ -1,11 +1,11 @@
-"""Write the JSON of each dashboard to cluster/grafana/dashboards/."""
+"""Write the JSON of each dashboard to cluster/deploy/grafana/dashboards/."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.grafana.layout import DASHBOARDS
-from cluster.grafana.panels import json_of
+from cluster.deploy.grafana.layout import DASHBOARDS
+from cluster.deploy.grafana.panels import json_of
 
 if __name__ == "__main__":
     for dashboard in DASHBOARDS:

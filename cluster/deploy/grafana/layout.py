@@ -6,7 +6,7 @@ is not scraped from the operator. Tiles come in rows of six, and other panels in
 
 from __future__ import annotations
 
-from cluster.grafana.panels import Dashboard, Panel
+from cluster.deploy.grafana.panels import Dashboard, Panel
 
 GROUP = 'cluster="$cluster"'
 REPLICA = f'{GROUP},instance="$instance"'

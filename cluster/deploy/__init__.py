@@ -1,0 +1,1 @@
+"""What users deploy: the Helm chart, plain manifests, alerts and dashboards."""
