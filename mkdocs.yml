@@ -125,7 +125,6 @@ nav:
       - docs/run/deploy-check.md
       - docs/run/ansible.md
       - docs/run/kubernetes.md
-      - docs/run/containers.md
       - Security:
           - SECURITY.md
           - docs/run/encryption.md
@@ -177,7 +176,6 @@ nav:
       - Languages:
           - docs/languages/index.md
           - docs/languages/typescript.md
-          - TypeScript with the bundle: docs/languages/typescript-quickstart.md
           - docs/languages/typescript-testing.md
           - docs/languages/typescript-threads.md
           - docs/languages/typescript-tools.md

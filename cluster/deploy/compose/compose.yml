@@ -1,5 +1,5 @@
 # The example shop as a group of three replicas on one machine, for trying it out.
-# docs/run/containers.md has the steps.
+# cluster/deploy/README.md has the steps.
 name: shop
 
 x-environment: &environment

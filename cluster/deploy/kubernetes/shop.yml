@@ -1,4 +1,4 @@
-# The example shop as a group of three replicas. docs/run/containers.md has the steps.
+# The example shop as a group of three replicas. cluster/deploy/README.md has the steps.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# A pool of step workers for the group of ../shop.yml. docs/run/containers.md has the steps.
+# A pool of step workers for the group of ../shop.yml. cluster/deploy/README.md has the steps.
 apiVersion: v1
 kind: Service
 metadata:
