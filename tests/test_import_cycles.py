@@ -19,6 +19,9 @@ PACKAGES = (
     "server",
     "worker",
     "step_worker",
+    "integrations",
+    "io",
+    "journal",
 )
 SDK_BACK_REFERENCES = {
     "activation": (

@@ -12,7 +12,8 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import dir_option, output_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
 from fusee.io.encryption.key_file import activate_key, add_key
-from fusee.io.encryption.keys import id_of_key, read_key_file
+from fusee.io.encryption.key_ids import id_of_key
+from fusee.io.encryption.keys import read_key_file
 from fusee.offline.key_usage import read_key_usage
 
 if TYPE_CHECKING:

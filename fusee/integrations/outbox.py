@@ -24,7 +24,6 @@ from fusee.base.measurements import OutboxUsage
 from fusee.client.deferred_starts import check_queue, lane_of, undefined_queue
 from fusee.integrations.connection import from_stored, to_stored
 from fusee.integrations.outbox_scope import outbox_scope
-from fusee.integrations.redelivery import LAPSED, MARK
 from fusee.io.host.simulated import is_simulated
 
 if TYPE_CHECKING:
@@ -44,6 +43,9 @@ IDLE_S_MAX = 10
 """PostgreSQL ends a relay's transaction after this pause, so that its row locks stop no other."""
 ON_WRITE: dict[Callable[[], None], str] = {}
 """What wakes each relay of this process, with the name of its outbox (DB-20)."""
+MARK = "; it may have arrived after "
+"""In the error of a row whose outcome is unknown, this precedes the microseconds since 1970."""
+_LAPSED = f"OutcomeUnknown: a relay has not reported back{MARK}"
 
 OutboxRequest = StartRequest | SignalRequest
 _decode = msgspec.msgpack.Decoder(OutboxRequest).decode
@@ -234,7 +236,7 @@ class Outbox:
                 latest_us=until_us + AHEAD_US_MAX,
                 lease_us=until_us - now_us,
                 marked=f"%{MARK}%",
-                lapsed=LAPSED,
+                lapsed=_LAPSED,
             )
             leased = await connection.execute(_with_ids(_READ_LEASED, batch.ids), lease=lease)
         rows = {row[0]: Row(*row) for row in leased.rows}

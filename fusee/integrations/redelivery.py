@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from fusee.api import requests
 from fusee.base import errors
 from fusee.base.logging import logger
+from fusee.integrations.outbox import MARK
 from fusee.sdk.workflow import RETENTION_S_MIN
 
 if TYPE_CHECKING:
@@ -21,9 +22,6 @@ if TYPE_CHECKING:
     from fusee.sdk.registry import Registry
 
 LOGGER = logger("fusee.database")
-MARK: Final = "; it may have arrived after "
-"""Microseconds since 1970 follow it."""
-LAPSED: Final = f"OutcomeUnknown: a relay has not reported back{MARK}"
 CHECKED_RUNS_MAX = 100
 """The engine searches no more runs of an ID for a repeated signal."""
 CLOCK_MARGIN_US = 60_000_000

@@ -25,7 +25,15 @@ from fusee.client.deferred_starts import holds_lane
 from fusee.integrations import pruning, redelivery
 from fusee.integrations.backlog import Backlog
 from fusee.integrations.connection import code_of, is_clear, is_transient, summary_of
-from fusee.integrations.outbox import ON_WRITE, RETRY_S_MIN, Batch, Failure, lane_in, retry_delay_s
+from fusee.integrations.outbox import (
+    MARK,
+    ON_WRITE,
+    RETRY_S_MIN,
+    Batch,
+    Failure,
+    lane_in,
+    retry_delay_s,
+)
 from fusee.integrations.relay_calls import DatabaseCalls
 
 if TYPE_CHECKING:
@@ -315,7 +323,7 @@ class Relay:
                 return _End.REFUSED
             if sent_us is None and is_sent and redelivery.may_have_arrived(error):
                 sent_us = batch.since_us
-            mark = "" if sent_us is None else f"{redelivery.MARK}{sent_us}"
+            mark = "" if sent_us is None else f"{MARK}{sent_us}"
             batch.failed[row.id] = failure._replace(error=failure.error + mark)
             return _End.WAITING if holds_lane(failure.error) else _End.STUCK
         batch.delivered.append(row.id)

@@ -7,7 +7,7 @@ longer makes. A read that the journal lacks gets the time of its turn, which the
 from __future__ import annotations
 
 from bisect import bisect_right
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Protocol, cast
 
 import msgspec
 
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.journal.history import History
-    from fusee.journal.machine import Machine
-    from fusee.record.kinds import Completed, Drawn
+    from fusee.journal.texts import RunFacts
+    from fusee.record.kinds import AnyRecord, Completed, Drawn
 
 
 class TimeHints(msgspec.Struct, frozen=True):
@@ -37,6 +37,33 @@ class OtherTimesNeeded(FullReplayNeeded):
 
     def __init__(self, hints: TimeHints) -> None:
         self.hints = hints
+
+
+class Replay(Protocol):
+    """What the reads of the time use of a run's `Machine`."""
+
+    facts: RunFacts
+    now_us: int
+    position: int
+    out: list[AnyRecord]
+
+    @property
+    def next_position(self) -> int:
+        """The position that the next operation gets."""
+        ...
+
+    @property
+    def next_call(self) -> int:
+        """The same for a call that is no read of the time."""
+        ...
+
+    @property
+    def mismatch(self) -> object:
+        """Why the replay cannot go on, or None."""
+        ...
+
+    @mismatch.setter
+    def mismatch(self, error: OtherTimesNeeded, /) -> None: ...
 
 
 def time_in(record: Drawn) -> tuple[int, int]:
@@ -77,12 +104,12 @@ class TimeReads:
         """The next position at the last added read, and how many such reads this load records."""
         self._positions: list[int] | None = None
 
-    def note(self, machine: Machine, record: Drawn) -> None:
+    def note(self, machine: Replay, record: Drawn) -> None:
         """Advance the run's clock to a recorded read."""
         self.read_us, self.offset_us = time_in(record)
         machine.now_us = max(machine.now_us, self.read_us + self.offset_us)
 
-    def upcoming(self, machine: Machine, history: History) -> tuple[int, int] | None:
+    def upcoming(self, machine: Replay, history: History) -> tuple[int, int] | None:
         """Return the time and the offset that the next read gets, or None for the present time."""
         if self.is_recorded(machine, history):
             return time_in(_read_at(history, machine.next_position))
@@ -92,14 +119,14 @@ class TimeReads:
             return None  # The code goes on where no earlier code has been.
         return self._time_of_turn(machine, history)
 
-    def is_recorded(self, machine: Machine, history: History) -> bool:
+    def is_recorded(self, machine: Replay, history: History) -> bool:
         """Return whether the next position has a read that the code may repeat in this turn."""
         position = machine.next_position
         turn = history.reads.get(position)
         is_early = 0 < self.hints.early_from <= position
         return turn is not None and (is_early or turn <= history.turn)
 
-    def add(self, machine: Machine, history: History, time: tuple[int, int]) -> bool:
+    def add(self, machine: Replay, history: History, time: tuple[int, int]) -> bool:
         """Note a read that the journal lacks. Return whether it must be recorded.
 
         At the end of the journal it must, because a later read of the same turn would otherwise be
@@ -111,7 +138,7 @@ class TimeReads:
         self._appended += is_at_end
         return is_at_end
 
-    def _time_of_turn(self, machine: Machine, history: History) -> tuple[int, int]:
+    def _time_of_turn(self, machine: Replay, history: History) -> tuple[int, int]:
         """Return the turn's time on the run's clock, between the neighbouring reads."""
         turn_us = machine.now_us
         earlier = [one for one in machine.facts.corrections.entries if one.at_us <= turn_us]
@@ -124,14 +151,14 @@ class TimeReads:
             time_us = min(time_us, time_in(following)[0])
         return max(time_us, self.read_us), offset_us
 
-    def next_recorded(self, machine: Machine, history: History) -> Drawn | None:
+    def next_recorded(self, machine: Replay, history: History) -> Drawn | None:
         """Return the first recorded read that the replay has not passed, in whichever turn."""
         if self._positions is None:
             self._positions = list(history.reads)
         index = bisect_right(self._positions, machine.position)
         return _read_at(history, self._positions[index]) if index < len(self._positions) else None
 
-    def skip_before_call(self, machine: Machine, history: History) -> None:
+    def skip_before_call(self, machine: Replay, history: History) -> None:
         """Skip the reads at the next positions, because the code calls another operation."""
         position = machine.next_position
         if self._added_at == position and not self.is_recorded(machine, history):
@@ -139,14 +166,14 @@ class TimeReads:
             machine.mismatch = OtherTimesNeeded(TimeHints(early_from=position))
         self._skip(machine, history, machine.next_call)
 
-    def skip_at_rest(self, machine: Machine, history: History, upcoming: Completed | None) -> None:
+    def skip_at_rest(self, machine: Replay, history: History, upcoming: Completed | None) -> None:
         """Skip the remaining reads of a turn, unless the code still owes the call after them."""
         end = positions_around(history, machine.next_position)[-1]
         call = None if end in history.reads else history.scheduled.get(end)
         if call is None or upcoming is None or call.at_us >= upcoming.at_us:
             self._skip(machine, history, end)
 
-    def _skip(self, machine: Machine, history: History, end: int) -> None:
+    def _skip(self, machine: Replay, history: History, end: int) -> None:
         if end > machine.next_position:
             machine.position = end - 1
             self.note(machine, _read_at(history, machine.position))

@@ -19,7 +19,7 @@ from fusee.admin.status.group_view import State
 from fusee.admin.status.poll import poll_group
 from fusee.base.errors import FuseeError
 from fusee.engine.encryption.stored_keys import key_ids_of
-from fusee.io.encryption.keys import id_of_key
+from fusee.io.encryption.key_ids import id_of_key
 from fusee.testing.world.world import Settings
 from sim.cluster.loops import ThreadLoop
 from sim.health.application import TEXT, WORKFLOWS, ConfiguredCluster, echo, nested, waits

@@ -11,7 +11,7 @@ import pytest
 
 from fusee import Context, Engine, KeyMissing, RunHeld, WorkflowFailed, workflow
 from fusee.base.limits import SHARD_COUNT
-from fusee.io.encryption.keys import id_of_key
+from fusee.io.encryption.key_ids import id_of_key
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.runs import read_runs

@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, KeyMissing, UpgradeRequired, workflow
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.io.encryption.keys import id_of_key
+from fusee.io.encryption.key_ids import id_of_key
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.log.superblock import Member
 from tests.embed.group.test_format_levels import ask_to_raise, engine_levels

@@ -9,7 +9,8 @@ import stat
 import pytest
 
 from fusee import ConfigError, Engine
-from fusee.io.encryption.keys import format_key, id_of_key, load_keys, read_key_file
+from fusee.io.encryption.key_ids import id_of_key
+from fusee.io.encryption.keys import format_key, load_keys, read_key_file
 from tests.encryption.canaries import KEY, OTHER_KEY
 
 TEXT = format_key(KEY)

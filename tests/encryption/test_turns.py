@@ -11,7 +11,7 @@ from fusee import KeyMissing
 from fusee.api.encryption import decrypt_reply, encrypt_call, encrypt_reply
 from fusee.base.errors import DecodeError
 from fusee.io.encryption.cipher import AesGcmCipher
-from fusee.io.encryption.keys import id_of_key
+from fusee.io.encryption.key_ids import id_of_key
 from fusee.record.encryption.cipher import BadCiphertext, key_id_of
 from fusee.record.encryption.turns import NO_KEYS, TurnCodec, UnreadableTurn, unreadable_in
 from fusee.record.group import decode_records, encode_records, group_head

@@ -9,7 +9,7 @@ import pytest
 from fusee import EngineError
 from fusee.admin.status.problems import EngineFacts, problems_of, remedy_of
 from fusee.engine.encryption.stored_keys import key_ids_of
-from fusee.io.encryption.keys import id_of_key
+from fusee.io.encryption.key_ids import id_of_key
 from fusee.server.keys import ABSENCE_NS
 from tests.server.scripted import with_manual_time
 from tests.support.waiting import until

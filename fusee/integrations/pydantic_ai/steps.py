@@ -13,7 +13,7 @@ import copy
 import dataclasses
 from contextlib import AsyncExitStack
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pydantic_ai import RunContext, durable_exec
 from pydantic_ai._enqueue import _UNIT_BODIES_RUN_HERE
@@ -39,9 +39,12 @@ from fusee.integrations.pydantic_ai.values import CODEC
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Mapping
 
-    from fusee.integrations.pydantic_ai.backend import Backend
+    from pydantic_ai import Tool
+    from pydantic_ai.models import Model
+
+    from fusee.integrations.pydantic_ai.changes import ContextRules
 
     StepFunction = Callable[[dict[str, Any], dict[str, Any]], Awaitable[dict[str, Any]]]
 
@@ -113,6 +116,25 @@ def step_name(agent: str, operation_id: object, tool: str | None) -> str:
     return f"{agent}.{what}"
 
 
+class AgentSteps(Protocol):
+    """The step functions and the options of one agent, which its `Backend` holds."""
+
+    agent: str
+    rules: ContextRules
+    tokens: fusee.Stream[str] | None
+    models: Mapping[str, Model]
+    long_chats: bool
+    is_local: bool
+    request_step: StepFunction
+    model_step: StepFunction
+    other_step: StepFunction
+    streamed_request: Operation
+
+    def tool_step(self, tool: Tool[Any]) -> StepFunction:
+        """Return the step function of a tool."""
+        ...
+
+
 class Call:
     """One call of an operation. `run` is workflow code, and `attempt` is its step."""
 
@@ -121,7 +143,7 @@ class Call:
     _attempts = 0
     """The number of attempts since the run was loaded."""
 
-    def __init__(self, backend: Backend, operation: Operation, params: Any) -> None:
+    def __init__(self, backend: AgentSteps, operation: Operation, params: Any) -> None:
         self._backend, self._operation, self._rules = backend, operation, backend.rules
         self._is_legacy = is_legacy()
         self._name = step_name(backend.agent, operation.operation_id, getattr(params, "name", None))

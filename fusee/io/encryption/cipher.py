@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import ConfigError
 from fusee.base.limits import DATA_KEY_USES_MAX, DATA_KEYS_CACHED_MAX
-from fusee.io.encryption.keys import KEY_BYTES, id_of_key
+from fusee.io.encryption.key_ids import KEY_BYTES, id_of_key
 from fusee.record.encryption.cipher import (
     KEY_ID_BYTES,
     VERSION,

@@ -14,14 +14,8 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from fusee.io.disk.durable_files import UNFINISHED, begin_file, fill_file, rename_file
-from fusee.io.encryption.keys import (
-    KEY_BYTES,
-    format_key,
-    id_of_key,
-    key_in_line,
-    parse_keys,
-    read_key_text,
-)
+from fusee.io.encryption.key_ids import KEY_BYTES, id_of_key
+from fusee.io.encryption.keys import format_key, key_in_line, parse_keys, read_key_text
 
 if TYPE_CHECKING:
     from collections.abc import Generator

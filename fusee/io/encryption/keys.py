@@ -9,7 +9,6 @@ No error of this module quotes its input, because the input may be a key with a 
 from __future__ import annotations
 
 import base64
-import hmac
 import os
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, cast
@@ -19,12 +18,10 @@ from fusee.base.errors import ConfigError
 from fusee.base.limits import KEY_FILE_BYTES_MAX, KEYS_MAX
 from fusee.base.patterns import lazy_pattern
 from fusee.base.text import decode_text, stripped
-from fusee.record.encryption.cipher import KEY_ID_BYTES
+from fusee.io.encryption.key_ids import KEY_BYTES, id_of_key
 
 if TYPE_CHECKING:
     from fusee.record.encryption.cipher import Cipher
-
-KEY_BYTES = 32
 
 Key = bytes | str | os.PathLike[str]
 """32 random bytes, the text of a key file, or the path of a key file."""
@@ -41,11 +38,6 @@ _FORMAT = (
     "a key is 32 random bytes in base64 (44 characters) or hexadecimal (64 characters); make one"
     " with `fusee keys add FILE` or `openssl rand -base64 32`"
 )
-
-
-def id_of_key(key: bytes) -> str:
-    """Return the ID of a key. It is derived from the key, and reveals nothing about it."""
-    return hmac.digest(key, b"fusee key id", "sha256")[:KEY_ID_BYTES].hex()
 
 
 def format_key(key: bytes) -> str:

@@ -14,7 +14,8 @@ import fusee
 from fusee import BackupConfig, Engine
 from fusee.api.requests import ReadItemsRequest
 from fusee.cli.target.offline import OfflineCaller
-from fusee.io.encryption.keys import cipher_of, id_of_key
+from fusee.io.encryption.key_ids import id_of_key
+from fusee.io.encryption.keys import cipher_of
 from fusee.offline.export import export_sample
 from fusee.offline.key_usage import read_key_usage
 from tests.archive import helpers
