@@ -222,9 +222,14 @@ def fill(page: Path, sections: dict[str, str]) -> str:
     return SECTION.sub(lambda match: f"{match[1]}\n{sections[match[2]]}\n\n{match[3]}", text)
 
 
+def rows_in(saved: dict[str, Results | Rows]) -> summary.SavedRows:
+    """Return the rows of each file that has rows."""
+    return {name: one.rows for name, one in saved.items() if isinstance(one, Rows)}
+
+
 def combined_sections(saved: dict[str, Results | Rows]) -> dict[str, dict[str, str]]:
     """Return the sections that draw on several files of results, by page."""
-    rows = {name: one.rows for name, one in saved.items() if isinstance(one, Rows)}
+    rows = rows_in(saved)
     engines = next((one for one in saved.values() if isinstance(one, Results)), None)
     return {
         "README.md": {
@@ -253,6 +258,8 @@ def render(results: Path, root: Path) -> dict[Path, str]:
         files[root / page] = fill(root / page, sections | combined.get(page, {}))
     if isinstance(engines := saved.get("engines"), Results):
         files |= {root / path: plot(engines) for path, plot in PLOTS.items()}
+    if found := list(summary.comparisons(rows_in(saved))):
+        files[root / "docs/images/comparisons.svg"] = plots.comparisons_plot(found)
     return files
 
 

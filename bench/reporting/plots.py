@@ -1,4 +1,4 @@
-"""Draw the two plots of docs/performance.md as SVG.
+"""Draw the plots of docs/performance.md as SVG.
 
 Each plot has an opaque background of its own, so that it is legible on light and dark pages.
 """
@@ -11,11 +11,15 @@ from dataclasses import dataclass
 from html import escape
 
 from bench.engines.results import EngineResult, Figures, Results
+from bench.engines.shapes import AHEAD, BEHIND
 from bench.harness.stats import p50
+from bench.reporting.summary import Comparison, by_setting
 from bench.reporting.tables import duration
 
 WIDTH = 840
-INK, MUTED, GRID = "#1f2328", "#59636e", "#d8dee4"
+ROW_HEIGHT = 42
+RATIO_TICKS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)
+INK, MUTED, GRID, TIE = "#1f2328", "#59636e", "#d8dee4", "#eef1f4"
 COLOURS = {  # Okabe and Ito's palette, which colour-blind readers can tell apart.
     "fusee": "#d55e00",
     "dbos": "#0072b2",
@@ -105,6 +109,48 @@ def _measured(results: Results) -> list[tuple[EngineResult, Figures]]:
 def _chain_p50s_us(figures: Figures) -> tuple[float, float]:
     order, empty = figures.workloads["order"], figures.workloads["empty"]
     return order.chain_p50_us.median, empty.chain_p50_us.median
+
+
+def comparisons_plot(found: Sequence[Comparison]) -> str:
+    """Plot each comparison with Restate as a dot, in one row for each language and mode."""
+    rows = {**by_setting(found), "All": found}
+    axis = LogAxis.around([0.5, 2, *(one.ratio for one in found)], 200, WIDTH - 220)
+    top, bottom = 98, 98 + ROW_HEIGHT * len(rows)
+    left, right = axis(BEHIND), axis(AHEAD)
+    parts = [
+        _element("rect", x=left, y=top, width=f"{right - left:g}", height=bottom - top, fill=TIE),
+        _text(left - 8, top - 8, "slower", "end", fill=MUTED),
+        _text(axis(1), top - 8, "tie", "middle", fill=MUTED),
+        _text(right + 8, top - 8, "faster", fill=MUTED),
+        _text(WIDTH - 160, top - 8, "median", "end", fill=MUTED),
+        _text(WIDTH - 24, top - 8, "won / tied / lost", "end", fill=MUTED),
+    ]
+    for tick in (one for one in RATIO_TICKS if axis.low <= one <= axis.high):
+        parts.append(_line([(axis(tick), top), (axis(tick), bottom)], INK if tick == 1 else GRID))
+        parts.append(_text(axis(tick), bottom + 18, f"{tick:g}", "middle", fill=MUTED))
+    for index, (where, alike) in enumerate(rows.items()):
+        parts += _comparisons_row(where, alike, axis, top + ROW_HEIGHT * (index + 0.5))
+    subtitle = "Each dot is one workload, and the bar is the row's median. Logarithmic scale."
+    return _document("Fusee's speed, as a multiple of Restate's", subtitle, bottom + 36, parts)
+
+
+def _comparisons_row(where: str, alike: Sequence[Comparison], axis: LogAxis, y: float) -> list[str]:
+    ratios = sorted(one.ratio for one in alike)
+    won, lost = sum(one > AHEAD for one in ratios), sum(one < BEHIND for one in ratios)
+    median, weight = p50(ratios), "bold" if where == "All" else "normal"
+    counts = f"{won} / {len(ratios) - won - lost} / {lost}"
+    # Neighbouring dots are on different lines, so that none hides another.
+    dots = [
+        _dot(axis(ratio), y + 8 * (index % 3 - 1), COLOURS["fusee"], 2.5)
+        for index, ratio in enumerate(ratios)
+    ]
+    return [
+        _text(24, y + 5, where, font_weight=weight),
+        *dots,
+        _line([(axis(median), y - 15), (axis(median), y + 15)], INK, stroke_width=3),
+        _text(WIDTH - 160, y + 5, f"{median:.1f}", "end", font_weight=weight),
+        _text(WIDTH - 24, y + 5, counts, "end", font_weight=weight),
+    ]
 
 
 def chain_plot(results: Results) -> str:

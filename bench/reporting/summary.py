@@ -19,6 +19,9 @@ SDK_LOADS = {
     "order_10kb": "throughput with an order of 10 KB",
 }
 LEADS_NAMED = 3
+COMPARISONS_PLOT = (
+    "![Fusee's speed relative to Restate's, in each workload](images/comparisons.svg)"
+)
 
 SavedRows = Mapping[str, Sequence[Row]]
 """By the name of a file of results."""
@@ -72,7 +75,8 @@ def languages_line(saved: SavedRows) -> list[str]:
     return [title, NOT_MEASURED, *map(cell, ("order_1kb", "chain", "throughput")), NOT_MEASURED]
 
 
-def _comparisons(saved: SavedRows) -> Iterator[Comparison]:
+def comparisons(saved: SavedRows) -> Iterator[Comparison]:
+    """Yield each saved comparison with Restate on the other workloads, and in the other SDKs."""
     for row in saved.get("rival_shapes", ()):
         if "elapsed" in row.figures:
             times = (duration(row.figures[f"{one}_elapsed_us"]) for one in ("fusee", "restate"))
@@ -99,21 +103,22 @@ def _short_chains(results: Results) -> Iterator[str]:
             )
 
 
+def by_setting(found: Sequence[Comparison]) -> dict[str, list[Comparison]]:
+    """Group the comparisons by their language and mode, each group from the best to the worst."""
+    places = dict.fromkeys(one.where for one in found)
+    return {at: sorted((one for one in found if one.where == at), reverse=True) for at in places}
+
+
 def _wins(found: Sequence[Comparison]) -> Iterator[str]:
-    for where in dict.fromkeys(one.where for one in found):
-        alike = sorted((one for one in found if one.where == where), reverse=True)
-        if wins := [one for one in alike if one.ratio > AHEAD]:
-            leads = _joined([one.what for one in wins[:LEADS_NAMED]])
-            lead_in = ". The largest leads are for" if len(wins) > LEADS_NAMED else ":"
-            yield (
-                f"- In {where}, Fusee wins {len(wins)} of {len(alike)} comparisons with Restate, "
-                f"by a median factor of {p50([one.ratio for one in wins]):.1f}{lead_in} {leads}."
-            )
+    for where, alike in by_setting(found).items():
+        if wins := [one.what for one in alike if one.ratio > AHEAD]:
+            leads = "leads most" if len(wins) > LEADS_NAMED else "leads"
+            yield f"- In {where}, Fusee {leads} over Restate for {_joined(wins[:LEADS_NAMED])}."
 
 
 def wins_and_losses(engines: Results | None, saved: SavedRows) -> str:
     """Summarize the wins, and list every loss, the worst first."""
-    found = list(_comparisons(saved))
+    found = list(comparisons(saved))
     wins = [*(_short_chains(engines) if engines else ()), *_wins(found)]
     losses = [
         [one.where, one.what, f"{1 / one.ratio:.1f} times as long{one.detail}"]
@@ -121,7 +126,8 @@ def wins_and_losses(engines: Results | None, saved: SavedRows) -> str:
         if one.ratio < BEHIND
     ]
     ties = sum(BEHIND <= one.ratio <= AHEAD for one in found)
-    parts = ["**Where Fusee wins**", "\n".join(wins), *([conditions(engines)] if engines else [])]
+    parts = [COMPARISONS_PLOT] if found else []
+    parts += ["**Where Fusee wins**", "\n".join(wins), *([conditions(engines)] if engines else [])]
     parts.append("**Where it still loses to Restate**")
     if losses:
         parts.append(markdown(["in", "workload", "Fusee takes"], losses))
@@ -129,6 +135,9 @@ def wins_and_losses(engines: Results | None, saved: SavedRows) -> str:
         f"Of {len(found)} comparisons with Restate, Fusee loses {len(losses) or 'none'} and ties "
         f"{ties or 'none'}. A tie is a speed between {BEHIND} and {AHEAD} times Restate's."
     )
+    if found:
+        median = p50([one.ratio for one in found])
+        parts[-1] += f" Over wins, ties and losses alike, the median is {median:.1f} times."
     if not any(row.limits for row in saved.get("rival_shapes", ())):
         parts.append(
             "This count is incomplete: results are missing for the "

@@ -195,7 +195,12 @@ def test_the_page_opens_with_wins_and_losses_even_from_some_results(tmp_path: Pa
     pages = generate(tmp_path)
     opening = pages[PAGE].partition("## ")[0]
 
-    assert "1 of 2 comparisons with Restate, by a median factor of 3.0: an update" in opening
+    assert "In Python, Fusee leads over Restate for an update" in opening
+    assert "alike, the median is 0.8 times" in opening
+    assert opening.index("](images/comparisons.svg)") < opening.index("Where Fusee wins")
+    chart = ElementTree.parse(tmp_path / "docs/images/comparisons.svg").getroot()
+    assert len(chart.findall("{*}circle")) == 2 * 4  # in its own row, and in that of all
+    assert [one.text for one in chart.findall("{*}text")][-3:] == ["All", "0.8", "1 / 1 / 2"]
     assert "| a run of one step | 4.0 times as long (40 µs against 10 µs) | | Go |" in opening
     assert "loses 2 and ties 1" in opening
     assert "This count is incomplete" in opening
