@@ -51,7 +51,9 @@ func (c *hostCalls) ask(ctx context.Context, question bridge.Question) (*wire.Ho
 		}
 		answer = <-answers
 	}
-	status, _ := strconv.Atoi(string(answer.Status)) // That of a page is a text, and no error.
+	// Status is usually an HTTP code. For a page of stream items it is a string, so Atoi returns 0,
+	// which counts as success.
+	status, _ := strconv.Atoi(string(answer.Status))
 	err := errorOfAnswer(status, answer.Body)
 	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok && a.session == s && errors.Is(err, ErrEngineStopped) {
 		a.hasSeenClosing.Store(true) // The step must run again, whatever it makes of this error.

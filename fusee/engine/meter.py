@@ -168,7 +168,8 @@ class Meter:
         elif type(record) is Closed:
             counters.runs_finished[_OUTCOME_LABELS[record.status]] += 1
             self._not_steps.pop(run, None)
-        elif type(record) is Drawn and record.op == OpKind.SCHEDULE_EVENT:  # SC-7
+        elif type(record) is Drawn and record.op == OpKind.SCHEDULE_EVENT:
+            # A schedule records its starts and misses, so that a replay counts none twice (SC-7).
             events = self.measurements.of_schedule(run.workflow_id.removeprefix(SCHEDULE_ID_PREFIX))
             events.update(msgspec.json.decode(record.value, type=dict[str, int]))
         elif type(record) is AttemptFailed:

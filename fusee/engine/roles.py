@@ -248,7 +248,7 @@ def _undo_group(table: RunTable, encoded: bytes) -> None:
     if group.marks & DELETES:
         return  # A deletion changes the table only when it commits (RS-15).
     if group.marks == ITEMS:
-        return  # So do items (IT-3).
+        return  # Readers get items only when they commit (IT-3).
     if group.marks in DISMISSAL_MARKS:
         return  # A dismissal changes only the store (RS-50).
     if group.marks == OUTBOX:

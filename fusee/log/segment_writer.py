@@ -207,7 +207,8 @@ class SegmentWriter:
 
     def end_old_segment(self) -> None:
         """Send the next frame to the next segment, if that exists and this one must go."""
-        may_end = self.offset not in (DATA_START, self._doubt_offset)  # S-13
+        # An uncertain end must be overwritten first, or a later scan could take its frame (S-13).
+        may_end = self.offset not in (DATA_START, self._doubt_offset)
         if self.header.number < self.fresh_from and self.is_prepared and may_end:
             self.size_bytes = self.offset
 

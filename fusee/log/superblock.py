@@ -100,7 +100,7 @@ class LogBase(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class BatchId(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Identity of a batch (B-2)."""
+    """The identity of a batch. The op is not enough, because a later view may reuse it (B-2)."""
 
     op: int = 0
     hash: bytes = NO_HASH

@@ -114,7 +114,8 @@ def _lead(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:
         send_heartbeat(state, now_ns, ready)
         request_missing(state, now_ns, ready)
     elif now_ns > since_ns + leave_ns(state) and ask_to_leave(state, now_ns, ready):
-        enter(state, state.view + 1, now_ns, ready)  # SD-2
+        # The others may need this replica's vote to choose its successor (SD-2).
+        enter(state, state.view + 1, now_ns, ready)
 
 
 def _follow(state: ReplicaState, now_ns: int, late_ns: int, ready: Ready) -> None:

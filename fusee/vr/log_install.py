@@ -176,7 +176,8 @@ def on_promised(state: ReplicaState, now_ns: int, ready: Ready) -> bool:
 
 
 def _lead(state: ReplicaState, now_ns: int, ready: Ready) -> None:
-    state.durable = {state.slot: state.durable_op}  # V-8: acks of an earlier view are void.
+    # An ack of an earlier view may be for batches that this view has replaced (V-8).
+    state.durable = {state.slot: state.durable_op}
     state.heard_ns.clear()
     state.lags_ns.clear()  # The previous primary's timeout applies until backups reply.
     state.view_since_ns = now_ns

@@ -86,7 +86,7 @@ class PrepareOk(Message, frozen=True, tag=2):
     has_room: bool = False
     """Whether the sender could lead at once: its disk has free space and its run store works."""
     checkpoint: Checkpoint = Checkpoint()
-    """The checkpoint in the sender's superblock (C-1, C-5)."""
+    """The checkpoint in the sender's superblock, which its run store holds (C-1, C-5)."""
     is_unfit: bool = False
     """Whether the sender's engine could not run the workflows if it were elected (GN-20)."""
     is_drained: bool = False
@@ -115,7 +115,7 @@ class Commit(Message, frozen=True, tag=3):
     agreed: Checkpoint = Checkpoint()
     """A checkpoint that a quorum has reported with the same content id (C-18)."""
     backoff_ns: int = 0
-    """The primary's back-off (N-14)."""
+    """The primary's back-off, so that all members wait equally long for it (N-14)."""
     deploy_rank: int = 0
     """The primary's `DeployRank`."""
     is_idle: bool = False
@@ -207,7 +207,7 @@ class Reminder(Message, frozen=True, tag=13):
 
     remembered: tuple[MemberWatermark, ...]
     backoff_ns: int = 0
-    """The sender's back-off (N-14)."""
+    """The sender's back-off, so that a peer that has restarted learns it again (N-14)."""
     head_op: int = -1
     """The sender's head if it is the primary of `view`, otherwise -1 (H-12)."""
 

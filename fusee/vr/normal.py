@@ -44,7 +44,12 @@ if TYPE_CHECKING:
 
 
 def can_propose(state: ReplicaState) -> bool:
-    """Return whether the primary may propose another batch now (G-4, N-7, N-8, SD-1, M-2, TM-1)."""
+    """Return whether the primary may propose another batch now.
+
+    It must wait until its view has begun (G-4), while it steps down (SD-1), and once it has
+    proposed the end of the epoch (M-2). It also waits while it is too far ahead of the commit
+    position (N-7) or of its own disk (N-8), and while it does not know its head's time (TM-1).
+    """
     return (
         state.status is ReplicaStatus.NORMAL
         and state.is_primary

@@ -329,7 +329,7 @@ class Replica:
             epochs.on_other_epoch(state, slot, message, now_ns, ready)
             return self.full_check(ready, now_ns)
         if slot >= state.member_count and not isinstance(message, _OF_GUESTS):
-            return ready  # A guest has no vote (M-8).
+            return ready  # A guest is no member, so it must not count towards a quorum (M-8).
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
             rollback_detection.remind(state, [slot], ready)
             return ready

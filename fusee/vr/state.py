@@ -138,7 +138,7 @@ class ReplicaState(LocalState, msgspec.Struct):
     connected: set[int] = set()
     """The slots to which there is a connection."""
 
-    # Rollback detection (RM-1).
+    # Members remember each other's past, to notice a directory restored from an old copy (RM-1).
     boot: int = 0
     """How many times this directory has been started."""
     lives: tuple[bytes, ...] = ()
@@ -342,7 +342,7 @@ class ReplicaState(LocalState, msgspec.Struct):
 
     @property
     def has_vote(self) -> bool:
-        """Whether this replica is a member of the epoch (M-4, M-8)."""
+        """Whether this replica is a member of the epoch. Learners and guests are not (M-4, M-8)."""
         return self.slot < self.member_count
 
     @property

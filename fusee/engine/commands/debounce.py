@@ -65,7 +65,8 @@ def debounce(
         # Running again is the purpose of a debounced start.
         policy = StartPolicy(reuse="allow", warns_of_repeats=False)
         return start(core, workflow_id, started, policy, following)
-    state, now_us = state_of(run), core.log.now_us()  # Reading the run may advance it (WK-6).
+    # The time comes last, because a worker's time may advance when it reads the run (WK-6).
+    state, now_us = state_of(run), core.log.now_us()
     _check(core, run, state, started)
     options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
     queue = _queue_of(core, started, following)
@@ -189,7 +190,8 @@ def _new_options(
     has_queue = queue is not None or state.queued is not None
     if has_queue:
         options = replace(options, deadline_us=0)  # The admission sets it.
-    if options == state.options or unreadable_in([options]) is not None:  # EN-5
+    # A value that could not be decrypted is a placeholder, which must not be recorded (EN-5).
+    if options == state.options or unreadable_in([options]) is not None:
         return []
     timeout_us = 0 if has_queue else options.timeout_us
     deadline_us = timeout_us and min(record.start_us + timeout_us, LATEST_US)

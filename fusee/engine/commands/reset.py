@@ -179,7 +179,8 @@ def check_source(
     """Refuse a schedule, and a version that the workflow does not have, if its code is known."""
     _check_complete(core, run)
     workflow = run.facts().workflow
-    if workflow == SCHEDULE_WORKFLOW:  # It would forget its started times (SC-8).
+    # After a reset, a schedule would forget its last starts, and make them again (SC-8).
+    if workflow == SCHEDULE_WORKFLOW:
         raise refusal(core, run, "is a schedule; change it with engine.schedules")
     registered = () if version is None else versions_of(workflow)
     if registered and version not in registered:

@@ -66,7 +66,8 @@ def update(
         _attach(core, owner, entry, caller)
         return
     run = find_open(core, workflow_id, ordinal)
-    if run.held is not None and workflow_id.startswith(SCHEDULE_ID_PREFIX):  # SC-9
+    # Applications update schedules when they start, so they must not wait for a held one (SC-9).
+    if run.held is not None and workflow_id.startswith(SCHEDULE_ID_PREFIX):
         raise CommandRefusal(RunHeld(run.held.text, run.held.reason), run.last_ticket)
     _check_room(core, run)
     _attach(core, run, asked, caller)

@@ -112,7 +112,8 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     ):
         return
     if run.control is not None and run.control.waiting_steps is not None:
-        run.control.waiting_steps.append(op)  # The code may be about to cancel it (CT-3).
+        # A cancellation waits in the inbox, so the code may be about to cancel this step (CT-3).
+        run.control.waiting_steps.append(op)
         return
     call: Any = op  # Also a `StepCall`; `cast` would cost a function call.
     started = run.started or run.facts()

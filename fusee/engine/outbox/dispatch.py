@@ -76,7 +76,8 @@ def _send_requests(core: Core, run: RunState, links: Links) -> None:
         _ensure_resumed(core, before)  # A worker loads the runs of a new shard in any order.
     earlier = core.table.sending.get(before)
     if earlier is not None and earlier.links is not None and earlier.links.is_due:
-        send_some(core, earlier, earlier.links)  # Its close policies may free the IDs (OB-6).
+        # The earlier run goes first: it may end children whose IDs this run uses again (OB-6).
+        send_some(core, earlier, earlier.links)
         return
     if core.remote is not None:
         core.remote.post_requests(run, links)

@@ -243,7 +243,8 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     if slots and not has_old_rule:
         may_outlive = call.close_policy != ClosePolicy.TERMINATE
         if is_abandoned:
-            slots = ()  # It can wait until its ancestors have ended (QU-7).
+            # No ancestor waits for it, so it can wait for their slots without a deadlock (QU-7).
+            slots = ()
     # Only a debounce reads the mark, and only while the child has not begun.
     can_mark = core.log.format_level >= FormatLevel.ABANDONED_CHILDREN
     is_marked = is_abandoned and can_mark and _may_wait(core, call)

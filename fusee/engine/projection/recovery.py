@@ -99,7 +99,7 @@ class Recovery:
             self.table.sending.pop((group.workflow_id, group.ordinal), None)
             return
         if group.marks in DISMISSAL_MARKS:
-            return  # It changes only the store (RS-50).
+            return  # A dismissal changes only the store (RS-50).
         records = bytes(group.records)
         if group.marks == ITEMS:
             self.table.open_tail().add(group.workflow_id, group.ordinal, records, self.op)

@@ -70,7 +70,7 @@ def finish_copy(core: Core, run: RunState) -> None:
     if not run.is_copy_pending:
         return
     assert run.reset is not None
-    # The repeated request makes a fork again (RE-8).
+    # Terminate a half-copied fork. Its caller got no answer, and its retry makes a new one (RE-8).
     source = None if run.reset.source_id else core.table.find(run.workflow_id, run.ordinal - 1)
     if source is None:  # Its deletion may have been on the way when the request came.
         terminate(core, run, NOT_COPIED)

@@ -105,7 +105,8 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     waiting, run.queries = run.queries, ()
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
-    if run.updates is not None and run.workflow_id.startswith(SCHEDULE_ID_PREFIX):  # SC-9
+    # Applications update schedules when they start, so they must not wait for a held one (SC-9).
+    if run.updates is not None and run.workflow_id.startswith(SCHEDULE_ID_PREFIX):
         for caller in run.updates.withdraw_waiting():
             core.gate.when(run.last_ticket, caller.reply, RunHeld(held.text, held.reason))
     if run.is_open and not held.is_expected:

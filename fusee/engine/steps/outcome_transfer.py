@@ -147,7 +147,8 @@ def withdraw_uncommitted(
     outcomes = transferable(_uninterrupted(results))
     for run, positions in started.items():
         for position, step in pending_attempts(run, positions, with_completions=True).items():
-            if not (run.writers and position in run.writers):  # Its last items may be lost (SW-4).
+            # An attempt that has written to a stream runs again: it may have lost items (SW-4).
+            if not (run.writers and position in run.writers):
                 outcomes.append(StepOutcome(step, False, b""))
     return outcomes
 

@@ -126,7 +126,8 @@ def load(core: Core, run: RunState) -> None:
             if links.must_notify and not run.viewing:
                 return  # The receipt queues the run again (CH-7).
         if history.control is not None:
-            run.control, run.started = RunControl(history.control), history.started  # QU-9
+            # A debounced start may have replaced the input since the run began (QU-9).
+            run.control, run.started = RunControl(history.control), history.started
             if not run.viewing and not control.may_load(core, run):
                 return
         first_turn_us = history.first_turn_us

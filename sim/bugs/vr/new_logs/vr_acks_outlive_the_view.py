@@ -1,7 +1,7 @@
 DESCRIPTION = "Acks of an earlier view count in the next one (V-8)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = (
-    "    state.durable = {state.slot: state.durable_op}  # V-8: acks of an earlier view are void.\n"
+    "    state.durable = {state.slot: state.durable_op}\n"
 )
 INSTEAD = """\
     pass
