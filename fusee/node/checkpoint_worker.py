@@ -18,12 +18,12 @@ from fusee.vr.checkpoint.store_duties import (
     ChunkStaged,
     Collect,
     Collected,
-    Distrust,
+    Damaged,
     Made,
     ManifestRead,
+    MarkDamaged,
     ReadChunk,
     ReadManifest,
-    Ruined,
     StageChunk,
     Use,
 )
@@ -70,7 +70,7 @@ class CheckpointOperations(Protocol):
         """Build a durable store from the chunks, read it back, and return its content ID."""
         ...
 
-    def distrust(self, checkpoint: Checkpoint) -> None:
+    def mark_damaged(self, checkpoint: Checkpoint) -> None:
         """Treat the current store as damaged: a quorum has other content at this mark (C-18)."""
         ...
 
@@ -120,10 +120,10 @@ class CheckpointWorker:
         if self._used_op in (None, store_op):
             self._on_outcome(Made(checkpoint))
 
-    def report_store_lost(self, store_op: int) -> None:
+    def report_store_damaged(self, store_op: int) -> None:
         """Report that a store is damaged or missing, unless it has been replaced since (C-17)."""
         if self._used_op in (None, store_op):
-            self._on_outcome(Ruined(store_op))
+            self._on_outcome(Damaged(store_op))
 
     def carry_out(self, duties: Iterable[StoreDuty]) -> None:
         """Schedule duties. Their outcomes arrive later, never during this call."""
@@ -162,8 +162,8 @@ def do(store: CheckpointOperations, duty: StoreDuty) -> StoreOutcome | None:
             return ChunkStaged(checkpoint, duty.hash)
         case Build():
             return Built(checkpoint, store.build(checkpoint))
-        case Distrust():
-            store.distrust(checkpoint)
+        case MarkDamaged():
+            store.mark_damaged(checkpoint)
             return None
         case Use():
             store.install(checkpoint)

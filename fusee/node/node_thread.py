@@ -310,11 +310,11 @@ class NodeThread:
         assert store is not None, "there is a run store"
         self._wake(lambda: store.report_checkpoint(store_op, checkpoint))
 
-    def report_store_lost(self, store_op: int) -> None:
+    def report_store_damaged(self, store_op: int) -> None:
         """Report that the run store is damaged or missing, to fetch another replica's (C-17)."""
         store = self.node.store
         assert store is not None, "there is a run store"
-        self._wake(lambda: store.report_store_lost(store_op))
+        self._wake(lambda: store.report_store_damaged(store_op))
 
     def note_stuck(self, is_stuck: bool) -> None:
         """Report whether the run store is stuck and blocks new work (GN-10)."""

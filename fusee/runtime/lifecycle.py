@@ -414,7 +414,7 @@ class Runtime:
         self.runner.stop()
         if self._pools is not None:
             self._pools.close()
-        self.backend.distrust(cause)
+        self.backend.note_failure(cause)
         error = EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", cause)
         error.__cause__ = cause
         LOGGER.critical("the engine has stopped and its process should end: %s", repr_of(cause))

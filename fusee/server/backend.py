@@ -73,7 +73,7 @@ class ServerBackend:
         self.is_disk_hung = inner.is_disk_hung
         self.is_drained = inner.is_drained
         self.status = inner.status
-        self.distrust = inner.distrust
+        self.note_failure = inner.note_failure
         self.release = inner.release
 
     @property

@@ -7,7 +7,7 @@
 - Deriving: `derived` keeps the tables that replicas do not compare: `summaries` and `rollups`.
 - Reading: `reader` serves the engine's look-ups, and `search` serves lists and counts.
 - Opening: `location` makes connections, and `validation` decides whether a database is usable.
-- Integrity: `scrubber` and `index_check` look for corruption, and `failures` classifies errors.
+- Integrity: `scrubber` and `index_check` look for damage, and `failures` classifies errors.
 - Shrinking: `compaction` rewrites the file without its free part.
 - Copying: `checkpoint` moves a store between replicas, and `read_only_copy` serves offline tools.
 

@@ -5,7 +5,7 @@ between transactions merges many changes of a run into one write of its row. Bat
 in the queue are read back from the log later, so memory is bounded however slow the disk is.
 
 The engine never blocks on a transaction. A failed transaction is logged once and retried, because
-the log still has its batches. Retries stop only if the store is corrupt or its disk fails.
+the log still has its batches. Retries stop only if the store is damaged or its disk fails.
 
 Call all methods on the engine's thread.
 """

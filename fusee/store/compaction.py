@@ -48,7 +48,7 @@ class Rewriter:
     """Rewrites one store. Call `rewrite` on the thread of the store's transactions."""
 
     def __init__(self, place: FileLocation, on_damage: Callable[[Exception], object]) -> None:
-        """`on_damage` is called on that thread if the store proves to be corrupt (RS-13)."""
+        """`on_damage` is called on that thread if the store proves to be damaged (RS-13)."""
         self._place = place
         self._on_damage = on_damage
         self._lock = threading.Lock()

@@ -1,4 +1,4 @@
-"""Classify SQLite errors as corruption, a failing disk or a full disk."""
+"""Classify SQLite errors as damage, a failing disk or a full disk."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from fusee.base.errors import EngineError, Overloaded, RunStoreDamaged, StorageF
 
 _DAMAGE = sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB
 _WRONG_TYPE_MESSAGES = "Could not decode to UTF-8", "JSON cannot hold BLOB"
-"""SQLite's messages for a value whose type was corrupted. Neither has its own error code."""
+"""SQLite's messages for a value whose type was damaged. Neither has its own error code."""
 
 
 class WriteBackFailed(sqlite3.OperationalError):
@@ -18,7 +18,7 @@ class WriteBackFailed(sqlite3.OperationalError):
 
 
 def is_damage(error: BaseException) -> bool:
-    """Whether the file is corrupt. An I/O error or a lack of descriptors does not show that."""
+    """Whether the file is damaged. An I/O error or a lack of descriptors does not show that."""
     if isinstance(error, sqlite3.OperationalError) and str(error).startswith(_WRONG_TYPE_MESSAGES):
         return True
     code = getattr(error, "sqlite_errorcode", 0) & 0xFF

@@ -4,7 +4,7 @@ The connection settings, and their reasons:
 
 - WAL mode: readers continue during a transaction, and a commit needs no flush.
 - `synchronous = NORMAL`: a power cut rolls back the last transactions, which the log still has, and
-  corrupts nothing. Savepoints use FULL.
+  damages nothing. Savepoints use FULL.
 - `fullfsync`: on macOS a plain fsync leaves data in the disk's cache. Other systems ignore it.
 - No automatic WAL checkpoints: the WAL is copied into the file only after savepoints (RS-19).
 - Pages of 4 KiB, the unit that a disk writes. Larger pages save 3 % of the space, but each changed

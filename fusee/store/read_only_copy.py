@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import DirectoryRefused
 from fusee.base.limits import MIB
 from fusee.store.location import FileLocation, file_of
-from fusee.store.validation import CONDEMNED, StoreRejected, open_database
+from fusee.store.validation import FOUND_DAMAGED, StoreRejected, open_database
 
 if TYPE_CHECKING:
     import sqlite3
@@ -45,7 +45,7 @@ def open_copy(directory: Path, superblock: Superblock, begin_op: int) -> Databas
     place = CopyLocation(directory, file_of(superblock.store_op))
     if begin_op == 0 and place.is_marked_damaged:
         raise StoreRejected(
-            f"{place.name} was found damaged; the log still has all its data", CONDEMNED
+            f"{place.name} was found damaged; the log still has all its data", FOUND_DAMAGED
         )
     # A copy is never rebuilt here, even if the log would allow it.
     return open_database(place, superblock.group_id, base_op=max(begin_op, 1))

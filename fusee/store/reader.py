@@ -361,7 +361,7 @@ class Reader:
             )
 
     def note(self, error: BaseException) -> None:
-        """Report a read or write error to `on_damage` if it indicates corruption."""
+        """Report a read or write error to `on_damage` if it indicates damage."""
         if is_damage(error):
             self._on_damage()
 
@@ -388,7 +388,7 @@ class Reader:
         return RunStoreDamaged(f"an index of the run store is damaged at {workflow_id!r}")
 
     def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Call `read`, and record any corruption that it finds."""
+        """Call `read`, and record any damage that it finds."""
         self.check_trusted()
         try:
             return read(*args, **kwargs)

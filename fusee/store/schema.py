@@ -7,7 +7,7 @@ need are partial. A waiting run takes about 300 bytes.
 `chunks` has row IDs although no query uses them. Without them, SQLite reads a whole row to compare
 its key: when 3 % of the chunks had a megabyte, adding small ones took 37 times as long.
 
-The twin indexes detect corruption. A missing row has no checksum, so two indexes must agree that it
+The twin indexes detect damage. A missing row has no checksum, so two indexes must agree that it
 is missing (RS-23).
 """
 

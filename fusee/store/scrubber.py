@@ -1,4 +1,4 @@
-"""Reread the run store continuously, to find corruption while it can still be repaired (RS-22).
+"""Reread the run store continuously, to find damage while it can still be repaired (RS-22).
 
 After a transaction, the scrubber checks a few rows: first the runs, then the deleted IDs. An hour
 after a pass ends, it starts the next. An idle engine does not scrub, but its log discards nothing

@@ -38,7 +38,7 @@ def check_version(name: str) -> None:
 def check_schema_error(name: str, error: Exception) -> None:
     """Raise `DirectoryRefused` if an error means that a newer SQLite created the database.
 
-    An SQLite without STRICT tables reports them as corruption, though the file is intact.
+    An SQLite without STRICT tables calls them corrupt, though the file is intact.
     """
     if not _HAS_STRICT and 'near "STRICT"' in str(error):
         raise _too_old(f"{name} is intact, but has STRICT tables and needs", _STRICT_MIN) from error

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from fusee.store.location import DatabaseLocation
 
 LOGGER = logger("fusee")
-CONDEMNED = "it was found damaged"
+FOUND_DAMAGED = "it was found damaged"
 _HAS_ITEM_TABLES = "SELECT 1 FROM sqlite_master WHERE name IN ('streams', 'item_pieces')"
 _HAS_GONE_END = "SELECT 1 FROM pragma_table_info('gone') WHERE name = 'ended'"
 _decode_state = msgspec.msgpack.Decoder(StoreState).decode
@@ -84,7 +84,7 @@ def unavailable_error(place: DatabaseLocation, error: BaseException) -> Director
 
 def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) -> Database:
     if place.is_marked_damaged and base_op == 0:  # Otherwise a damaged store is better than none.
-        doubt = doubt or CONDEMNED
+        doubt = doubt or FOUND_DAMAGED
     is_unwritten = False
     if not place.is_empty and not doubt:
         try:
@@ -157,7 +157,7 @@ def _migrate(
 
     def on_damage() -> None:
         if base_op == 0:
-            raise _InvalidDatabase(CONDEMNED)
+            raise _InvalidDatabase(FOUND_DAMAGED)
         place.mark_damaged()
 
     LOGGER.info(

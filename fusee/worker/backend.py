@@ -221,7 +221,7 @@ class WorkerBackend:
     def status(self) -> None:
         """Return None: a worker is no replica."""
 
-    def distrust(self, cause: BaseException | None) -> None:
+    def note_failure(self, cause: BaseException | None) -> None:
         """Do nothing: a worker keeps no state that a later engine could read."""
 
     def release(self) -> None:

@@ -174,7 +174,7 @@ class ClusterObserver(WorldWatcher):
                 f"checkpoint {checkpoint.op} of replica {world.slot} is not what the log says (C-1)"
             )
 
-    def on_ruined(self, process: ReplicaProcess) -> None:
+    def on_damaged(self, process: ReplicaProcess) -> None:
         """A replica wants another store, which would hide what it has done to its own."""
         world = process.world
         world.marks.hit("store:given-up")

@@ -109,10 +109,10 @@ class SimNode(NodeThread):
         self._process.world.witness.on_checkpoint(self._process, checkpoint)
         super().report_checkpoint(store_op, checkpoint)
 
-    def report_store_lost(self, store_op: int) -> None:
+    def report_store_damaged(self, store_op: int) -> None:
         """Tell the witness, too, that a store is given up."""
-        self._process.world.witness.on_ruined(self._process)
-        super().report_store_lost(store_op)
+        self._process.world.witness.on_damaged(self._process)
+        super().report_store_damaged(store_op)
 
     def _start(self, transport: Transport) -> None:
         super()._start(ObservedTransport(self._process, transport))
@@ -181,7 +181,7 @@ class ReplicaProcess(NetworkedProcess):
         store = self.store = ReplicaStore(world.stores, superblock, wake)
         loop = self.node_loop = self._thread_loop(NodeLoop, _nothing, world.network)
         node = self.node = SimNode(
-            self, me, open_log, environment, wake, checkpoints=store.shelf, loop=loop
+            self, me, open_log, environment, wake, checkpoints=store.transfer, loop=loop
         )
         await open_node(node, store, me, cluster)
         mark_bytes = world.settings.sizes.kept_bytes // 2

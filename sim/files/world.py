@@ -41,7 +41,7 @@ class FileWorld(StoreUnderTest):
         self.store_op = 0
         """Which store the superblock names."""
         self.offered: Checkpoint | None = None
-        """Of which the shelf has a snapshot."""
+        """Of which the transfer has a snapshot."""
         self._true: dict[int, tuple[Checkpoint, list[bytes]]] = {}
 
     @property
@@ -55,7 +55,7 @@ class FileWorld(StoreUnderTest):
         """Begin a life as a replica does."""
         self._stores = VfsStores(self.volume.directory)
         self._stores.keep(self.store_op)
-        self.shelf, self.offered = CheckpointTransfer(self._stores), None
+        self.transfer, self.offered = CheckpointTransfer(self._stores), None
         self._open_in_force()
 
     def _open_in_force(self) -> None:
@@ -77,7 +77,7 @@ class FileWorld(StoreUnderTest):
     def close(self) -> None:
         """Let the process close its store and end."""
         with quietly():
-            self.shelf.close()
+            self.transfer.close()
             self.keeper.close()
         self.volume.halt(None)
 
@@ -103,18 +103,18 @@ class FileWorld(StoreUnderTest):
     # ------------------------------------------------------------ checkpoints
 
     def _at_mark(self, state: StoreState) -> None:
-        self.offered = checkpoint_at(state) if self.shelf.is_wanted else None
-        self.shelf.reach_mark(checkpoint_at(state), self.store_op)
+        self.offered = checkpoint_at(state) if self.transfer.is_wanted else None
+        self.transfer.reach_mark(checkpoint_at(state), self.store_op)
 
     def give(self) -> bool:
         """Cut the snapshot into chunks, which must be true; return whether there were any."""
         checkpoint, self.offered = self.offered, None
         assert checkpoint is not None
         with quietly():
-            hashes = self.shelf.export_chunks(checkpoint)
+            hashes = self.transfer.export_chunks(checkpoint)
         if hashes is None:
             return False
-        chunks = [self.shelf.read_chunk(checkpoint, known) for known in hashes]
+        chunks = [self.transfer.read_chunk(checkpoint, known) for known in hashes]
         if (checkpoint, chunks) != self._truth_at(checkpoint.op):
             raise Violation(f"the checkpoint of batch {checkpoint.op} is given with other rows")
         return True
@@ -126,19 +126,19 @@ class FileWorld(StoreUnderTest):
         """
         checkpoint, chunks = self._truth_at(len(self.log.batches))
         hashes = tuple(map(hash128, chunks))
-        here = self.shelf.collect(checkpoint, hashes)
+        here = self.transfer.collect(checkpoint, hashes)
         for known, data in zip(hashes, chunks, strict=True):
             if known not in here:
-                self.shelf.stage(known, data)
+                self.transfer.stage(known, data)
                 self.volume.step("stage")
         with quietly():
-            is_built = self.shelf.build(checkpoint) == checkpoint.content_id
+            is_built = self.transfer.build(checkpoint) == checkpoint.content_id
         self.volume.step("built")
         if not (is_built and self.is_alive):
             return False
         replaced_op, self.store_op, self.base_op = self.store_op, checkpoint.op, checkpoint.op
         self.volume.step("flipped")
-        self.shelf.install(checkpoint)
+        self.transfer.install(checkpoint)
         self.keeper.close(is_replaced=True)
         self._open_in_force()
         self._stores.remove(replaced_op)

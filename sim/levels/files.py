@@ -88,7 +88,7 @@ class _Run(StoreSeed):
         elif chance < 0.05 and world.keeper.fed_op == len(world.log.batches) > world.base_op:
             self._do("take", self._take)
         elif chance < 0.1:
-            world.shelf.is_wanted = True
+            world.transfer.is_wanted = True
         elif chance < 0.2 and world.offered is not None:
             self._do("give", self._give)
         elif chance < 0.21:

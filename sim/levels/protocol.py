@@ -71,7 +71,7 @@ MARKS: Final = (
     "rot:while-up",
     "set-back:noticed",
     "start:unknown",
-    "store:ruined",
+    "store:damaged",
     "upgrade:raised-in-faults",
     "upgrade:rolled-back",
 )

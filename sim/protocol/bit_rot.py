@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from sim.protocol.world import World
 
 EVERY_NS: Final = 20_000_000
-RUINED: Final = 0.05
+STORE_DAMAGE: Final = 0.05
 """So often it is the run store."""
 MET_NS: Final = 10_000_000
 """After so long, half of the time, somebody meets it before it is looked for."""
@@ -41,9 +41,9 @@ class BitRot:
             return
         self._again()
         member = random.choice(world.members)
-        if random.random() < RUINED and member.corrupt_store():
-            world.counters["fault:ruined-store"] += 1
-            world.marks.hit("store:ruined")
+        if random.random() < STORE_DAMAGE and member.corrupt_store():
+            world.counters["fault:damaged-store"] += 1
+            world.marks.hit("store:damaged")
         op = 1 + int(random.random() * len(member.disk.frames))
         is_its_turn = op % world.plan.members == member.slot
         if member.is_up and is_its_turn and member.disk.whole(op) is not None:

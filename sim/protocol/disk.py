@@ -123,7 +123,7 @@ class MemberDisk:
             self._rewrite(duty.batch)
 
     def _uncover(self, stored_op: int) -> None:
-        """Count as rotted only now what a ruined store had, and an older one in its place lacks."""
+        """Count as rotted only now what a damaged store had, and its older replacement lacks."""
         for frame in self.frames[stored_op : self.checkpoint.op]:
             frame.is_late = frame.condition is Condition.DAMAGED
 

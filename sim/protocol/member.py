@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.log.batch import BatchKind
 from fusee.node.log_maintenance import LogScrubber
-from fusee.vr.checkpoint.store_duties import Made, Ruined
+from fusee.vr.checkpoint.store_duties import Damaged, Made
 from fusee.vr.messages import PrepareOk
 from fusee.vr.ready import Install, Keep, Ready
 from fusee.vr.replica import Replica
@@ -196,13 +196,13 @@ class Member:
         """Let the run store prove to be damaged, if there is another one to be had."""
         is_one = self.replica is not None and not self.is_paused and self.disk.checkpoint.op > 0
         if is_one:
-            self.disk.store.is_ruined = True
+            self.disk.store.is_damaged = True
             self._report_corrupt_store()
         return is_one
 
     def _report_corrupt_store(self) -> None:
-        if self.replica is not None and self.disk.store.is_ruined:
-            self._do(self.replica.on_store(Ruined(0), self.now_ns))
+        if self.replica is not None and self.disk.store.is_damaged:
+            self._do(self.replica.on_store(Damaged(0), self.now_ns))
 
     def receive(self, slot: int, message: AnyMessage) -> None:
         """A message has arrived."""

@@ -19,11 +19,11 @@ from fusee.vr.checkpoint.store_duties import (
     ChunkStaged,
     Collect,
     Collected,
-    Distrust,
+    Damaged,
     Made,
     ManifestRead,
+    MarkDamaged,
     ReadManifest,
-    Ruined,
     StageChunk,
     Use,
 )
@@ -60,7 +60,7 @@ class MemberStore:
         self.built: Checkpoint | None = None
         """What was built beside it, by what it really holds."""
         self.staged: dict[bytes, bytes] = {}
-        self.is_ruined = False
+        self.is_damaged = False
         """The store in force is damaged, and is to be replaced by one of others (C-17)."""
         self.spoils = 0
         """So many stores are built with a row that is another one."""
@@ -72,9 +72,9 @@ class MemberStore:
         match duty:
             case Use():
                 return None  # `install` was part of the same write as the superblock.
-            case Distrust():
-                self.is_ruined = True
-                return Ruined(0)
+            case MarkDamaged():
+                self.is_damaged = True
+                return Damaged(0)
             case Made():
                 self._keep(duty.checkpoint)
                 return duty
@@ -116,12 +116,12 @@ class MemberStore:
     def install(self, checkpoint: Checkpoint, after_op: int) -> None:
         """Let the store that was built be the one in force: the superblock names it now.
 
-        Unless the last one is ruined, it must be later than `after_op`.
+        Unless the last one is damaged, it must be later than `after_op`.
         """
         assert self.built is not None, "the superblock names a store that was never built"
         assert self.built.at == checkpoint.at, "the superblock names a store that was never built"
         is_later = checkpoint.op > after_op
-        assert is_later or self.is_ruined, "a store is replaced by an older one (C-7)"
-        self.is_ruined = False
+        assert is_later or self.is_damaged, "a store is replaced by an older one (C-7)"
+        self.is_damaged = False
         self.applied, self._kept = self.built, [self.built]
         self.built, self.staged = None, {}

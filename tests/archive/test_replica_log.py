@@ -120,7 +120,7 @@ class ShortLogReplicas(Replicas):
             options = {"on_space": space.report, "sizes": self.sizes, "archive_hold": hold}
             open_log = partial(ReplicaLogOwner, device, environment, **options)
             store = ReplicaStore(StoreFiles(path), superblock, wake)
-            thread = NodeThread(me, open_log, environment, wake, checkpoints=store.shelf)
+            thread = NodeThread(me, open_log, environment, wake, checkpoints=store.transfer)
             await replicated.open_node(thread, store, me, cluster)
             backend = replicated.create_backend(thread, space, clock, store, name, 128 * KIB)
             backend.archive_hold = hold

@@ -125,7 +125,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
             make_submitter=LoopSubmitter,
         )
         loop = asyncio.get_running_loop()
-        node = LoopNode(me, open_log, around, wake, checkpoints=store.shelf, loop=loop)
+        node = LoopNode(me, open_log, around, wake, checkpoints=store.transfer, loop=loop)
         nodes.append(node)
         await open_node(node, store, me, cluster)
         return create_backend(node, space, clock, store, cluster.me)

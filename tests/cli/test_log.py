@@ -119,13 +119,13 @@ def remove_store(directory):
         path.unlink()
 
 
-def condemn_store(directory):
+def mark_store_damaged(directory):
     FileLocation(directory).mark_damaged()
 
 
 @pytest.mark.parametrize("name", ["plain", "two\nlines", "it cannot be used: ever"])
 @pytest.mark.parametrize(
-    ("harm", "why"), [(remove_store, "it is missing"), (condemn_store, "it was found damaged")]
+    ("harm", "why"), [(remove_store, "it is missing"), (mark_store_damaged, "it was found damaged")]
 )
 def test_why_a_run_store_is_built_anew_does_not_depend_on_its_path(
     fusee, tmp_path, name, harm, why

@@ -11,10 +11,10 @@ from fusee.node.checkpoint_worker import CheckpointWorker
 from fusee.vr.checkpoint.store_duties import (
     Build,
     Collect,
+    Damaged,
     Made,
     ReadChunk,
     ReadManifest,
-    Ruined,
     StageChunk,
     Use,
 )
@@ -23,7 +23,7 @@ from sim.protocol.store import MemberStore, checkpoint_at
 from tests.node.groups import DISK_NS, Desk, Group
 
 
-class Shelf:
+class Transfer:
     """Implements `node.store_line.Checkpoints` over the store that the simulator has."""
 
     def __init__(self, store: MemberStore) -> None:
@@ -58,19 +58,19 @@ def group():
     return Group()
 
 
-def shelf_of(desk: Desk) -> Shelf:
+def transfer_of(desk: Desk) -> Transfer:
     """Give a member a run store, on a thread that is slower than its node."""
     node, times = desk.node, desk.group.times
     node.replica.state.limits = Limits(kept_batches=0)  # Who is late asks the disks.
-    shelf = Shelf(desk.storage.disk.store)
+    transfer = Transfer(desk.storage.disk.store)
     node.store = CheckpointWorker(
-        shelf,
+        transfer,
         lambda call: times.later(DISK_NS, call),
         lambda call: times.later(1, call),
         node.on_store,
         node.on_failure,
     )
-    return shelf
+    return transfer
 
 
 def mark(group: Group, primary: Desk) -> None:
@@ -92,7 +92,7 @@ def mark(group: Group, primary: Desk) -> None:
 
 
 def test_who_is_behind_every_log_takes_a_checkpoint_while_the_others_go_on(group):
-    shelves = [shelf_of(desk) for desk in group.desks]
+    transfers = [transfer_of(desk) for desk in group.desks]
     primary = group.primary()
     mark(group, primary)
     behind = group.desks[(primary.slot + 1) % 3]
@@ -109,24 +109,24 @@ def test_who_is_behind_every_log_takes_a_checkpoint_while_the_others_go_on(group
 
     assert primary.commit_log.committed == primary.commit_log.appended
     assert behind.node.replica.state.head_op == primary.node.replica.state.head_op
-    assert shelves[behind.slot].used == [behind.storage.disk.checkpoint]
+    assert transfers[behind.slot].used == [behind.storage.disk.checkpoint]
 
 
 def test_a_run_store_that_fails_stops_its_node(group):
-    shelves = [shelf_of(desk) for desk in group.desks]
+    transfers = [transfer_of(desk) for desk in group.desks]
     primary = group.primary()
-    shelves[primary.slot].fails = OSError("the disk is gone")
+    transfers[primary.slot].fails = OSError("the disk is gone")
     assert primary.node.store is not None
     primary.node.store.carry_out([ReadManifest(1, Checkpoint())])
     group.times.run(10)
 
     assert primary.node.snapshot.stopped is not None
-    assert primary.node.snapshot.stopped.reason is shelves[primary.slot].fails
+    assert primary.node.snapshot.stopped.reason is transfers[primary.slot].fails
 
 
 def test_a_mark_is_ordered_once_and_carries_nothing(group):
     for desk in group.desks:
-        shelf_of(desk)
+        transfer_of(desk)
     primary = group.primary()
     mark(group, primary)
     primary.append(b"z")
@@ -140,13 +140,13 @@ def test_a_mark_is_ordered_once_and_carries_nothing(group):
 def test_what_befalls_a_store_that_has_been_replaced_is_not_said_of_the_next_one():
     heard, waiting = [], []
     line = CheckpointWorker(
-        Shelf(MemberStore()), waiting.append, waiting.append, heard.append, heard.append
+        Transfer(MemberStore()), waiting.append, waiting.append, heard.append, heard.append
     )
     line.carry_out([Use(Checkpoint(7))])
 
-    line.report_store_lost(0)
+    line.report_store_damaged(0)
     line.report_checkpoint(0, Checkpoint(8))
-    line.report_store_lost(7)
+    line.report_store_damaged(7)
     line.report_checkpoint(7, Checkpoint(9))
 
-    assert heard == [Ruined(7), Made(Checkpoint(9))]
+    assert heard == [Damaged(7), Made(Checkpoint(9))]

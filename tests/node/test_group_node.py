@@ -6,7 +6,7 @@ import pytest
 
 from fusee.base.errors import EngineStopped
 from fusee.engine.commit_log import BackupRole, Pressure, PrimaryRole, Stopped
-from fusee.vr.checkpoint.store_duties import Ruined
+from fusee.vr.checkpoint.store_duties import Damaged
 from fusee.vr.messages import ExitView, Prepare
 from fusee.vr.ready import Save, Write
 from fusee.vr.state import ProtocolTiming
@@ -296,7 +296,7 @@ def test_the_lead_goes_to_nobody_who_waits_for_a_store_himself(group):
     group.times.run(20)
     assert old.node.handover_policy.best() == waiting.slot
     for desk in (old, waiting):
-        desk.node.on_store(Ruined(1))
+        desk.node.on_store(Damaged(1))
     group.times.run(20)
 
     assert old.node.handover_policy.best() == ready.slot

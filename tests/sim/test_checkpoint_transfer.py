@@ -86,7 +86,7 @@ def add_a_row(process) -> None:
     [
         (make_another_checkpoint, "checkpoint .* is not what the log says"),
         (add_a_row, "run store .* is not what the log says"),
-        (lambda process: process.node.report_store_lost(0), "an undamaged run store"),
+        (lambda process: process.node.report_store_damaged(0), "an undamaged run store"),
     ],
 )
 def test_a_mistake_in_one_store_is_blamed_though_its_group_would_get_over_it(mistake, blame):

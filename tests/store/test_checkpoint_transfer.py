@@ -48,10 +48,10 @@ class Replica:
     def __init__(self, directory: Path) -> None:
         directory.mkdir()
         self.files = Files(directory)
-        self.shelf = CheckpointTransfer(self.files, room_look_s=0)
+        self.transfer = CheckpointTransfer(self.files, room_look_s=0)
         self.directory = directory
         self.marks = 0
-        self.shelf.want_mark = self._marked
+        self.transfer.want_mark = self._marked
         self.log = RunLog()
         self.database: Database = open_database(self.files.place(0), GROUP_ID, base_op=0)
 
@@ -69,7 +69,7 @@ class Replica:
         applied_op = self.database.state.applied_op
         self.database.apply(self.log.batches[applied_op:], is_savepoint=True)
         checkpoint = checkpoint_at(self.database.state)
-        self.shelf.reach_mark(checkpoint, 0)
+        self.transfer.reach_mark(checkpoint, 0)
         return checkpoint
 
 
@@ -85,20 +85,20 @@ def late(tmp_path: Path) -> Replica:
 
 def given(donor: Replica) -> tuple[Checkpoint, tuple[bytes, ...]]:
     """Ask for a checkpoint until there is one."""
-    assert donor.shelf.export_chunks(donor.work()) is None
+    assert donor.transfer.export_chunks(donor.work()) is None
     assert donor.marks == 1
     checkpoint = donor.work()
-    chunks = donor.shelf.export_chunks(checkpoint)
+    chunks = donor.transfer.export_chunks(checkpoint)
     assert chunks is not None
     return checkpoint, chunks
 
 
 def take(late: Replica, donor: Replica, checkpoint: Checkpoint, chunks: tuple[bytes, ...]) -> bytes:
-    for known in set(chunks) - late.shelf.collect(checkpoint, chunks):
-        data = donor.shelf.read_chunk(checkpoint, known)
+    for known in set(chunks) - late.transfer.collect(checkpoint, chunks):
+        data = donor.transfer.read_chunk(checkpoint, known)
         assert data is not None
-        late.shelf.stage(known, data)
-    return late.shelf.build(checkpoint)
+        late.transfer.stage(known, data)
+    return late.transfer.build(checkpoint)
 
 
 def test_a_store_that_was_taken_holds_what_the_other_one_did_at_the_mark(
@@ -108,10 +108,10 @@ def test_a_store_that_was_taken_holds_what_the_other_one_did_at_the_mark(
     wanted = contents(donor.database.connection)
     donor.work()
     installed: list[int] = []
-    late.shelf.on_installed = installed.append
+    late.transfer.on_installed = installed.append
 
     assert take(late, donor, checkpoint, chunks) == checkpoint.content_id
-    late.shelf.install(checkpoint)
+    late.transfer.install(checkpoint)
 
     assert installed == [checkpoint.op]
     late.database.close()
@@ -165,12 +165,12 @@ class Marked(ChunkFiles):
 def test_marks_take_nothing_from_a_checkpoint_that_is_being_cut(
     donor: Replica, late: Replica
 ) -> None:
-    assert donor.shelf.export_chunks(donor.work()) is None
+    assert donor.transfer.export_chunks(donor.work()) is None
     checkpoint = donor.work()
     donor.files.given = slow = Marked(donor.directory / "runs-given")
     slow.donor = donor
 
-    chunks = donor.shelf.export_chunks(checkpoint)
+    chunks = donor.transfer.export_chunks(checkpoint)
 
     assert chunks is not None
     assert take(late, donor, checkpoint, chunks) == checkpoint.content_id
@@ -179,26 +179,26 @@ def test_marks_take_nothing_from_a_checkpoint_that_is_being_cut(
 def test_a_donor_that_was_restarted_has_a_later_checkpoint_made(donor: Replica) -> None:
     checkpoint, chunks = given(donor)
     donor.marks = 0
-    donor.shelf = CheckpointTransfer(donor.files)
-    donor.shelf.want_mark = donor._marked
+    donor.transfer = CheckpointTransfer(donor.files)
+    donor.transfer.want_mark = donor._marked
 
     for _ in range(2):
-        assert donor.shelf.read_chunk(checkpoint, chunks[0]) is None
+        assert donor.transfer.read_chunk(checkpoint, chunks[0]) is None
 
     assert donor.marks == 1
     later = donor.work()
-    assert donor.shelf.export_chunks(later) is not None
+    assert donor.transfer.export_chunks(later) is not None
 
 
 def test_who_has_no_room_for_chunks_gives_them_later_and_marks_nothing(donor: Replica) -> None:
-    assert donor.shelf.export_chunks(donor.work()) is None
+    assert donor.transfer.export_chunks(donor.work()) is None
     checkpoint = donor.work()
     donor.files.full_looks = 3
 
-    assert [donor.shelf.export_chunks(checkpoint) for _ in range(3)] == [None] * 3
+    assert [donor.transfer.export_chunks(checkpoint) for _ in range(3)] == [None] * 3
     assert donor.marks == 1
     assert not (donor.directory / "runs-given").exists()
-    assert donor.shelf.export_chunks(checkpoint) is not None
+    assert donor.transfer.export_chunks(checkpoint) is not None
 
 
 def test_who_has_no_room_for_a_store_waits_for_it(donor: Replica, late: Replica) -> None:
@@ -208,9 +208,9 @@ def test_who_has_no_room_for_a_store_waits_for_it(donor: Replica, late: Replica)
     assert take(late, donor, checkpoint, chunks) == checkpoint.content_id
 
     late.files.full_looks = 1 << 30
-    late.shelf.close()
+    late.transfer.close()
     with pytest.raises(EngineStopped):
-        late.shelf.stage(chunks[0], b"")
+        late.transfer.stage(chunks[0], b"")
 
 
 def test_what_is_of_no_use_leaves_no_store_behind(donor: Replica, late: Replica) -> None:
@@ -220,11 +220,11 @@ def test_what_is_of_no_use_leaves_no_store_behind(donor: Replica, late: Replica)
     assert {path.name for path in late.directory.iterdir()} - before == {"runs-taken"}
 
 
-def test_a_shelf_that_has_no_checkpoint_gives_no_empty_one_and_has_one_made() -> None:
-    shelf = CheckpointTransfer(StoreDisks())
+def test_a_transfer_that_has_no_checkpoint_gives_no_empty_one_and_has_one_made() -> None:
+    transfer = CheckpointTransfer(StoreDisks())
 
-    assert shelf.export_chunks(Checkpoint()) is None
-    assert shelf.is_wanted
+    assert transfer.export_chunks(Checkpoint()) is None
+    assert transfer.is_wanted
 
 
 def test_who_knows_the_chunks_from_another_donor_is_given_them_without_asking_again(
@@ -233,11 +233,11 @@ def test_who_knows_the_chunks_from_another_donor_is_given_them_without_asking_ag
     checkpoint, chunks = given(donor)
     other = Replica(tmp_path / "other")
     other.work()
-    assert other.shelf.read_chunk(checkpoint, chunks[0]) is None
+    assert other.transfer.read_chunk(checkpoint, chunks[0]) is None
     assert other.work() == checkpoint  # An idle group comes to no other one.
 
     for known in chunks:
-        assert other.shelf.read_chunk(checkpoint, known) == donor.shelf.read_chunk(
+        assert other.transfer.read_chunk(checkpoint, known) == donor.transfer.read_chunk(
             checkpoint, known
         )
 
@@ -254,9 +254,9 @@ def test_a_store_of_more_chunks_is_not_given(
     donor: Replica, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr("fusee.store.checkpoint.transfer.CHUNKS_MAX", 2)
-    assert donor.shelf.export_chunks(donor.work()) is None
+    assert donor.transfer.export_chunks(donor.work()) is None
 
-    assert donor.shelf.export_chunks(donor.work()) is None
+    assert donor.transfer.export_chunks(donor.work()) is None
     assert "too large" in caplog.text
 
 
@@ -270,7 +270,7 @@ def test_donor_and_receiver_publish_each_phase_while_it_lasts(tmp_path: Path) ->
                 seen.append(self.progress and astuple(self.progress))
 
     donor, late = Replica(tmp_path / "donor"), Replica(tmp_path / "late")
-    donor.shelf.__class__ = late.shelf.__class__ = Watched
+    donor.transfer.__class__ = late.transfer.__class__ = Watched
     checkpoint, chunks = given(donor)
     late.files.full_looks = 1
     take(late, donor, checkpoint, chunks)

@@ -122,7 +122,7 @@ class Backend(Protocol):
         """Return the replica's status in its group, or None if standalone. Thread-safe."""
         ...
 
-    def distrust(self, cause: BaseException | None) -> None:
+    def note_failure(self, cause: BaseException | None) -> None:
         """The log has stopped: keep later engines from trusting state that may be wrong."""
         ...
 

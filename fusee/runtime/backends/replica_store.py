@@ -37,11 +37,11 @@ class ReplicaStore:
 
     def __init__(self, stores: Stores, superblock: Superblock, wake: Wake) -> None:
         """Create this before the node starts, because the node may replace the store at once."""
-        self.shelf = CheckpointTransfer(stores)
-        self.shelf.on_installed = self._note_installed
-        self.shelf.on_distrusted = self._condemn_newest
-        self.shelf.on_damaged = self._condemn_corrupt
-        self.shelf.want_mark = lambda: wake(self._notify)
+        self.transfer = CheckpointTransfer(stores)
+        self.transfer.on_installed = self._note_installed
+        self.transfer.on_outvoted = self._note_outvoted
+        self.transfer.on_damaged = self._note_damaged
+        self.transfer.want_mark = lambda: wake(self._notify)
         self.on_new: Callable[[], object] = _no_engine
         """Called when a new store is installed, or when another replica wants a checkpoint."""
         self._stores = stores
@@ -52,10 +52,10 @@ class ReplicaStore:
         self._began_alone = len(superblock.members) <= 1
         self.has_others: Callable[[], bool] = lambda: False
         """Whether a group that began with one replica has grown. Called on any thread."""
-        self.on_ruined: Callable[[int], None] = _no_node
+        self.on_damaged: Callable[[int], None] = _no_node
         """Called once for each store that must be replaced (C-17). Set it before the node starts.
         """
-        self._unusable_op: int | None = None
+        self._damaged_op: int | None = None
         self._checkpoint = superblock.checkpoint
         self._op = superblock.store_op
         self._replaced = 0
@@ -70,7 +70,7 @@ class ReplicaStore:
     def open(self) -> OpenedStore:
         """Open the current store. The batches after it are read later from the group's log.
 
-        Raises `DirectoryRefused` if the store is needed and unusable, and no other replica can
+        Raises `DirectoryRefused` if the store is needed and damaged, and no other replica can
         supply one.
         """
         place: DatabaseLocation = self._stores.place(self._op)
@@ -91,13 +91,13 @@ class ReplicaStore:
             self._request_replacement(self._op)
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is initialized on a trimmed log starts from this checkpoint.
-            self.shelf.take_snapshot(self._checkpoint, self._op)
+            self.transfer.take_snapshot(self._checkpoint, self._op)
         return OpenedStore(
-            database, place, TimerIndex(), partial(self._condemn_corrupt, self._op), self._op
+            database, place, TimerIndex(), partial(self._note_damaged, self._op), self._op
         )
 
-    def _condemn_corrupt(self, store_op: int) -> None:
-        """Condemn a corrupt store, and ask for another replica's. Called on any thread.
+    def _note_damaged(self, store_op: int) -> None:
+        """Mark a store as damaged, and ask for another replica's. Called on any thread.
 
         A snapshot or a transaction may outlive its store, so reports about older ones are ignored.
         """
@@ -106,30 +106,30 @@ class ReplicaStore:
             if not (self._is_alone or self.has_new):
                 self._request_replacement(store_op)
 
-    def _condemn_newest(self) -> None:
-        """Condemn the node's newest store, which the engine may not have opened yet. Any thread."""
+    def _note_outvoted(self) -> None:
+        """Mark the node's newest store as damaged, even if it is not open yet. Any thread."""
         store_op = self._installed_ops[-1] if self._installed_ops else self._op
         self._stores.place(store_op).mark_damaged()
         self._request_replacement(store_op)
 
     def _request_replacement(self, store_op: int) -> None:
-        if self._unusable_op != store_op:
-            self._unusable_op = store_op
-            self.on_ruined(store_op)
+        if self._damaged_op != store_op:
+            self._damaged_op = store_op
+            self.on_damaged(store_op)
 
     def is_going(self) -> bool:
         """Return whether the engine's store is being replaced by another replica's."""
-        return self._unusable_op == self._op or self.has_new
+        return self._damaged_op == self._op or self.has_new
 
     def mark_damaged(self) -> None:
-        """Mark the current store as unusable, so that the next process replaces it."""
+        """Mark the current store as damaged, so that the next process replaces it."""
         self._stores.place(self._op).mark_damaged()
 
     def reach_mark(self, store_op: int, state: StoreState) -> Checkpoint:
         """Return the checkpoint of a store that has reached a mark. Called on any thread."""
         checkpoint = checkpoint_at(state)
         if store_op == self._op:
-            self.shelf.reach_mark(checkpoint, store_op)
+            self.transfer.reach_mark(checkpoint, store_op)
         return checkpoint
 
     # ------------------------------------------------------------ replacing the store

@@ -138,7 +138,7 @@ async def open_replicated_backend(
             full_trim=trim,
         )
         store = ReplicaStore(stores, superblock, wake)
-        store.shelf.pause = environment.pacer.pause
+        store.transfer.pause = environment.pacer.pause
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
             me,
@@ -146,7 +146,7 @@ async def open_replicated_backend(
             environment,
             wake,
             tls,
-            checkpoints=store.shelf,
+            checkpoints=store.transfer,
             history_file=history,
             settings=opening.settings,
         )
@@ -174,7 +174,7 @@ async def open_node(
     own = split_address(me.own.address)  # The member table wins over the configuration.
     others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
     addresses = {one.slot: split_address(one.address) for one in others}
-    store.on_ruined = thread.report_store_lost
+    store.on_damaged = thread.report_store_damaged
     thread.addresses = ReplicaAddresses(
         cluster.replicas[cluster.me],
         listens_at_both=cluster.listen is None,
@@ -325,8 +325,8 @@ class ReplicatedBackend:
             on_mark=on_mark,
             on_stuck=self.thread.note_stuck,
             mark_bytes=self._mark_bytes,
-            is_mark_wanted=lambda: self.store.shelf.is_wanted,
-            before_compaction=self.store.shelf.discard,
+            is_mark_wanted=lambda: self.store.transfer.is_wanted,
+            before_compaction=self.store.transfer.discard,
             full_trim=self.full_trim,
         )
 
@@ -339,8 +339,8 @@ class ReplicatedBackend:
         """Whether the node has installed another replica's store that the engine has not opened."""
         return self.store.has_new
 
-    def distrust(self, cause: BaseException | None) -> None:
-        """Also condemn a run store that contradicts the log, so that it is not reopened (RS-13)."""
+    def note_failure(self, cause: BaseException | None) -> None:
+        """Also mark a store that contradicts the log as damaged, so it is not reopened (RS-13)."""
         keep_locked_if_buffered(self.directory, self.device)
         if isinstance(cause, DamagedTable):
             self.store.mark_damaged()

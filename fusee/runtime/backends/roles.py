@@ -88,7 +88,7 @@ class RoleController:
         self._trials: dict[tuple[str, int], TrialStart] = {}
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
-        """A corrupt store. The engine stops following until it has been replaced (C-17)."""
+        """A damaged store. The engine stops following until it has been replaced (C-17)."""
         handler = ForwardedRequestHandler(
             self.local,
             lambda: self.roles.takes_calls,
@@ -211,7 +211,7 @@ class RoleController:
             # Stopping would also stop the node before that store arrives, on every restart.
             self._damaged = index
             LOGGER.error(
-                "this replica waits for the run store of another one, because its own is corrupt:"
+                "this replica waits for the run store of another one, because its own is damaged:"
                 " %s",
                 error,
             )

@@ -216,8 +216,8 @@ class StandaloneBackend(msgspec.Struct):
     def status(self) -> None:
         """Return None: a standalone engine belongs to no group."""
 
-    def distrust(self, cause: BaseException | None) -> None:
-        """See `Backend.distrust`."""
+    def note_failure(self, cause: BaseException | None) -> None:
+        """See `Backend.note_failure`."""
         keep_locked_if_buffered(self.directory, self.device)
 
     def release(self) -> None:

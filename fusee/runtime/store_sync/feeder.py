@@ -304,7 +304,7 @@ class StoreFeeder:
 def _checks(
     stored: OpenedStore, environment: Environment, wake: Wake
 ) -> tuple[StoreScrubber, RollupCheck]:
-    """Return checks that report corruption as if the store's reader had found it (RS-13)."""
+    """Return checks that report damage as if the store's reader had found it (RS-13)."""
 
     def report(error: Exception) -> None:
         wake(lambda: stored.index.note(error))

@@ -53,7 +53,7 @@ class MarkScheduler:
         self._timer: asyncio.Handle | None = None
         self._timer_due_s = 0.0
         """Kept here because uvloop's handle has no `when()` for a delay below 0.5 ms."""
-        # Check even if nothing is written, but from a timer: a corrupt store must not fail opening.
+        # Check even if nothing is written, but from a timer: a damaged store must not fail opening.
         self._check_in(0)
 
     def on_store_changed(self, fed_bytes: int, marked_bytes: int) -> None:

@@ -174,7 +174,7 @@ def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: RecoveryTail)
                 raise unavailable_error(place, cause) from cause
             if not state.applied_op:
                 raise
-            # The log is intact, so the store is wrong: it is corrupt, or older than its WAL file.
+            # The log is intact, so the store is wrong: it is damaged, or older than its WAL file.
             open_database(place, group_id, base_op=base.op, doubt=str(error)).close()
             raise LogNeeded from error
     except BaseException:

@@ -67,7 +67,7 @@ class CheckpointTransfer:
         """Called when `is_wanted` becomes true."""
         self.on_installed: Callable[[int], object] = _ignore
         """Called with the checkpoint's op when a new store becomes active."""
-        self.on_distrusted: Callable[[], object] = _ignore
+        self.on_outvoted: Callable[[], object] = _ignore
         """Called when a quorum disagrees with the active store's content."""
         self.on_damaged: Callable[[int], object] = _ignore
         """Called with the `store_op` of a store in which damage was found (RS-13)."""
@@ -314,14 +314,14 @@ class CheckpointTransfer:
             if self._closed.wait(self._room_look_s):
                 raise EngineStopped("the engine is closed")
 
-    def distrust(self, checkpoint: Checkpoint) -> None:
-        """Handle the news that a quorum of replicas disagrees with the active store."""
+    def mark_damaged(self, checkpoint: Checkpoint) -> None:
+        """Treat the active store as damaged, because a quorum of replicas disagrees with it."""
         LOGGER.error(
             "at batch %d the run store differs from those of most replicas, so it will be replaced"
             " with one of theirs. Check this disk",
             checkpoint.op,
         )
-        self.on_distrusted()
+        self.on_outvoted()
 
     def install(self, checkpoint: Checkpoint) -> None:
         """Finish the transfer, after the superblock has switched to the new store."""

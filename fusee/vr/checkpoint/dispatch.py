@@ -19,9 +19,9 @@ from fusee.vr.checkpoint.store_duties import (
     ChunkRead,
     ChunkStaged,
     Collected,
+    Damaged,
     Made,
     ManifestRead,
-    Ruined,
 )
 from fusee.vr.messages import Chunk, GetChunk, GetManifest, Manifest, Offer
 
@@ -52,7 +52,7 @@ def on_store(state: ReplicaState, outcome: StoreOutcome, ready: Ready) -> None:
     match outcome:
         case Made():
             quorum_checkpoints.on_made(state, outcome.checkpoint)
-        case Ruined():
+        case Damaged():
             state.checkpoints.damaged_store_op = outcome.store_op
         case Collected():
             fetch.on_collected(state, outcome, ready)
@@ -71,8 +71,8 @@ def advance_checkpoints(state: ReplicaState, now_ns: int, ready: Ready) -> None:
     if quorum_checkpoints.cover(state):
         normal.after_write(state, ready, has_moved=True)
     quorum_checkpoints.keep(state, ready)
-    quorum_checkpoints.distrust_if_outvoted(state, ready)
-    fetch.replace_ruined(state)
+    quorum_checkpoints.replace_if_outvoted(state, ready)
+    fetch.replace_damaged(state)
     if state.checkpoints.fetch is not None:
         install.install_if_ready(state, now_ns, ready)
         fetch.request_next(state, now_ns, ready)

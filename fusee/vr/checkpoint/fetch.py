@@ -52,7 +52,7 @@ class CheckpointFetch(msgspec.Struct):
     asked_count: int = 0
 
 
-def replace_ruined(state: ReplicaState) -> None:
+def replace_damaged(state: ReplicaState) -> None:
     """Start replacing a damaged store by requesting a checkpoint that no peer has (C-17).
 
     The peers reply with an offer of their newest one. If that is the checkpoint that is damaged

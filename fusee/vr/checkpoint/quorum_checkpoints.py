@@ -22,7 +22,7 @@ from fusee.base.ids import OpNumber
 from fusee.log.superblock import Checkpoint
 from fusee.vr import log_write
 from fusee.vr.checkpoint.fetch import CheckpointFetch
-from fusee.vr.checkpoint.store_duties import Distrust, Use
+from fusee.vr.checkpoint.store_duties import MarkDamaged, Use
 from fusee.vr.commit import set_commit
 from fusee.vr.log_selection import Diverged
 from fusee.vr.promises import is_log_view_saved
@@ -62,7 +62,7 @@ class CheckpointState(msgspec.Struct):
     """A checkpoint that a quorum has reported with the same content id."""
     disputed_op: int = 0
     """The op at which stores differed, if no quorum has agreed there or later; otherwise 0."""
-    is_distrusted: bool = False
+    is_outvoted: bool = False
     """Whether the local store differed from `agreed`. It is then not offered to peers (C-18)."""
     reported: dict[int, Checkpoint] = {}
     reported_view: int = 0
@@ -136,7 +136,7 @@ def on_kept(state: ReplicaState, kept: Keep, ready: Ready) -> None:
         known.fetch, known.made = None, kept.checkpoint
         known.covers = True
         state.head_ts_us = max(state.head_ts_us, kept.checkpoint.ts_us)  # It may be the head.
-        known.is_distrusted = False
+        known.is_outvoted = False
         if known.damaged_store_op is not None:
             known.own = known.before = kept.checkpoint
             known.damaged_store_op = None
@@ -170,7 +170,7 @@ def on_installed(state: ReplicaState, checkpoint: Checkpoint, ready: Ready) -> N
     known.own = known.before = known.made = checkpoint
     known.floor_op = checkpoint.op
     known.fetch = known.damaged_store_op = None
-    known.is_distrusted = False
+    known.is_outvoted = False
     state.head_ts_us = max(state.head_ts_us, checkpoint.ts_us)
     ready.store.append(Use(checkpoint))
 
@@ -205,12 +205,12 @@ def count_reports(state: ReplicaState) -> None:
     known.settled_op = max(known.settled_op, quorum_op(held, state.quorum))
 
 
-def distrust_if_outvoted(state: ReplicaState, ready: Ready) -> None:
+def replace_if_outvoted(state: ReplicaState, ready: Ready) -> None:
     """Have the local store replaced if it differs from a quorum's at the same mark (C-18)."""
     known = state.checkpoints
-    if known.own.op == known.agreed.op and known.own != known.agreed and not known.is_distrusted:
-        known.is_distrusted = True
-        ready.store.append(Distrust(known.own))
+    if known.own.op == known.agreed.op and known.own != known.agreed and not known.is_outvoted:
+        known.is_outvoted = True
+        ready.store.append(MarkDamaged(known.own))
 
 
 def _known_in_view(state: ReplicaState) -> CheckpointState:

@@ -30,9 +30,9 @@ def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
 
 
 def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
-    """Offer the checkpoint in the superblock to `slot`, unless the local store is distrusted."""
+    """Offer the checkpoint in the superblock to `slot`, unless the local store is outvoted."""
     checkpoint = state.checkpoints.own
-    if checkpoint.op and is_view_saved(state) and not state.checkpoints.is_distrusted:
+    if checkpoint.op and is_view_saved(state) and not state.checkpoints.is_outvoted:
         message = Offer(epoch=state.epoch, view=state.view, checkpoint=checkpoint)
         ready.messages.append((slot, message))
 

@@ -60,8 +60,8 @@ class Built(msgspec.Struct, frozen=True):
     content_id: bytes
 
 
-class Distrust(msgspec.Struct, frozen=True):
-    """The current store differed from a quorum's at this checkpoint. The store replies `Ruined`."""
+class MarkDamaged(msgspec.Struct, frozen=True):
+    """A quorum's stores differed from the current one at this checkpoint. It replies `Damaged`."""
 
     checkpoint: Checkpoint
 
@@ -116,7 +116,7 @@ class Made(msgspec.Struct, frozen=True):
     checkpoint: Checkpoint
 
 
-class Ruined(msgspec.Struct, frozen=True):
+class Damaged(msgspec.Struct, frozen=True):
     """Notification that the store is damaged or missing, and the log is too short to rebuild it.
 
     The replica then fetches a checkpoint from its peers (C-17).
@@ -126,5 +126,5 @@ class Ruined(msgspec.Struct, frozen=True):
     """The `store_op` that identifies the damaged store in the superblock."""
 
 
-StoreDuty = Distrust | Collect | StageChunk | Build | Use | ReadManifest | ReadChunk
-StoreOutcome = Collected | ChunkStaged | Built | ManifestRead | ChunkRead | Made | Ruined
+StoreDuty = MarkDamaged | Collect | StageChunk | Build | Use | ReadManifest | ReadChunk
+StoreOutcome = Collected | ChunkStaged | Built | ManifestRead | ChunkRead | Made | Damaged

@@ -20,7 +20,7 @@ def play(play: UnreadableBatchHarness) -> None:
         runtime = taker.engine.runtime
         hurt.was_store_hurt = taker.has_store_failed = True
         runtime.feeder.store.index.has_flush_failed = True
-        runtime.backend.store._condemn_newest()
+        runtime.backend.store._note_outvoted()
         primary.node.node.hand_over(hurt.slot)
         roles = taker.member.roles
         while not roles.leads:

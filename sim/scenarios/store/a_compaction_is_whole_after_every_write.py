@@ -18,7 +18,7 @@ def play(play: StoreFileHarness) -> None:
         if compactor.is_running:
             raise ScenarioFailed("the compaction has not ended")
         play.work(is_saved=False)
-        play.shelf.is_wanted = True
+        play.transfer.is_wanted = True
         play.work(is_saved=True)
         play.compact()
         if not compactor.waits_for_readers:

@@ -11,10 +11,10 @@ def play(play: StoreFileHarness) -> None:
 
     with play.cut_everywhere(operations_min=100):
         play.work(is_saved=False)
-        play.shelf.is_wanted = True
+        play.transfer.is_wanted = True
         play.work(is_saved=True)
         play.work(is_saved=True)  # Its snapshot is dropped, and the WAL begins anew.
-        play.shelf.is_wanted = True
+        play.transfer.is_wanted = True
         play.work(is_saved=True)
         play.work(is_saved=False)
         assert play.give()

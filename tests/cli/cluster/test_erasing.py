@@ -115,7 +115,7 @@ class Site:
         options = {"sizes": SIZES, "archive_hold": hold, "full_trim": trim}
         open_log = partial(ReplicaLogOwner, device, environment, on_space=space.report, **options)
         store = ReplicaStore(StoreFiles(path), superblock, wake)
-        thread = NodeThread(me, open_log, environment, wake, checkpoints=store.shelf)
+        thread = NodeThread(me, open_log, environment, wake, checkpoints=store.transfer)
         await replicated.open_node(thread, store, me, cluster)
         backend = replicated.create_backend(thread, space, clock, store, name, 64 * MIB)
         backend.archive_hold, backend.full_trim = hold, trim

@@ -13,6 +13,18 @@ from tests.compat.previous.exclusions import exclusions_in, unmatched
 from tests.compat.trees import copy_present, run
 from tests.support.release import PREVIOUS_RELEASE, ROOT, unpack_release
 
+RENAMED = {
+    "dc66346a": {
+        r"(?<=store\.)shelf\.distrust": "transfer.mark_damaged",
+        r"(?<=store\.)shelf": "transfer",
+        "Distrust": "MarkDamaged",
+        "Ruined": "Damaged",
+        "on_ruined": "on_damaged",
+        "report_store_lost": "report_store_damaged",
+    }
+}
+"""Private names that have changed since a release. Its tests reach them through its simulator."""
+
 
 def rename_release(root, names):
     """Give a release from before `make rename` the names under which its tests find the SDKs."""
@@ -31,7 +43,7 @@ def rename_release(root, names):
 
 
 def follow_moves(root):
-    """Let the release's tests import each private module that has moved from its present place."""
+    """Let the release's tests find the private modules and names that have moved since."""
     command = "git", "diff", "-M", "--name-status", "--diff-filter=R", PREVIOUS_RELEASE, "fusee"
     renamed = subprocess.check_output(command, cwd=ROOT, text=True).replace("/", ".")
     moves = dict(re.findall(r"\t(\S+)\.py\t(\S+)\.py$", renamed, re.MULTILINE))
@@ -42,7 +54,10 @@ def follow_moves(root):
         return name[0].replace(old, moves[old], 1) if old else name[0]
 
     for path in root.rglob("*.py"):
-        path.write_text(imports.sub(present, path.read_text()))
+        text = imports.sub(present, path.read_text())
+        for old, new in RENAMED.get(PREVIOUS_RELEASE, {}).items():
+            text = re.sub(rf"\b{old}\b", new, text)
+        path.write_text(text)
 
 
 class MixedTree:

@@ -59,7 +59,7 @@ def test_the_next_store_is_left_alone_while_the_one_before_it_is_taken(tmp_path:
     taken = [built(files, log), built(files, log)]
     on_its_way = built(files, log)
     for op in taken:
-        store.shelf.install(checkpoint_at(open_state(files, op)))
+        store.transfer.install(checkpoint_at(open_state(files, op)))
 
     assert store.has_new
     stored = store.exchange()
@@ -75,56 +75,56 @@ def test_damage_that_is_met_is_told_once_and_leaves_with_its_store(tmp_path: Pat
     files, log = StoreFiles(tmp_path), RunLog()
     taken = built(files, log)
     files.place(taken).connect().execute("UPDATE runs SET status = 2")
-    store, ruined = of_three(files, taken)
+    store, damaged = of_three(files, taken)
     stored = store.open()
 
     for _ in range(2):
         with pytest.raises(RunStoreDamaged):
             stored.index.find("0")
-    assert ruined == [taken]
+    assert damaged == [taken]
 
     stored.close()
     another = built(files, log)
-    store.shelf.install(checkpoint_at(open_state(files, another)))
+    store.transfer.install(checkpoint_at(open_state(files, another)))
     store.exchange().close()
-    assert ruined == [taken]
+    assert damaged == [taken]
     assert {path.name for path in tmp_path.iterdir()} == {file_of(another)}
 
 
 def of_three(files: StoreFiles, store_op: int) -> tuple[ReplicaStore, list[int]]:
-    """Return the store of a replica that has others, and which stores it says are ruined."""
+    """Return the store of a replica that has others, and which stores it says are damaged."""
     members = tuple(Member(slot, "", "", bytes([slot]) * 16) for slot in range(3))
-    ruined: list[int] = []
+    damaged: list[int] = []
     store = ReplicaStore(files, replace(SUPERBLOCK, members=members, store_op=store_op), now)
-    store.on_ruined = ruined.append
-    return store, ruined
+    store.on_damaged = damaged.append
+    return store, damaged
 
 
 @pytest.mark.parametrize("has_grown", [False, True])
 def test_who_began_alone_asks_for_another_store_once_there_are_others(
     tmp_path: Path, has_grown: bool
 ) -> None:
-    ruined: list[int] = []
+    damaged: list[int] = []
     store = ReplicaStore(StoreFiles(tmp_path), SUPERBLOCK, now)
-    store.on_ruined = ruined.append
+    store.on_damaged = damaged.append
     stored = store.open()
     store.has_others = lambda: has_grown
 
     stored.index.note(RunStoreDamaged("a row is damaged"))
 
-    assert ruined == ([0] if has_grown else [])
+    assert damaged == ([0] if has_grown else [])
     stored.close()
 
 
 def test_a_store_that_is_outvoted_is_going_as_a_damaged_one_is(tmp_path: Path) -> None:
-    store, ruined = of_three(StoreFiles(tmp_path), 0)
+    store, damaged = of_three(StoreFiles(tmp_path), 0)
     stored = store.open()
 
-    store.shelf.distrust(Checkpoint())
+    store.transfer.mark_damaged(Checkpoint())
     assert store.is_going()
     stored.index.note(RunStoreDamaged("and it is damaged"))
 
-    assert ruined == [0]
+    assert damaged == [0]
     stored.close()
 
 
@@ -134,35 +134,35 @@ def test_damage_that_is_met_for_another_replica_ruins_that_store_and_no_later_on
 ) -> None:
     files, log = StoreFiles(tmp_path), RunLog()
     taken = built(files, log)
-    store, ruined = of_three(files, taken)
+    store, damaged = of_three(files, taken)
     stored = store.open()
     stored.database.connection.execute("UPDATE runs SET status = 2")
-    assert store.shelf.export_chunks(Checkpoint()) is None
+    assert store.transfer.export_chunks(Checkpoint()) is None
     checkpoint = store.reach_mark(taken, stored.database.state)
     stored.close()
     if is_replaced:
-        store.shelf.install(checkpoint_at(open_state(files, built(files, log))))
+        store.transfer.install(checkpoint_at(open_state(files, built(files, log))))
         store.exchange().close()
 
-    assert store.shelf.export_chunks(checkpoint) is None
+    assert store.transfer.export_chunks(checkpoint) is None
 
-    assert ruined == ([] if is_replaced else [taken])
-    assert len(list(tmp_path.glob("*-damaged"))) == len(ruined)
+    assert damaged == ([] if is_replaced else [taken])
+    assert len(list(tmp_path.glob("*-damaged"))) == len(damaged)
 
 
 def test_what_the_last_transaction_of_a_store_meets_is_no_news_of_the_next(tmp_path: Path) -> None:
     files, log = StoreFiles(tmp_path), RunLog()
-    store, ruined = of_three(files, built(files, log))
+    store, damaged = of_three(files, built(files, log))
     old = store.open()
-    store.shelf.install(checkpoint_at(open_state(files, built(files, log))))
+    store.transfer.install(checkpoint_at(open_state(files, built(files, log))))
     store.exchange().close()
-    assert store.shelf.export_chunks(Checkpoint()) is None
+    assert store.transfer.export_chunks(Checkpoint()) is None
 
     store.reach_mark(old.store_op, old.database.state)
     old.index.note(RunStoreDamaged("a row is damaged"))
 
-    assert store.shelf.is_wanted
-    assert ruined == list(tmp_path.glob("*-damaged")) == []
+    assert store.transfer.is_wanted
+    assert damaged == list(tmp_path.glob("*-damaged")) == []
     old.close()
 
 
@@ -181,7 +181,7 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     database.apply(log.batches, is_savepoint=True)
     database.close()
     garble_index(tmp_path, "runs_by_workflow")
-    store, ruined = of_three(files, 0)
+    store, damaged = of_three(files, 0)
     stored = store.open()
     core = core_of(InMemoryReplica(Group(), 0))
     search = SearchService(core, AllApplied(), stored, lambda: None, run_inline, now, code=())
@@ -189,7 +189,7 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     with pytest.raises(EngineError, match="malformed"):
         await search.count(ListRequest("workflow = 'w'"))
 
-    assert ruined == [0]
+    assert damaged == [0]
     search.close()
     stored.close()
 

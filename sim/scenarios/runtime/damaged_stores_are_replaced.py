@@ -23,14 +23,14 @@ def play(play: UnreadableBatchHarness) -> None:
             hurt = play.backup()
             while _log(hurt)._content.log.base.op == 0:
                 await play.work(primary, 20)
-            before = _ruin(hurt, damage)
+            before = _damage(hurt, damage)
             primary = await play.lead()
             await play.work(primary, 20)
             await play.sleep(2)
             _expect_another(play, hurt, before)
         for _ in range(3):
-            # Nothing else happens: at last all that others have is what is ruined here.
-            before = _ruin(hurt, "gone")
+            # Nothing else happens: at last all that others have is what is damaged here.
+            before = _damage(hurt, "gone")
             await play.sleep(10)
             _expect_another(play, hurt, before)
 
@@ -42,7 +42,7 @@ def _log(machine: Machine) -> ReplicaLog:
     return log_of(machine.process)
 
 
-def _ruin(hurt: Machine, damage: str) -> int:
+def _damage(hurt: Machine, damage: str) -> int:
     """Let a replica come back without its store, or with a damaged one; return which it was."""
     store_op = _log(hurt).superblock.store_op
     hurt.leave()
