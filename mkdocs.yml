@@ -135,7 +135,13 @@ nav:
       - docs/run/backup.md
       - docs/run/storage.md
       - docs/run/erasing.md
-      - docs/run/upgrading.md
+      - Upgrading:
+          - docs/run/upgrading.md
+          - docs/run/upgrading/0.6.md
+          - docs/run/upgrading/0.5.md
+          - docs/run/upgrading/0.4.md
+          - docs/run/upgrading/0.3.md
+          - docs/run/upgrading/0.2.md
   - Fix:
       - docs/fix/troubleshooting.md
       - docs/fix/fixing-runs.md
@@ -175,6 +181,7 @@ nav:
           - docs/reference/ai-sdk.md
       - Languages:
           - docs/languages/index.md
+          - docs/languages/rules.md
           - docs/languages/typescript.md
           - docs/languages/typescript-testing.md
           - docs/languages/typescript-threads.md

@@ -12,7 +12,7 @@ class Reason(Enum):
     PRIVATE_NAME = "it uses a private name"
     PINNED = "it pins a message or a format level"
     LIFTED_REFUSAL = "it expects a refusal that has been lifted"
-    LISTED_CHANGE = "it meets an entry of docs/reference/compatibility.md"
+    LISTED_CHANGE = "it meets a change that a note in docs/run/upgrading/ lists"
 
 
 class Exclusion(NamedTuple):
