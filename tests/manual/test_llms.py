@@ -13,7 +13,7 @@ from tests.support.children import ROOT
 pytestmark = pytest.mark.manual
 
 CONFIG = yaml.safe_load((ROOT / "mkdocs.yml").read_text())
-NAVIGATION = re.findall(r"[\w/-]+\.md\b", str(CONFIG["nav"]))
+NAVIGATION = re.findall(r"[\w./-]+\.md\b", str(CONFIG["nav"]))
 PAGES = {path: (ROOT / path).read_text() for path in NAVIGATION}
 FILES = llms.render(CONFIG["site_name"], CONFIG["site_description"], CONFIG["nav"], PAGES)
 GUIDES = {language: FILES[f"llms-{language.lower()}.txt"] for language in tabs.LANGUAGES}
