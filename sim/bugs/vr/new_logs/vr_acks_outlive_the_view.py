@@ -1,8 +1,6 @@
 DESCRIPTION = "Acks of an earlier view count in the next one (V-8)."
 MODULE = "fusee.vr.log_install"
-FRAGMENT = (
-    "    state.durable = {state.slot: state.durable_op}\n"
-)
+FRAGMENT = "    state.durable = {state.slot: state.durable_op}\n"
 INSTEAD = """\
     pass
 """
