@@ -233,7 +233,7 @@ _MANUAL = (
         1.5,
         "make test-manual-typescript",
         _TYPESCRIPT_PAGES,
-        "fusee typescript examples/manual/typescript",
+        "fusee typescript examples/manual/typescript docs/start/quickstart.md",
         "node",
     ),
     Stage("manual-go", 0.7, "make test-manual-go", "docs/languages/go.md", "fusee go", _GO),

@@ -71,6 +71,11 @@ class Project:
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout.strip()
 
+    def start(self, *command):
+        return subprocess.Popen(
+            command, cwd=self.folder, env=self._variables, stdout=subprocess.PIPE, text=True
+        )
+
     def path_with_a_failing_command(self, folder):
         """Return a PATH that has another `fusee`."""
         (command := folder / "fusee").write_text("#!/bin/sh\necho from the PATH >&2; exit 3\n")
@@ -102,15 +107,21 @@ def names_in(folder):
     return {path.relative_to(folder) for path in folder.rglob("*")}
 
 
-def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project, esbuild):
-    page = (ROOT / "docs/languages/typescript-quickstart.md").read_text()
-    (project.folder / "order.ts").write_text(re.findall(r"(?s)```typescript\n(.*?)```", page)[0])
-    project.run(esbuild, "order.ts", "--outfile=order.mjs")  # The page's tsx does this.
+def test_the_quickstart_goes_on_after_a_kill_and_charges_once(project, esbuild):
+    page = (ROOT / "docs/start/quickstart.md").read_text()
+    charging, shipped = re.findall(r"prints `(.*?)`", page)
+    (project.folder / "shop.ts").write_text(re.findall(r"(?s)```typescript\n(.*?)```", page)[0])
+    project.run(esbuild, "shop.ts", "--outfile=shop.mjs")  # The page's tsx does this.
+    show = ("node_modules/.bin/fusee", "runs", "show", "order-1", "--journal", "--dir", "data")
 
-    first, second = (project.run("node", "order.mjs").splitlines() for _ in range(2))
+    with project.start("node", "shop.mjs") as first:
+        assert first.stdout.readline() == f"{charging}\n"
+        while "sleep" not in project.run(*show):
+            assert first.poll() is None
+        first.kill()
+        assert first.stdout.read() == ""
 
-    assert (len(first), second) == (3, first[2:])
-    assert [line for line in first if f"\n    {line}\n" not in page] == []
+    assert project.run("node", "shop.mjs") == shipped
 
 
 def test_npm_installs_every_file_of_the_bundle_without_a_script(project, unpacked):

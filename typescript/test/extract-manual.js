@@ -8,7 +8,6 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 rmSync("build", { recursive: true, force: true });
 mkdirSync("build/manual", { recursive: true });
 for (const page of [
-  "languages/typescript-quickstart.md",
   "languages/typescript.md",
   "languages/typescript-threads.md",
   "languages/typescript-testing.md",

@@ -1,12 +1,13 @@
 /** Runs the programs of the manual, which extract-manual.js and the compiler have prepared. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Engine } from "fusee";
 import { modelServer, plan } from "./ai/model-server.js";
-import { freePort, Program, ROOT, temporaryDirectory } from "./support.js";
+import { FUSEE, freePort, Program, ROOT, temporaryDirectory, until } from "./support.js";
 
 const compiled = (name: string) => new URL(`../build/manual/${name}.js`, import.meta.url);
 const program = (t: TestContext, dir: string, name: string, ...parameters: string[]) =>
@@ -21,15 +22,19 @@ function outputAfter(page: string, text: string): string[] {
 }
 
 test("the quickstart goes on after a kill, and does not charge again", async (t) => {
+  const page = readFileSync(new URL("docs/start/quickstart.md", ROOT), "utf8");
+  const [charging, shipped] = [...page.matchAll(/prints `(.*?)`/g)].map((match) => match[1]);
   const dir = temporaryDirectory(t);
-  const first = program(t, dir, "order");
-  await first.line("packing");
+  const first = program(t, dir, "guide/quickstart");
+  await first.line("charging");
+  const show = ["runs", "show", "order-1", "--journal", "--dir", "data"];
+  await until(() => execFileSync(FUSEE, show, { cwd: dir }).includes("sleep"));
   first.child.kill("SIGKILL");
   await first.ended;
-  assert.deepEqual(first.lines, outputAfter("typescript-quickstart.md", "while it packs:"));
-  const second = program(t, dir, "order");
+  assert.deepEqual(first.lines, [charging]);
+  const second = program(t, dir, "guide/quickstart");
   assert.deepEqual(await second.ended, [0, null]);
-  assert.deepEqual(second.lines, outputAfter("typescript-quickstart.md", "Run it again:"));
+  assert.deepEqual(second.lines, [shipped]);
 });
 
 test("the guide's program prints what the guide says, and its test passes", async (t) => {
