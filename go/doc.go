@@ -17,5 +17,6 @@
 // Options are structs whose zero fields have their defaults. If a call gets several, the fields
 // that a later one sets take precedence.
 //
-// In Fusee's repository, docs/guide has a program for each task, and docs/languages/go.md has the exact rules.
+// In Fusee's repository, docs/guide has a program for each task, and docs/languages has the exact
+// rules, in rules.md and go.md.
 package fusee

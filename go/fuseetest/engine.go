@@ -1,8 +1,8 @@
 // Package fuseetest runs workflows inside `go test`, on the real engine with a simulated machine.
 //
 // The clock jumps whenever the test waits for a run, so a month takes no time. At the end of a test,
-// the engine replays each run 20 times, and fails the test if a call or an input differs. That finds
-// a loop over a map, time.Now and math/rand in workflow code.
+// the engine replays each run 20 times, and fails the test if a call, an input or a result differs.
+// That finds a loop over a map, time.Now and math/rand in workflow code.
 package fuseetest
 
 import (
