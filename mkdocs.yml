@@ -122,7 +122,6 @@ nav:
       - docs/install.md
       - docs/run/operating.md
       - docs/run/cluster.md
-      - docs/run/deploy-check.md
       - docs/run/ansible.md
       - docs/run/kubernetes.md
       - Security:
@@ -169,8 +168,7 @@ nav:
           - docs/reference/search.md
           - docs/reference/interceptors.md
           - docs/reference/testing.md
-          - docs/reference/checks.md
-          - docs/reference/builds.md
+          - docs/reference/changing-code.md
           - docs/reference/sync.md
           - docs/reference/database.md
           - docs/reference/remote-steps.md

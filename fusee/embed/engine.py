@@ -90,12 +90,10 @@ AsgiApp = Callable[
 _NO_TRACE_CONTEXT: dict[str, str] = {}
 """All starts share this dict. Telemetry replaces it, and nothing changes it."""
 
-
 def _command_target(runtime: Runtime) -> OwnerTarget:
     from fusee.runtime.admin_target import OwnerTarget  # A late import (LI-1).
 
     return OwnerTarget(runtime)
-
 
 class _OpenState:
     """The state that opening creates. All views from `options(...)` share it, even earlier ones."""
@@ -109,7 +107,6 @@ class _OpenState:
         self.frontend: WebFrontend | None = None
         self.bridge = LoopBridge()
         self.servings: list[Serving] = []
-
 
 class Engine(OpenableEngine):
     """Runs durable workflows in this process.
@@ -230,19 +227,20 @@ class Engine(OpenableEngine):
             fleet: The fleet of this worker. Each fleet has its own workflows and builds, and
                 callers name none (docs/run/placement.md). Only a worker uses this setting.
             build: The name of the deployed code, such as a commit. Each run records it, so that
-                Fusee can tell a deploy from nondeterminism (docs/reference/builds.md). The default
-                is `FUSEE_BUILD`, and then a digest of the application's source.
+                Fusee can tell a deploy from nondeterminism (docs/reference/changing-code.md). The
+                default is `FUSEE_BUILD`, and then a digest of the application's source.
             check_inputs: Hold a run whose code passes a recorded input at another position, as a
                 loop over a set does. With False, Fusee only logs a warning. The default is True.
             accept_inputs_for: The builds whose deploy has moved inputs on purpose. A replay does
                 not compare the inputs that a run had recorded before such a build took it over.
             strict: Make an error of every diagnostic that can mean a wrong result. An error holds
                 its run, or refuses its call or the opening (docs/fix/diagnostics.md). The opening
-                also checks the workflows' source (docs/reference/checks.md). The default is False.
+                also checks the workflows' source (docs/reference/changing-code.md). The default is
+                False.
             diagnostics: "ignore", "warn" or "error" for each code. This outranks `strict`.
             deploy_check: Replay the open runs before this build gets any work. If it cannot
                 continue them, a standalone engine does not open, and a replica or a worker is not
-                ready (docs/run/deploy-check.md). The default is False.
+                ready (docs/reference/changing-code.md). The default is False.
             deploy_check_timeout: How long that check may take. The default is 20 s.
             record_errors_on_close: Record the error of a step that fails while the engine closes.
                 By default that step runs again, because the shutdown may have caused the error.
@@ -767,7 +765,6 @@ class Engine(OpenableEngine):
                 " definition"
             )
         return found
-
 
 def backend_opener(
     config: EngineConfig,
