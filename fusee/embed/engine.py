@@ -90,10 +90,12 @@ AsgiApp = Callable[
 _NO_TRACE_CONTEXT: dict[str, str] = {}
 """All starts share this dict. Telemetry replaces it, and nothing changes it."""
 
+
 def _command_target(runtime: Runtime) -> OwnerTarget:
     from fusee.runtime.admin_target import OwnerTarget  # A late import (LI-1).
 
     return OwnerTarget(runtime)
+
 
 class _OpenState:
     """The state that opening creates. All views from `options(...)` share it, even earlier ones."""
@@ -107,6 +109,7 @@ class _OpenState:
         self.frontend: WebFrontend | None = None
         self.bridge = LoopBridge()
         self.servings: list[Serving] = []
+
 
 class Engine(OpenableEngine):
     """Runs durable workflows in this process.
@@ -765,6 +768,7 @@ class Engine(OpenableEngine):
                 " definition"
             )
         return found
+
 
 def backend_opener(
     config: EngineConfig,
