@@ -13,7 +13,7 @@ from bundle import npm
 from fusee import __version__
 from tests.archive.stand_in import serving
 from tests.support.children import ROOT
-from tests.support.waiting import HANG_S
+from tests.support.waiting import HANG_S, wait_until
 
 pytestmark = pytest.mark.real
 SDK, PLATFORM = npm.SDK_FILE, npm.PLATFORM_FILE
@@ -116,8 +116,7 @@ def test_the_quickstart_goes_on_after_a_kill_and_charges_once(project, esbuild):
 
     with project.start("node", "shop.mjs") as first:
         assert first.stdout.readline() == f"{charging}\n"
-        while "sleep" not in project.run(*show):
-            assert first.poll() is None
+        wait_until(lambda: "sleep" in project.run(*show), process=first)
         first.kill()
         assert first.stdout.read() == ""
 
