@@ -19,6 +19,9 @@ type None = struct{}
 // A Codec converts inputs, results, messages, heartbeat details and the items of streams to JSON and
 // back. It must be safe for concurrent use, write equal values equally, and read all that open runs
 // have stored. The module fusee.invalid/fusee/fuseeproto has one for Protobuf messages.
+//
+// With a codec other than [StandardCodec], the SDK cannot check types in advance, so it reads each
+// value back before it stores it.
 type Codec interface {
 	// Marshal returns the JSON of a whole value.
 	Marshal(value any) ([]byte, error)

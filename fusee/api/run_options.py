@@ -119,7 +119,10 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
 
 
 def encode_headers(headers: object) -> bytes:
-    """Return headers as a JSON object, or as no bytes if there are none. No error shows a value."""
+    """Return headers as a JSON object, or as no bytes if there are none. No error shows a value.
+
+    Names and values keep their case, and may have any Unicode.
+    """
     if not isinstance(headers, Mapping):
         kind = type(headers).__name__
         raise TypeError(f"headers is a dict, such as {{'tenant': 'acme'}}, not a {kind}")

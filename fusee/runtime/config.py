@@ -134,8 +134,8 @@ def tls_files_of(
     """Return a replica's certificate, key and authority; a named file wins over the directory.
 
     In the directory, Fusee's file names win over those of a Kubernetes TLS Secret, which
-    cert-manager writes. Returns None without TLS. Raises `ConfigError` if only some of the files
-    are known.
+    cert-manager writes. A replica makes this choice only when it starts. Returns None without TLS.
+    Raises `ConfigError` if only some of the files are known.
     """
     if certificates is not None:
         place = Path(certificates)

@@ -21,7 +21,11 @@ import type { StepContext } from "./steps/attempt.js";
 export interface ContextPropagator {
   /** Returns the headers of a run that is starting. An entry that is `undefined` is left out. */
   inject(): Record<string, string | undefined>;
-  /** Calls `attempt` in the context that the run's headers describe, and returns its result. */
+  /**
+   * Calls `attempt` in the context that the run's headers describe, and returns its result.
+   *
+   * An async context cannot cross into a thread, so a step in a thread must read `s.headers`.
+   */
   extract(headers: Readonly<Record<string, string>>, attempt: () => Promise<unknown>): unknown;
 }
 

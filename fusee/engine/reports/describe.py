@@ -488,6 +488,7 @@ def shortened(text: str, chars_max: int) -> str:
 
 
 def _conditions(run: RunState) -> list[str]:
+    """Return the lines at which a run waits. Without live code, only a parked run has them."""
     program = run.live_program
     if program is not None:
         return list(program.condition_sites())
