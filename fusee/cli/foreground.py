@@ -1,4 +1,7 @@
-"""Keep an engine open in the foreground until the process is asked to stop."""
+"""Keep an engine open in the foreground until the process is asked to stop.
+
+A process that a step forks gets Python's default signal handlers.
+"""
 
 from __future__ import annotations
 

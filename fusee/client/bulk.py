@@ -3,6 +3,11 @@
 It lists its runs once, before it changes any, so it never reaches a run that begins to match later
 (BK-1). The engine keeps no state for it. Each request takes effect once, so the call can be
 repeated with the same ID after an interruption (BK-2).
+
+Before it acts on an open run, it checks that the run still matches, with the same value of `now` as
+for the list. The command checks runs just before their requests, and other callers check 500 at a
+time. A signal or a control call follows a run that continues as new, also during a long listing. It
+never acts on a later run of the ID that was started separately.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""The life of a host: the handshake, opening the engine, routing messages, and closing."""
+"""The life of a host: the handshake, opening the engine, routing messages, and closing.
+
+If the `drain` of a `close` is invalid, the host uses its setting, and then sends `fatal`. The
+program's steps may outlive the host, so the shards of a worker whose host dies move only after its
+lease has expired.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The clock of a test's engine, which jumps over the times at which nothing happens."""
+"""The clock of a test's engine, which jumps over the times at which nothing happens.
+
+Work during a skip can push a timer just past the skip's end. That timer fires too, if it is late by
+at most a thousandth of the duration, and by at most 0.5 s.
+"""
 
 from __future__ import annotations
 

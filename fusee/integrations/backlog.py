@@ -10,6 +10,9 @@ remembered page again for one of these reasons (DB-21):
 - An earlier page no longer holds back one of its IDs or lanes.
 - A transaction has ended that may have committed a row with an ID in its range.
 - It has been unread for longer than any other page, and an operator may have changed its rows.
+
+A relay keeps the workflow IDs of up to two million waiting rows in memory. Of many rows with the
+same error, it retries 500 in turn, and the rest as soon as one succeeds.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Fail a step that leaves changes in a `scoped_session` outside its transaction (DB-17)."""
+"""Fail a step that leaves changes in a `scoped_session` outside its transaction (DB-17).
+
+Changes in a `begin_nested()` block that has ended cause only a warning, as do those that a
+decorator or an interceptor might still commit.
+"""
 
 from __future__ import annotations
 

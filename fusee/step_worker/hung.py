@@ -7,6 +7,12 @@ Unless the user has set that time, it must also keep other work waiting then.
 Only a restart of the process ends a thread, and that must not interrupt other functions. The step
 worker therefore pauses, which means that it takes no attempts, and restarts when they have ended.
 If some outlast the pause, it takes attempts until those have ended, and then pauses twice as long.
+
+The first pause lasts a further `kill_after_s`, and the step worker ends a pause only while fewer
+than half of its slots are hung. After a restart of the engine or a failover, a function whose run
+has ended has only `kill_after_s`. Calls of `asyncio.to_thread` that a stopped function has left
+count as hung after that time too; without `--kill-after`, only once they outnumber the step
+worker's threads.
 """
 
 from __future__ import annotations

@@ -64,6 +64,8 @@ def accept_build(target: GroupTarget, build: str, output: str) -> None:
     The runs that it cannot continue will be held, or go on wrongly. For one hour, every replica,
     worker or standalone engine of that build counts as passed. The message of the failed check
     names the build; one without a name is called "unknown".
+
+    With --dir it also reaches a standalone engine or server, running or not.
     """
     view = require_initialised(target.poll())
     accepted = asyncio.run(_accept_at_replicas(target, view, build))

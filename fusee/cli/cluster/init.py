@@ -80,6 +80,9 @@ def init(
 
     All replicas must answer. If the command is interrupted, repeat it to finish. Until the first
     replica has joined, --abort undoes it.
+
+    If the members have changed since the interruption, a repeated command cannot add a replica that
+    was left out. Start that replica on an empty directory, and run `fusee cluster replace`.
     """
     if not target.seeds:
         raise click.UsageError("name the replicas: --seed ADDRESS for each")

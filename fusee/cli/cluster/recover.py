@@ -1,4 +1,10 @@
-"""`fusee cluster recover`: salvage the log of a group that has permanently lost its quorum."""
+"""`fusee cluster recover`: salvage the log of a group that has permanently lost its quorum.
+
+Among the logs that reach the highest commit, the command chooses by epoch, then by view, and then
+by op. The column EPOCH is the epoch of the log, although a lagging replica may know of a later one.
+A damaged batch is taken from another directory. If none has it, the recovered log ends before that
+batch, and the command says so.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`fusee runs delete --query`: delete the runs that have ended, and say which runs remain."""
+"""`fusee runs delete --query`: delete the runs that have ended, and say which runs remain.
+
+A query that names an attribute which no run has exits with 2, because the name could be misspelled.
+That holds even if an earlier call deleted the last run with that attribute. After a failover, the
+command may report "already deleted" for a run that it has deleted itself.
+"""
 
 from __future__ import annotations
 

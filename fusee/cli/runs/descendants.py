@@ -4,6 +4,10 @@ The run store gives each run of a child the attribute `parent`, which is only an
 been started several times, so the child's description says which of its runs is the parent.
 
 The unit is a chain: a run with those that continue, reset or retry it. They share their children.
+
+A run that was only signalled or awaited is no descendant, and neither is a reset to a new ID. If a
+child is deleted already, the children of its first run are still found, provided that it is among
+its parent's first 200 children. Two deleted generations cannot be bridged.
 """
 
 from __future__ import annotations

@@ -66,6 +66,9 @@ def signal(
 
     A signal that the run is not waiting for, or whose value has the wrong type, stays buffered; a
     warning then names what the run waits for.
+
+    The value's type is checked only if a process with the workflow's code has the directory open.
+    With --query, it is checked only for the first run.
     """
     expected = ("name", "value") if query is not None else ("id", "name", "value")
     if not len(expected) - 1 <= len(words) <= len(expected):

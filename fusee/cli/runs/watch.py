@@ -50,6 +50,9 @@ def watch(
 
     If the run continues as new, the command follows the next run. Exits with 0 if the last run
     completed, and with 1 if it ended in any other way.
+
+    It skips the deleted runs of a chain, and exits with 9 if the rest of the chain is deleted. It
+    never follows a later run of the ID that was started separately.
     """
 
     describe = partial(_describe_or_successor, target)

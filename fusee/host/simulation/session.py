@@ -2,6 +2,10 @@
 
 Each acts only when those before it are at rest. The order of events thus depends on the seed and on
 the order of the program's messages, but not on their timing.
+
+The parameter `wait` of a route limits a call only if it is at most 10 s, and never limits the
+reading of a stream. The host offers no early turns. It sends only the diagnostics about the
+program's code, because the others may report the simulation's own faults.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 JSON leaves out a cached property, and an index or a total that `__post_init__` computes. A step
 records only the names of those that its tool has changed. Workflow code then clears the cached
 properties, and takes the others from a *rebuilt* record, which pydantic has loaded from JSON.
+
+If the tool had set a value that differs from the rebuilt one, that value is dropped with a warning.
+In a pydantic model, `DurabilityError` is raised instead.
 """
 
 from __future__ import annotations

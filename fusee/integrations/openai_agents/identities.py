@@ -7,6 +7,15 @@ of that are told apart by their order. Private fields are left out, because they
 
 An object that field names and dict keys alone lead to may have other contents in a replay. Its
 identity therefore also lists its paths, and finds the one object on which the remaining ones agree.
+
+A recorded change applies to a replay's context as follows:
+
+- If a dict or a list has another order, the same objects change, unless the list is inside another
+  list. A container that the tool changed itself gets its recorded order.
+- An object under a field name or dict key gets the recorded contents, whatever it has now.
+- If a list item has other contents, or one object has become several, a copy of the recorded value
+  takes that place, with a warning. The copy takes its private fields from the item now at its
+  position. If there is none, or it is known to be another item, `DurabilityError` is raised.
 """
 
 # The values are the application's, and have any type.

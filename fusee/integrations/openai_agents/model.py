@@ -3,6 +3,9 @@
 The step's arguments are the instructions and the history, or with `long_chats` their digest. It
 alone retries the request. The events of a streamed request reach workflow code when the step has
 ended, with adjacent deltas joined; the live text goes to a `fusee.Stream`.
+
+With `tokens=`, `Runner.run` asks the provider to include the usage in its stream, unless
+`include_usage` is False. If the provider refuses that, the request is repeated without it.
 """
 
 # pyright: reportPrivateUsage=false

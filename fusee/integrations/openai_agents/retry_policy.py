@@ -1,4 +1,8 @@
-"""Asks the policy of `ModelSettings.retry` about errors that the step would not retry itself."""
+"""Asks the policy of `ModelSettings.retry` about errors that the step would not retry itself.
+
+Such retries use the delays of `retry=`, and stay within both its attempts and the policy's
+`max_retries`.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ A replay does not call the tool, so a change must come from the journal. The too
 context's *fields* as an argument, works on a copy, and returns the fields that it changed, with
 their *notes*. Workflow code then applies them. What JSON cannot hold, such as a client, is shared
 with the step and only *watched*: a change of it is reported.
+
+A client or a pool is recognized by methods such as `__enter__`, `aclose` and `dispose`, and its
+private attributes are not watched.
 """
 
 # The values are the application's, and have any type.

@@ -3,6 +3,9 @@
 The SDK's timer would be an operation in the journal, which a deploy could not add or remove. In the
 SDK, the limit covers the client's retries, and `ModelSettings.retry` may start it again. Here it
 covers the step's retries in the same way.
+
+If the time runs out between two attempts, the error is raised when the next attempt is due. If a
+`Retry-After` asks for more time than is left, it is raised at once.
 """
 
 from __future__ import annotations

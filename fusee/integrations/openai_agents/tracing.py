@@ -2,6 +2,8 @@
 
 Workflow code creates its traces and spans again on every replay. They get the same IDs each time,
 so that later spans join the same trace. The SDK's processors see only what happens live.
+
+A span that is open during a restart shows the restart as its beginning.
 """
 
 # pyright: reportPrivateUsage=false

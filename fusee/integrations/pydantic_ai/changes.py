@@ -1,6 +1,8 @@
 """Notices what a step changes through a function: the tool's own, or one that `deps` holds.
 
 A step gets a copy of the data in its context, but a function still reaches the workflow's objects.
+
+While a tool with `durable=False` runs in parallel, such a change is reported instead of refused.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Notices when the MCP calls of one run do not share a session, as they do in a plain agent."""
+"""Notices when the MCP calls of one run do not share a session, as they do in a plain agent.
+
+That concerns SSE, HTTP with a session ID, and stdio with `keep_alive=False`. In workflow code,
+`async with agent:` does nothing, so it keeps no session.
+"""
 
 from __future__ import annotations
 

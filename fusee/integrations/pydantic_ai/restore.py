@@ -2,6 +2,14 @@
 
 JSON does not say which class a value had, and a validator need not accept its own result. So only
 the parts that differ are replaced. A part without a current object is built from its annotation.
+
+- If a validator changes a built item, that change is undone. If the annotation names no class, as
+  in `dict[str, Any]`, the step gets the JSON data.
+- A part that cannot be built keeps its current value, and is reported.
+- A dict loses the keys that the record lacks. It keeps them if they hold secrets, if it is a
+  `TypedDict`, or if it is `deps` itself.
+- If list items hold secret types or shared objects, only their order is restored, so that each item
+  keeps its own secret. Items with other unrecorded values are matched by a unique text.
 """
 
 from __future__ import annotations
