@@ -6,20 +6,23 @@ import json
 import re
 import shutil
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from bundle import linked, target
+from bundle import linked
 from bundle.licenses import Component
-from bundle.tools import BuildFailed, run
-
-LOCK = Path(__file__).with_name("conda.lock")
-REQUIREMENTS = [
-    f"python={target.PYTHON}",
-    f"python_abi={target.PYTHON}.*=*_cp{target.PYTHON.replace('.', '')}",  # with a GIL
-    "pip",
-    "libstdcxx",  # for the wheel of protobuf
-    *linked.PACKAGES,
-]
+from bundle.target import (
+    ARM64,
+    BUILDER,
+    BUNDLED_GLIBC,
+    GLIBC_LIBRARIES,
+    PYTHON,
+    PYTHON_BINARY,
+    STANDARD_LIBRARY,
+    TARGETS,
+    X64,
+    Target,
+)
+from bundle.tools import LOCKS, BuildFailed, run
 
 NO_PREFIX = b"/nonexistent"
 """Replaces the builder's path. Only root can create it, so nobody else can plant an OpenSSL
@@ -33,17 +36,51 @@ _UNUSED = shutil.ignore_patterns(
 )
 
 
+class Specification(NamedTuple):
+    """What an environment must have. Its lock file pins the packages that meet it."""
+
+    name: str
+    target: Target
+    packages: tuple[str, ...]
+    oldest_glibc: str
+
+    @property
+    def lock(self) -> Path:
+        return LOCKS / f"conda-{self.name}.lock"
+
+
+_RUNTIME = (
+    f"python={PYTHON}",
+    f"python_abi={PYTHON}.*=*_cp{PYTHON.replace('.', '')}",  # with a GIL
+    "libstdcxx",  # for the wheel of protobuf
+)
+PYTHONS = {
+    X64: Specification(X64.cpu, X64, (*_RUNTIME, "pip", *linked.PACKAGES), X64.oldest_glibc),
+    ARM64: Specification(ARM64.cpu, ARM64, _RUNTIME, ARM64.oldest_glibc),
+}
+"""The Python of each target. The builder's also installs the wheels and notices of all targets."""
+TOOLCHAIN = Specification(
+    "toolchain",
+    BUILDER,
+    (f"gcc_impl_{ARM64.conda_platform}", *(f"{one.sysroot}={BUNDLED_GLIBC}" for one in TARGETS)),
+    BUNDLED_GLIBC,
+)
+"""The glibc of each target, and the compiler for Arm."""
+
+
 class Environment:
     """A conda environment, which remembers the packages that files were copied from."""
 
-    def __init__(self, prefix: Path, requirements: list[str]) -> None:
+    def __init__(self, parent: Path, specification: Specification, *pins: str) -> None:
+        prefix = parent / f"conda-{specification.name}"
+        self.prefix, self.target = prefix, specification.target
         run(
             *("micromamba", "create", "--quiet", "--yes", "--no-pyc", "--prefix", prefix),
-            *("--override-channels", "--channel", "conda-forge", *requirements),
-            CONDA_OVERRIDE_GLIBC=target.GLIBC,
+            *("--override-channels", "--channel", "conda-forge"),
+            *("--platform", self.target.conda_platform, *specification.packages, *pins),
+            CONDA_OVERRIDE_GLIBC=specification.oldest_glibc,
         )
-        self.prefix = prefix
-        self.python = prefix / "bin" / f"python{target.PYTHON}"
+        self.python = prefix / "bin" / f"python{PYTHON}"
         records = (json.loads(path.read_bytes()) for path in prefix.glob("conda-meta/*.json"))
         self._packages: dict[str, Any] = {record["name"]: record for record in records}
         self._owners = {
@@ -54,48 +91,49 @@ class Environment:
         self._used: set[str] = set()
 
     @classmethod
-    def from_lock(cls, prefix: Path) -> Environment:
-        """Create an environment with exactly the packages of `LOCK`."""
-        pins = {line for line in LOCK.read_text().splitlines() if not line.startswith("#")}
-        environment = cls(prefix, [*linked.PACKAGES, *(pin.split()[0] for pin in sorted(pins))])
+    def from_lock(cls, parent: Path, specification: Specification) -> Environment:
+        """Create an environment with exactly the packages of its lock file."""
+        lock = specification.lock
+        pins = {line for line in lock.read_text().splitlines() if not line.startswith("#")}
+        environment = cls(parent, specification, *(pin.split()[0] for pin in sorted(pins)))
         if others := sorted(environment.pins() - pins):
-            raise BuildFailed(f"{LOCK.name} lacks {', '.join(others)}; run `make lock-bundle`")
+            raise BuildFailed(f"{lock.name} lacks {', '.join(others)}; run `make lock-bundle`")
         return environment
 
     def pins(self) -> set[str]:
-        """Return the line of `LOCK` for each package."""
+        """Return the line of the lock file for each package."""
         return {
             "{name}={version}={build} {sha256}".format(**one) for one in self._packages.values()
         }
 
     def copy_python(self, folder: Path) -> None:
         """Copy the interpreter, the standard library and the CA certificates."""
-        self._copy(self.python, folder / target.INTERPRETER)
+        self._copy(self.python, folder / PYTHON_BINARY)
         self._copy(self.prefix / "ssl/cacert.pem", folder / "share/cacert.pem")
         shutil.copytree(
-            self.prefix / target.STANDARD_LIBRARY,
-            folder / target.STANDARD_LIBRARY,
+            self.prefix / STANDARD_LIBRARY,
+            folder / STANDARD_LIBRARY,
             ignore=_UNUSED,
             copy_function=lambda source, copy: self._copy(Path(source), Path(copy)),
         )
 
-    def copy_libraries(self, folder: Path) -> None:
+    def copy_libraries(self, folder: Path, strip: Path) -> None:
         """Copy each shared library that a binary of the bundle needs, and strip all binaries.
 
         The interpreter's search path is lib/, and it also applies to the modules that it loads.
         """
-        binaries = [folder / target.INTERPRETER, *folder.rglob("*.so")]
+        binaries = [folder / PYTHON_BINARY, *folder.rglob("*.so")]
         for binary in binaries:  # The list grows by the libraries, which may need further ones.
             dynamic = run("readelf", "--dynamic", binary, LC_ALL="C")
             for name in re.findall(r"\(NEEDED\).*\[(.+)\]", dynamic):
                 source, copy = self.prefix / "lib" / name, folder / "lib" / name
-                if name in target.GLIBC_LIBRARIES or copy.exists():
+                if name in (*GLIBC_LIBRARIES, self.target.loader_name) or copy.exists():
                     continue
                 if not source.exists():
                     raise BuildFailed(f"{binary.name} needs {name}; add its package to {__file__}")
                 self._copy(source, copy)
                 binaries.append(copy)
-        run("strip", "--strip-unneeded", *binaries)
+        run(strip, "--strip-unneeded", *binaries)
 
     def components(self) -> list[Component]:
         """Return the packages of the files that were copied."""
@@ -105,14 +143,17 @@ class Environment:
             if name in self._used
         ]
 
+    def info(self, package: str) -> Path:
+        """Return the folder with a package's recipe and licence files."""
+        return Path(self._packages[package]["extracted_package_dir"], "info")
+
     def texts(self, package: str) -> list[Path]:
         """Return the files and folders that state a package's licence."""
         record = self._packages[package]
-        texts = [Path(record["extracted_package_dir"], "info/licenses")]
+        texts = [self.info(package) / "licenses"]
         if "GCC-exception" in record["license"]:
             # These packages have the exception, but not the licence that it is an exception to.
-            readline = self._packages["readline"]["extracted_package_dir"]
-            texts.append(Path(readline, "info/licenses/COPYING"))
+            texts.append(self.info("readline") / "licenses/COPYING")
             texts += [self.prefix / file for file in record["files"] if "/licenses/" in file]
         return [path for path in texts if path.exists()]
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bundle.licenses import LICENSE_FILE, Component
+from bundle.target import BUILDER, Target
 from bundle.tools import ROOT, run
 
 _OFFERS_APACHE = re.compile(r"([\w.-]+ OR )*Apache-2\.0( OR [\w.-]+)*")
@@ -31,7 +32,7 @@ _SPDX_VERSION = "0.13.8"
 Crate = dict[str, Any]
 
 
-def components(site: Path, scratch: Path) -> list[Component]:
+def components(site: Path, target: Target, scratch: Path) -> list[Component]:
     """Return the crates of the installed wheels, without those that only built them."""
     # The appendix of Fusee's copy names its own authors.
     terms, end, _ = (ROOT / "LICENSE-APACHE").read_text().partition("END OF TERMS AND CONDITIONS\n")
@@ -42,7 +43,8 @@ def components(site: Path, scratch: Path) -> list[Component]:
         listing = json.loads(path.read_text())
         listed = [listing["metadata"]["component"], *listing["components"]]
         crates = [one for one in listed if one.get("purl", "").startswith("pkg:cargo/")]
-        folders = _download([one for one in crates if one["bom-ref"].startswith("registry+")])
+        published = [one for one in crates if one["bom-ref"].startswith("registry+")]
+        folders = _download(published, target)
         for crate in crates:
             if crate.get("scope") != "excluded":
                 key = (crate["name"], crate["version"])
@@ -56,14 +58,15 @@ def components(site: Path, scratch: Path) -> list[Component]:
 
 def standard_texts() -> dict[str, str]:
     """Return the text of each licence by its SPDX name. The crate spdx has them as raw strings."""
-    folder = _unpack(f'{_MANIFEST}spdx = "={_SPDX_VERSION}"', _LOCK)["spdx", _SPDX_VERSION]
+    manifest = f'{_MANIFEST}spdx = "={_SPDX_VERSION}"'
+    folder = _unpack(manifest, _LOCK, BUILDER)["spdx", _SPDX_VERSION]
     return {
         path.name: path.read_text(encoding="utf-8").partition('"')[2].rpartition('"')[0]
         for path in folder.glob("src/text/licenses/*")
     }
 
 
-def _download(crates: list[Crate]) -> dict[tuple[str, str], Path]:
+def _download(crates: list[Crate], target: Target) -> dict[tuple[str, str], Path]:
     """Return the folder of each crate in Cargo's cache, by name and version."""
     manifest, lock = _MANIFEST, _LOCK
     for index, crate in enumerate(crates):
@@ -73,14 +76,15 @@ def _download(crates: list[Crate]) -> dict[tuple[str, str], Path]:
         # Cargo accepts a version that was withdrawn since only if a lock file names it.
         lock += f'[[package]]\nname = "{name}"\nversion = "{version}"\nsource = "{source}"\n'
         lock += f'checksum = "{crate["hashes"][0]["content"]}"\n'
-    return _unpack(manifest, lock)
+    return _unpack(manifest, lock, target)
 
 
-def _unpack(manifest: str, lock: str) -> dict[tuple[str, str], Path]:
+def _unpack(manifest: str, lock: str, target: Target) -> dict[tuple[str, str], Path]:
     with tempfile.TemporaryDirectory() as project:
         Path(project, "Cargo.toml").write_text(manifest)
         Path(project, "Cargo.lock").write_text(lock)
-        options = ("--format-version", "1", "--filter-platform", "x86_64-unknown-linux-gnu")
+        triple = f"{target.machine}-unknown-linux-gnu"
+        options = ("--format-version", "1", "--filter-platform", triple)
         packages = json.loads(run("cargo", "metadata", *options, cwd=Path(project)))["packages"]
     return {(one["name"], one["version"]): Path(one["manifest_path"]).parent for one in packages}
 

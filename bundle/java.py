@@ -1,15 +1,17 @@
-"""`python -m bundle.java` packs the Java SDK, its starter and the bundle into dist/maven."""
+"""`python -m bundle.java` packs the Java SDK, its starter and the bundles into dist/maven."""
 
 from __future__ import annotations
 
 import hashlib
 import io
+import re
 import sys
 import zipfile
 from typing import TYPE_CHECKING
 
-from bundle import archives, target
+from bundle import archives
 from bundle.names import NAMES
+from bundle.target import OS, TARGETS, X64, Target
 from bundle.tools import ROOT, BuildFailed, run
 from fusee import __version__
 
@@ -17,9 +19,28 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from pathlib import Path
 
-CLASSIFIER = "-".join(target.MACHINE).lower()
-SDK, STARTER = "fusee", "fusee-spring-boot-starter"
+SDK, STARTER, BUNDLES = "fusee", "fusee-spring-boot-starter", "fusee-bundle"
 _PROJECTS = {SDK: ROOT / "java", STARTER: ROOT / "java" / "spring-boot-starter"}
+_POM = """\
+{head}
+  <packaging>pom</packaging>
+  <dependencies>
+{dependencies}  </dependencies>
+</project>
+"""
+_DEPENDENCY = """\
+    <dependency>
+      <groupId>{group}</groupId>
+      <artifactId>{artifact}</artifactId>
+      <version>{version}</version>
+      <classifier>{classifier}</classifier>
+    </dependency>
+"""
+
+
+def classifier(target: Target) -> str:
+    """Return the name of the target's jar, which java/src/main/java/fusee/Bundle.java looks for."""
+    return f"{OS}-{target.machine}"
 
 
 def build_artifacts() -> dict[str, dict[str, bytes]]:
@@ -37,15 +58,34 @@ def _read_artifact(name: str, project: Path) -> dict[str, bytes]:
     return {".pom": (project / "pom.xml").read_bytes(), **jars}
 
 
-def platform_jar(bundle: Path) -> bytes:
+def bundles_pom(sdk_pom: str) -> str:
+    """Return a POM that depends on the jar of each target, and has the SDK's other metadata.
+
+    A profile would choose by the processor of the machine that builds the application. With all
+    jars on the class path, the SDK chooses by that of the machine that runs it.
+    """
+    head = "".join(sdk_pom.partition("</scm>")[:2])
+    description = "The host of the Java SDK with its own Python, for each processor."
+    fields = {"artifactId": BUNDLES, "name": "Fusee bundle", "description": description}
+    for field, text in fields.items():
+        head = re.sub(f"(?<=<{field}>)[^<]*", text, head, count=1)
+    sdk = {"group": NAMES.maven, "artifact": SDK, "version": __version__}
+    dependencies = "".join(_DEPENDENCY.format(**sdk, classifier=classifier(one)) for one in TARGETS)
+    return _POM.format(head=head, dependencies=dependencies)
+
+
+def platform_jar(target: Target, dist: Path) -> bytes:
     """Return a jar with the bundle as one zip file, which Java can stream from a nested jar."""
-    if not (bundle / "bin" / "fusee").exists():
-        raise BuildFailed(f"{bundle} has no bundle; run `make bundle`")
-    files = {name: file.data for name, file in archives.read_folder(bundle).items()}
+    if not (archive := dist / target.archive(__version__)).exists():
+        raise BuildFailed(f"{archive} is missing; run `make bundle`")
+    files = {name: file.data for name, file in archives.read(archive).items()}
     inner = _zip(files, zipfile.ZIP_DEFLATED)
-    resource = f"META-INF/fusee/{CLASSIFIER}"
+    resource = f"META-INF/fusee/{classifier(target)}"
+    # Jars on one module path need different names, and applications already require fusee.host.
+    module = "fusee.host" if target == X64 else f"fusee.host.{target.machine}"
+    manifest = f"Manifest-Version: 1.0\nAutomatic-Module-Name: {module}\n"
     members = {
-        "META-INF/MANIFEST.MF": b"Manifest-Version: 1.0\nAutomatic-Module-Name: fusee.host\n",
+        "META-INF/MANIFEST.MF": manifest.encode(),
         f"{resource}.zip": inner,
         f"{resource}.hash": hashlib.sha256(inner).hexdigest()[:16].encode(),
     }
@@ -60,11 +100,12 @@ def _zip(files: Mapping[str, bytes], method: int) -> bytes:
     return output.getvalue()
 
 
-def pack(bundle: Path, repository: Path) -> Path:
+def pack(dist: Path, repository: Path) -> Path:
     """Write all files with the checksums that Maven Central requires. Returns their folder."""
-    host = platform_jar(bundle)
+    hosts = {f"-{classifier(target)}.jar": platform_jar(target, dist) for target in TARGETS}
     artifacts = build_artifacts()
-    artifacts[SDK][f"-{CLASSIFIER}.jar"] = host
+    artifacts[SDK] |= hosts
+    artifacts[BUNDLES] = {".pom": bundles_pom(artifacts[SDK][".pom"].decode()).encode()}
     group = repository.joinpath(*NAMES.maven.split("."))
     for artifact, files in artifacts.items():
         folder = group / artifact / __version__
@@ -80,6 +121,6 @@ def pack(bundle: Path, repository: Path) -> Path:
 
 if __name__ == "__main__":
     try:
-        print(pack(ROOT / "dist" / "fusee", ROOT / "dist" / "maven").relative_to(ROOT))
+        print(pack(ROOT / "dist", ROOT / "dist" / "maven").relative_to(ROOT))
     except BuildFailed as error:
         sys.exit(f"cannot pack the Java SDK: {error}")

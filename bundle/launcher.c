@@ -1,38 +1,72 @@
 /*
- * bin/fusee of the bundle. It replaces itself with the bundle's Python, so the process keeps its ID.
+ * The launcher replaces itself with the bundle's Python, so the process keeps its ID. It is compiled
+ * as bin/fusee, and with PLAIN_PYTHON as libexec/python, through which Python starts its children.
+ *
+ * Python runs on the machine's glibc if there is one, so that it gets the machine's name services
+ * and updates. Otherwise the bundle's own loader starts it with the bundle's glibc.
  *
  * A shell script would need a shell and readlink, which small container images lack. This program
- * uses no C library either, because it would then require the builder's version of it.
+ * uses no C library either. The build defines SYSTEM_LOADER and PYTHON_BINARY from target.py.
  */
 
-enum { WRITE = 1, EXECVE = 59, READLINK = 89, EXIT_GROUP = 231 }; /* Linux on x86-64 */
-enum { PATH_BYTES_MAX = 4096, CANNOT_EXECUTE = 127 };
-
-static const char INTERPRETER[] = "/libexec/python";
-static const char *const ARGUMENTS[] = {"-P", "-m", "fusee.cli"};
-/* These replace the user's PYTHON* variables. Unlike the option -I, they reach child processes. */
-static const char *const VARIABLES[] = {"PYTHONNOUSERSITE=1", "PYTHONDONTWRITEBYTECODE=1"};
+enum { PATH_BYTES_MAX = 4096, CANNOT_EXECUTE = 127, AT_FDCWD = -100, O_CLOEXEC = 02000000 };
+enum { LOADER_BYTES_MAX = 65536 }; /* The names of a loader's symbols are near its start. */
 
 #define COUNT(array) ((long)(sizeof(array) / sizeof(*(array))))
 
-static long call(long number, long first, const void *second, long third) {
-    long result;
+#if defined(__x86_64__)
+enum { READ = 0, WRITE = 1, EXECVE = 59, EXIT_GROUP = 231, OPENAT = 257, READLINKAT = 267 };
+
+static long call(long number, long first, const void *second, long third, long fourth) {
+    register long r10 __asm__("r10") = fourth;
     __asm__ volatile("syscall"
-                     : "=a"(result)
-                     : "a"(number), "D"(first), "S"(second), "d"(third)
+                     : "+a"(number)
+                     : "D"(first), "S"(second), "d"(third), "r"(r10)
                      : "rcx", "r11", "memory");
-    return result;
+    return number;
 }
+
+#define START "mov %rsp, %rdi; and $-16, %rsp; call launch"
+#elif defined(__aarch64__)
+enum { OPENAT = 56, READ = 63, WRITE = 64, READLINKAT = 78, EXIT_GROUP = 94, EXECVE = 221 };
+
+static long call(long number, long first, const void *second, long third, long fourth) {
+    register long x8 __asm__("x8") = number, x0 __asm__("x0") = first;
+    register long x1 __asm__("x1") = (long)second, x2 __asm__("x2") = third;
+    register long x3 __asm__("x3") = fourth;
+    __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3) : "memory");
+    return x0;
+}
+
+#define START "mov x0, sp; bl launch"
+#endif
+
+#ifdef PLAIN_PYTHON
+static const char FOLDER[] = "/libexec/";
+static const char *const ARGUMENTS[] = {0};
+static const char *const VARIABLES[] = {0};
+static const int KEEPS_PYTHON_VARIABLES = 1;
+#else
+static const char FOLDER[] = "/bin/";
+static const char *const ARGUMENTS[] = {"-P", "-m", "fusee.cli", 0};
+/* These replace the user's PYTHON* variables. Unlike the option -I, they reach child processes. */
+static const char *const VARIABLES[] = {"PYTHONNOUSERSITE=1", "PYTHONDONTWRITEBYTECODE=1", 0};
+static const int KEEPS_PYTHON_VARIABLES = 0;
+#endif
+
+/* The loader expands $ORIGIN after it has split the list, so the bundle's path may have a colon. */
+static const char *const LOADER_OPTIONS[] = {
+    "--inhibit-cache", "--library-path", "$ORIGIN/../lib/glibc", "--argv0", 0};
 
 static void print(const char *text) {
     long length = 0;
     while (text[length]) length++;
-    call(WRITE, 2, text, length);
+    call(WRITE, 2, text, length, 0);
 }
 
 static _Noreturn void fail(const char *text) {
     print(text);
-    for (;;) call(EXIT_GROUP, CANNOT_EXECUTE, 0, 0);
+    for (;;) call(EXIT_GROUP, CANNOT_EXECUTE, 0, 0, 0);
 }
 
 static int starts_with(const char *text, const char *prefix) {
@@ -40,45 +74,78 @@ static int starts_with(const char *text, const char *prefix) {
     return !*prefix;
 }
 
-/* Returns the interpreter's path. The kernel has already followed any links to this program. */
-static const char *find_interpreter(void) {
-    static char path[PATH_BYTES_MAX + sizeof INTERPRETER];
-    long end = call(READLINK, (long)"/proc/self/exe", path, PATH_BYTES_MAX);
+/* Copies a list without its null, and returns the end of the copy. */
+static const char **append(const char **end, const char *const *list) {
+    while (*list) *end++ = *list++;
+    return end;
+}
+
+/* Returns the bundle's folder. The kernel has already followed any links to this program. */
+static const char *find_bundle(void) {
+    static char path[PATH_BYTES_MAX + 1];
+    long end = call(READLINKAT, AT_FDCWD, "/proc/self/exe", (long)path, PATH_BYTES_MAX);
     if (end <= 0) fail("fusee: cannot read /proc/self/exe to find the bundle; mount /proc\n");
     for (int slashes = 0; end > 0 && slashes < 2;) slashes += path[--end] == '/'; /* /bin/fusee */
-    if (!starts_with(path + end, "/bin/"))
+    if (!starts_with(path + end, FOLDER))
         fail("fusee: this is a copy outside the bundle; link to its bin/fusee instead\n");
-    for (long i = 0; i < COUNT(INTERPRETER); i++) path[end + i] = INTERPRETER[i];
+    path[end] = 0;
     return path;
+}
+
+static const char *join(char *path, const char *folder, const char *name) {
+    char *end = path;
+    while (*folder) *end++ = *folder++;
+    while ((*end++ = *name++)) continue;
+    return path;
+}
+
+/*
+ * It is not enough that the loader's path exists: Alpine's gcompat and NixOS have other programs
+ * there. Only glibc's loader defines the symbol version GLIBC_PRIVATE.
+ */
+static int machine_has_glibc(void) {
+    static char start[LOADER_BYTES_MAX + 1];
+    long file = call(OPENAT, AT_FDCWD, SYSTEM_LOADER, O_CLOEXEC, 0);
+    long size = file < 0 ? 0 : call(READ, file, start, LOADER_BYTES_MAX, 0);
+    for (long i = 0; i < size; i++)
+        if (starts_with(start + i, "GLIBC_PRIVATE")) return 1;
+    return 0;
 }
 
 /* The stack has the number of arguments, then the arguments and the variables, each up to a null. */
 _Noreturn void launch(long *stack) {
-    long argument_count = stack[0], variable_count = 0, used = 0;
+    long argument_count = stack[0], variable_count = 0;
     const char **given = (const char **)(stack + 1), **inherited = given + argument_count + 1;
     while (inherited[variable_count]) variable_count++;
 
-    const char *arguments[COUNT(ARGUMENTS) + argument_count + 2];
-    arguments[used++] = find_interpreter();
-    for (long i = 0; i < COUNT(ARGUMENTS); i++) arguments[used++] = ARGUMENTS[i];
-    for (long i = 1; i < argument_count; i++) arguments[used++] = given[i];
-    arguments[used] = 0;
+    static char paths[3][PATH_BYTES_MAX + sizeof("/" PYTHON_BINARY)];
+    const char *bundle = find_bundle();
+    const char *python = join(paths[0], bundle, "/" PYTHON_BINARY);
+    int has_glibc = machine_has_glibc();
+    const char *program = has_glibc ? python : join(paths[1], bundle, "/libexec/ld.so");
 
-    const char *variables[COUNT(VARIABLES) + variable_count + 1];
-    for (used = 0; used < COUNT(VARIABLES); used++) variables[used] = VARIABLES[used];
-    for (long i = 0; i < variable_count; i++)
-        if (!starts_with(inherited[i], "PYTHON")) variables[used++] = inherited[i];
-    variables[used] = 0;
+    const char *arguments[COUNT(LOADER_OPTIONS) + COUNT(ARGUMENTS) + argument_count + 3];
+    const char **end = arguments;
+    if (!has_glibc) *end++ = program, end = append(end, LOADER_OPTIONS);
+    *end++ = join(paths[2], bundle, "/libexec/python"); /* This becomes sys.executable. */
+    if (!has_glibc) *end++ = python;
+    end = append(end, ARGUMENTS);
+    if (argument_count) end = append(end, given + 1);
+    *end = 0;
 
-    call(EXECVE, (long)arguments[0], arguments, (long)variables);
+    const char *variables[COUNT(VARIABLES) + variable_count];
+    for (end = append(variables, VARIABLES); *inherited; inherited++) {
+        if (!KEEPS_PYTHON_VARIABLES && starts_with(*inherited, "PYTHON")) continue;
+        /* A library that LD_PRELOAD names was built for the machine's C library. */
+        if (!has_glibc && starts_with(*inherited, "LD_")) continue;
+        *end++ = *inherited;
+    }
+    *end = 0;
+
+    call(EXECVE, (long)program, arguments, (long)variables, 0);
     print("fusee: cannot start ");
-    print(arguments[0]);
-    fail("; it needs the bundle's whole folder, and glibc, which Alpine lacks\n");
+    print(program);
+    fail("; it needs the bundle's whole folder\n");
 }
 
-__asm__(".pushsection .text\n"
-        ".globl _start\n"
-        "_start: mov %rsp, %rdi\n"
-        "        and $-16, %rsp\n"
-        "        call launch\n"
-        ".popsection\n");
+__asm__(".pushsection .text\n.globl _start\n_start: " START "\n.popsection\n");

@@ -25,9 +25,10 @@ same holds for Rust's standard library and the crates inside it.
 The folder linked has the notices of other code that is compiled into a component. Each is that
 code's own licence file, or else its copyright line with the standard text of its licence.
 
-The binaries are stripped of symbols, and the path of their installation is replaced. Otherwise the
-components are unchanged. conda-forge's recipe of a package names its source code, and PyPI has the
-source code of each wheel but Fusee's.
+Except for glibc, the binaries are stripped of symbols, and the path of their installation is
+replaced. Otherwise the components are unchanged. glibc/SOURCE.txt names the source code of glibc.
+conda-forge's recipe of a package names its source code, and PyPI has that of each wheel but
+Fusee's.
 """
 
 

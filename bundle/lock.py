@@ -7,17 +7,22 @@ import tempfile
 from pathlib import Path
 
 from bundle import conda, wheels
+from bundle.target import BUILDER
 from bundle.tools import BuildFailed, require_tools
 
 _HEADING = "# `make lock-bundle` writes this file."
 
 
 def renew() -> None:
-    """Write both lock files, or neither."""
+    """Write all lock files, or none."""
     require_tools(["micromamba"])
     with tempfile.TemporaryDirectory() as scratch:
-        environment = conda.Environment(Path(scratch, "conda"), conda.REQUIREMENTS)
-        locks = {conda.LOCK: environment.pins(), wheels.LOCK: wheels.resolve(environment.python)}
+        environments = {
+            one: conda.Environment(Path(scratch), one)
+            for one in (*conda.PYTHONS.values(), conda.TOOLCHAIN)
+        }
+        locks = {one.lock: environment.pins() for one, environment in environments.items()}
+        locks[wheels.LOCK] = wheels.resolve(environments[conda.PYTHONS[BUILDER]].python)
     for path, pins in locks.items():
         path.write_text("\n".join([_HEADING, *sorted(pins), ""]))
 

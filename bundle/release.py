@@ -11,8 +11,9 @@ import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from bundle import archives, go, native, npm, target
+from bundle import archives, go, native, npm
 from bundle.names import NAMES
+from bundle.target import BUILDER, TARGETS
 from bundle.tools import ROOT, BuildFailed, run
 from fusee import __version__
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 DIST = ROOT / "dist"
 CHECKSUMS = "SHA256SUMS"
 WHEEL = f"{NAMES.wheel}-{__version__}-py3-none-any.whl"
-PLATFORM_WHEEL = f"{NAMES.wheel}-{__version__}-{native.ABI}-{target.WHEEL_PLATFORM}.whl"
+PLATFORM_WHEEL = f"{NAMES.wheel}-{__version__}-{native.ABI}-{BUILDER.wheel_platform}.whl"
 SOURCE = f"{NAMES.wheel}-{__version__}.tar.gz"
 CRATE = f"{NAMES.crate}-{__version__}.crate"
 COLLECTION = f"{NAMES.galaxy}-cluster-{__version__}.tar.gz"
@@ -32,10 +33,11 @@ SDKS = ("typescript", "go", "java", "rust")
 HELM = ROOT / ".venv-conda-helm-3.19.0/bin/helm"
 PATTERNS = (
     *(WHEEL, PLATFORM_WHEEL, SOURCE, CRATE, COLLECTION, CHART, MANUAL),
-    *(npm.SDK_FILE, npm.PLATFORM_FILE),
+    *(npm.SDK_FILE, *map(npm.platform_file, TARGETS)),
     *([] if NAMES.are_placeholders else [f"npm/{npm.SDK_FILE}"]),
-    f"fusee-{__version__}-{target.OS}-{target.CPU}.tar.gz",
+    *(target.archive(__version__) for target in TARGETS),
     f"maven/**/fusee/{__version__}/*",
+    f"maven/**/fusee-bundle/{__version__}/*",
     f"maven/**/fusee-spring-boot-starter/{__version__}/*",
     f"go/**/{go.VERSION}.*",
 )
@@ -61,21 +63,21 @@ def write_checksums(folder: Path, files: Iterable[Path]) -> None:
 
 
 def build_wheels(source: Path, folder: Path) -> None:
-    """Build the pure wheel, and the one with the native module for the bundle's platform."""
+    """Build the pure wheel, and the one with the native module for the builder's platform."""
     pip_wheel = (sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation")
     run(*pip_wheel, "--no-cache-dir", "--wheel-dir", folder, source, FUSEE_NATIVE="0")
     with tempfile.TemporaryDirectory() as scratch:
         run(*pip_wheel, "--no-cache-dir", "--wheel-dir", scratch, source, FUSEE_NATIVE="1")
         (wheel,) = Path(scratch).glob("*.whl")
-        if not wheel.name.endswith(f"linux_{target.WHEEL_PLATFORM.partition('_')[2]}.whl"):
+        if not wheel.name.endswith(f"linux_{BUILDER.machine}.whl"):
             raise BuildFailed(f"{wheel.name} lacks the native module; install cc and Python.h")
         with zipfile.ZipFile(wheel) as archive:
             check_glibc(Path(archive.extract(native.MODULE, scratch)))
-        run(sys.executable, "-m", "wheel", "tags", "--platform-tag", target.WHEEL_PLATFORM, wheel)
+        run(sys.executable, "-m", "wheel", "tags", "--platform-tag", BUILDER.wheel_platform, wheel)
         shutil.copy(Path(scratch, PLATFORM_WHEEL), folder)
 
 
-def check_glibc(library: Path, newest: str = target.GLIBC) -> None:
+def check_glibc(library: Path, newest: str = BUILDER.oldest_glibc) -> None:
     """Raise `BuildFailed` if a library needs a later glibc than the wheel's tag promises."""
     for version in re.findall(r"GLIBC_([\d.]+)", run("objdump", "-p", library)):
         if [*map(int, version.split("."))] > [*map(int, newest.split("."))]:

@@ -28,7 +28,7 @@ KEPT = (
 )
 """The files that keep their text. Each is a pattern for the start of a path."""
 
-_VERSION = r"-(?:linux-x64-)?(?:[\d.]+|\*|VERSION|\{\w+\})"
+_VERSION = r"-(?:linux-(?:x64|arm64|CPU)-)?(?:[\d.]+|\*|VERSION|\{\w+\})"
 _IMPORT = r"""((?:from |import |(?:import|require|meta\.resolve|load|urlOf|meta\.url\))\()["'])"""
 _COLLECTION = "ansible/* cluster/lab/* *.md"
 

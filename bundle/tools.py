@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 ROOT = Path(__file__).resolve().parent.parent
+LOCKS = ROOT / "bundle/locks"
 REQUIRED = ("micromamba", "cc", "strip", "readelf", "npm", "cargo")
 
 

@@ -19,7 +19,7 @@ export function hostCommand(option: string | readonly string[] | undefined): rea
 export function cannotStart(program: string, cause: NodeJS.ErrnoException): ConfigError {
   const text =
     `cannot start the host ${JSON.stringify(program)} (${cause.code}). To get one on Linux, run ` +
-    "`make bundle` in a clone of Fusee, and install both packages from the clone's folder dist. " +
+    "`make bundle` in a clone of Fusee, and install the packages from the clone's folder dist. " +
     "On any system, you can run `pip install '.[web]'` there instead. The SDK uses the first " +
     "of: the option `command`, the variable FUSEE_COMMAND, the bundle, and `fusee` on the PATH";
   return new ConfigError(text, { cause });

@@ -153,7 +153,7 @@ class EngineTest extends Scripts {
     @Test
     void openSaysWhatIsWrong() {
         Map.of(
-                        "linux-x86_64",
+                        "fusee-bundle",
                                 builder().command(folder.resolve("fusee").toString()),
                         "of Fusee 0.3.0",
                                 builder()
