@@ -425,23 +425,32 @@ docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anch
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
 
-bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python, and the package of each SDK, in dist; needs micromamba, cc, binutils, Cargo and Node, and Maven for Java
+bundle: $(PROJECT) $(NODE_MODULES) ## build fusee with its own Python for x86-64 and Arm, and the package of each SDK, in dist; needs micromamba, cc, binutils, Cargo and Node, and Maven for Java
 	@$(BIN)/python -m bundle
 	@$(BIN)/python -m bundle.go
 	@$(BIN)/python -m bundle.rust
 	@if command -v mvn > /dev/null; then $(BIN)/python -m bundle.java; \
 		else echo "left out dist/maven: the Java SDK needs Maven and JDK 17 or later"; fi
 
-BUNDLE_CHECKS := $(patsubst %,tests/bundle/%_checks.py,folder command npm go java rust)
+# These run in a root without a C library, on each processor. tests/bundle/empty_root.py names the tools.
+ROOT_CHECKS := $(patsubst %,tests/bundle/%_checks.py,folder glibc network command)
+BUNDLE_CHECKS := $(ROOT_CHECKS) $(patsubst %,tests/bundle/%_checks.py,npm go java rust)
+BUNDLE_TOOLS := .venv-conda-sysroot_linux-64-2.17/conda-meta
+ARM_TOOLS := .venv-conda-sysroot_linux-aarch64-2.28/conda-meta .venv-conda-qemu-execve-aarch64-10.2.2/conda-meta
+CHECK_ARM := BUNDLE_CPU=arm64 $(BIN)/python -m pytest -q $(ROOT_CHECKS) tests/bundle/arm_checks.py
 
-test-bundle: $(DEV) bundle ## test the bundle in a root without Python, and the package of each SDK in a new project; also needs Go and Maven
+test-bundle: $(DEV) $(BUNDLE_TOOLS) bundle ## test the bundle in an empty root, and the package of each SDK in a new project; also needs Go, Maven and openssl
 	@$(BIN)/python -m pytest -q $(BUNDLE_CHECKS)
+
+test-bundle-arm: $(DEV) $(ARM_TOOLS) bundle ## test the bundle for Arm under qemu, which it installs; also needs Go and openssl
+	@$(CHECK_ARM)
 
 release: ## build every package into dist with checksums, and run each quickstart from them; publishes nothing
 	@changes=$$(git status --short) && test -z "$$changes" || { echo "$$changes"; echo "a release must equal a commit: commit or remove these changes"; exit 1; }
-	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) .venv-conda-helm-3.19.0/bin/helm bundle docs docs-typescript docs-go docs-java docs-rust
+	@$(MAKE) --no-print-directory $(DEV) $(ANSIBLE) $(BUNDLE_TOOLS) $(ARM_TOOLS) .venv-conda-helm-3.19.0/bin/helm bundle docs docs-typescript docs-go docs-java docs-rust
 	@$(BIN)/python -m bundle.release
 	@$(BIN)/python -m pytest -q $(BUNDLE_CHECKS) tests/bundle/release_checks.py
+	@$(CHECK_ARM)
 
 rename: $(DEV) $(NODE_MODULES) ## replace the placeholder names of the packages with yours: ARGS=--help
 	@$(BIN)/python -m bundle.rename $(ARGS)
@@ -517,6 +526,10 @@ $(TLC): $(PROJECT)
 
 .venv-conda-helm-%/bin/helm:
 	@micromamba create --quiet --yes --prefix "$(CURDIR)/.venv-conda-helm-$*" --override-channels --channel conda-forge kubernetes-helm=$*
+
+# The folder is named after a package and its version.
+$(BUNDLE_TOOLS) $(ARM_TOOLS): .venv-conda-%/conda-meta:
+	@micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge $$(echo $* | sed 's/\(.*\)-/\1=/')
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml

@@ -503,12 +503,21 @@ _PLATFORMS = (
     ),
     Stage(
         "bundle",
-        6.5,
+        9.0,
         "make test-bundle",
         "bundle tests/bundle typescript/package.json typescript/src/host/command.ts"
-        f" go/internal/host java/pom.xml rust/Cargo.toml {_STARTER}",
+        f" go/internal/host java/pom.xml rust/Cargo.toml {_STARTER}"
+        " java/src/main/java/fusee/Bundle.java",
         f"fusee {_BOTH_SIDES} {_PAGES}",
-        f"{_ALL_SDKS} micromamba",
+        f"{_ALL_SDKS} micromamba openssl",
+    ),
+    Stage(
+        "bundle-arm",
+        7.0,
+        "make test-bundle-arm",
+        "bundle tests/bundle",
+        f"fusee {_BOTH_SIDES} {_PAGES}",
+        f"{_ALL_SDKS} micromamba openssl",
     ),
     Stage(
         "linearizable",
@@ -519,19 +528,19 @@ _PLATFORMS = (
     ),
     Stage(
         "release",
-        10.0,
+        17.0,
         "make release",
         "bundle/release.py tests/bundle/release_checks.py",
         "*",
-        f"{_ALL_SDKS} micromamba .venv-docs .venv-ansible",
+        f"{_ALL_SDKS} micromamba openssl .venv-docs .venv-ansible",
     ),
     Stage(
         "rename",
-        18.0,
+        25.0,
         "make test-rename",
         "bundle/rename.py bundle/replacements.py bundle/tag.py tests/bundle/rename_checks.py",
         "*",
-        f"{_ALL_SDKS} micromamba",
+        f"{_ALL_SDKS} micromamba openssl",
     ),
     Stage(
         "kubernetes",

@@ -22,6 +22,7 @@ PROGRAMS = {
     "micromamba": "micromamba --version",
     "nginx": "PATH=$PATH:.venv-nginx/usr/sbin nginx -v 2>&1",
     "node": "node --version && npm --version",
+    "openssl": "openssl version",
     "root": "unshare --net true",
     "rust": "rustc --version && cargo --version && cargo clippy --version && cargo fmt --version",
     "strace": '[ "$(uname)" != Linux ] || strace --version',

@@ -1,10 +1,10 @@
-"""The bundle's commands work where there is no Python, no time zone database and no certificate."""
+"""The bundle's commands work where there is no Python, C library, time zone or certificate."""
 
 import json
-import os
 import signal
 from contextlib import closing
 from http.client import HTTPConnection
+from pathlib import Path
 
 import pytest
 
@@ -61,7 +61,7 @@ def test_a_server_serves_a_worker_and_metrics_and_stops_at_a_signal_to_the_launc
     assert worker.close() == 0
     assert "# TYPE fusee_" in page(port, "/metrics", server)
 
-    assert os.readlink(f"/proc/{server.pid}/exe").endswith("/libexec/python")
+    assert "/libexec/python3" in Path(f"/proc/{server.pid}/maps").read_text()
     server.send_signal(signal.SIGTERM)
     assert server.wait(HANG_S) == 0
 
@@ -149,15 +149,19 @@ class HandlerWithFolders(Handler):
         self.answer(200, f"<ListBucketResult>{rows}</ListBucketResult>".encode())
 
 
+def dummy_credentials(endpoint):
+    return {
+        "AWS_ACCESS_KEY_ID": "testkey",
+        "AWS_SECRET_ACCESS_KEY": "testsecret",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_METADATA_ENDPOINT": endpoint,  # obstore has no switch for its look-up.
+    }
+
+
 def test_a_backup_in_an_object_store_is_restored(machine):
     with serving() as store:
         store.RequestHandlerClass = HandlerWithFolders
-        machine.variables = {
-            "AWS_ACCESS_KEY_ID": "testkey",
-            "AWS_SECRET_ACCESS_KEY": "testsecret",
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "AWS_METADATA_ENDPOINT": store.endpoint,  # obstore has no switch for its look-up.
-        }
+        machine.variables = dummy_credentials(store.endpoint)
 
         back_up_and_restore(machine, url="s3://bucket/shop", endpoint=store.endpoint, region="here")
 

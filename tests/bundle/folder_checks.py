@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from bundle import conda, licenses, target, wheels
+from bundle import conda, licenses, wheels
 from bundle.conda import without_prefix
 from bundle.names import NAMES
+from bundle.target import BUNDLED_GLIBC, PYTHON, PYTHON_BINARY, SITE_PACKAGES
 from bundle.tools import BuildFailed, require_tools
 from fusee import __version__
 from tests.bundle.empty_root import BUNDLE
@@ -26,7 +27,7 @@ def test_the_archive_has_only_regular_files_and_no_path_of_the_build(archive):
 
 
 def test_every_module_has_bytecode_that_ignores_the_time_of_its_source(unpacked):
-    tag = f"cpython-{target.PYTHON.replace('.', '')}"
+    tag = f"cpython-{PYTHON.replace('.', '')}"
     sources = list(unpacked.rglob("*.py"))
 
     assert len(sources) > 1000
@@ -35,19 +36,23 @@ def test_every_module_has_bytecode_that_ignores_the_time_of_its_source(unpacked)
         assert bytecode.read_bytes()[4:8] == b"\x01\0\0\0", "the flags of an unchecked hash"
 
 
-def test_no_binary_needs_a_newer_glibc_than_the_manual_says(unpacked):
-    binaries = [unpacked / target.INTERPRETER, *unpacked.rglob("*.so"), *unpacked.glob("lib/*.so*")]
+def test_no_binary_needs_a_newer_glibc_than_the_manual_says(unpacked, target):
+    binaries = [
+        unpacked / PYTHON_BINARY,
+        *unpacked.glob("lib/**/*.so"),
+        *unpacked.glob("lib/*.so*"),
+    ]
     listed = subprocess.check_output(["readelf", "--version-info", *binaries], text=True)
     newest = max(map(int, re.findall(r"Name: GLIBC_2\.(\d+)", listed)))
 
-    assert newest <= int(target.GLIBC.removeprefix("2."))
+    assert newest <= int(target.oldest_glibc.removeprefix("2."))
 
 
 def test_each_component_is_listed_with_its_licence(unpacked):
     index = (unpacked / "licenses/README.txt").read_text().partition("\ncrates:")[0]
     listed = {name.lower() for name in re.findall(r"^  (\S+) \S+: \S", index, re.MULTILINE)}
     with_files = {path.parent.name.lower() for path in unpacked.glob("licenses/*/*")}
-    infos = (unpacked / target.SITE_PACKAGES).glob("*.dist-info")
+    infos = (unpacked / SITE_PACKAGES).glob("*.dist-info")
 
     assert listed - with_files == {"libsqlite"}, "which is in the public domain"
     assert {"python", "openssl", "ca-certificates", "libgcc", "libstdcxx", "libzlib"} <= listed
@@ -74,17 +79,18 @@ def test_statically_linked_code_has_its_notice(unpacked, component, holder, term
     assert not re.search('<year>|r#"|"#', notice)
 
 
-def test_each_library_has_the_version_in_its_lock_file(unpacked):
+def test_each_library_has_the_version_in_its_lock_file(unpacked, target):
     index = (unpacked / "licenses/README.txt").read_text().partition("\ncrates:")[0]
     listed = re.findall(r"(?m)^  (\S+) (\S+):", index.lower().replace("_", "-"))
-    pins = re.findall(r"(?m)^([\w.-]+)=+([\w.]+)", conda.LOCK.read_text() + wheels.LOCK.read_text())
+    locks = conda.PYTHONS[target].lock.read_text() + wheels.LOCK.read_text()
+    pins = re.findall(r"(?m)^([\w.-]+)=+([\w.]+)", locks)
 
-    assert set(listed) - set(pins) == {(NAMES.pypi, __version__)}
+    assert set(listed) - set(pins) == {(NAMES.pypi, __version__), ("glibc", BUNDLED_GLIBC)}
 
 
 def test_each_rust_library_inside_a_wheel_has_its_licence(unpacked):
     crates = unpacked / "licenses/crates"
-    binaries = (unpacked / target.SITE_PACKAGES).rglob("*.so")
+    binaries = (unpacked / SITE_PACKAGES).rglob("*.so")
     # The messages of panics name the source files of the crates that a binary really has.
     source = re.compile(rb"/registry/src/[\w.-]+/([\w.+-]+)/")
     linked = {name.decode() for path in binaries for name in source.findall(path.read_bytes())}
@@ -97,8 +103,8 @@ def test_each_rust_library_inside_a_wheel_has_its_licence(unpacked):
 
 
 def test_the_root_has_no_python_and_no_shell(machine):
-    for program in ("/usr/bin/python3", "/bin/sh"):
-        assert machine.attempt(program=program).returncode == 127
+    for program in ("usr/bin/python3", "bin/sh"):
+        assert not (machine.root.path / program).exists()
     assert machine.python("import os; print(os.access('/', os.W_OK))") == "False"
 
 
@@ -117,7 +123,7 @@ def test_arguments_and_the_exit_code_pass_through(machine):
 
 def test_the_users_python_settings_and_modules_are_ignored(machine):
     trap = "raise SystemExit('a module of the user was imported')"
-    site = machine.data / f".local/lib/python{target.PYTHON}/site-packages"
+    site = machine.data / f".local/lib/python{PYTHON}/site-packages"
     site.mkdir(parents=True)
     for path in (machine.data / "click.py", site / "click.py", site / "usercustomize.py"):
         path.write_text(trap)
@@ -155,24 +161,14 @@ def test_ca_certificates_come_from_the_bundle_unless_the_user_names_some(machine
     assert machine.python(code) == "1"
 
 
-def test_ca_certificates_of_the_machine_come_before_those_of_the_bundle(unpacked):
-    if not (installed := Path("/etc/ssl/certs/ca-certificates.crt")).exists():
-        pytest.skip("this machine keeps its certificates elsewhere")
-    code = "import ssl; print(ssl.get_default_verify_paths().cafile)"
-
-    found = subprocess.check_output([unpacked / target.INTERPRETER, "-c", code], env={}, text=True)
-
-    assert found.strip() == str(installed)
-
-
 @pytest.mark.parametrize(
     ("folder", "advice"), [("bin", "needs the bundle's whole folder"), ("tools", "link to its")]
 )
-def test_a_copy_of_the_launcher_says_what_it_needs(unpacked, tmp_path, folder, advice):
-    (tmp_path / folder).mkdir()
-    copy = shutil.copy(unpacked / "bin/fusee", tmp_path / folder)
+def test_a_copy_of_the_launcher_says_what_it_needs(machine, unpacked, folder, advice):
+    (machine.data / folder).mkdir()
+    shutil.copy(unpacked / "bin/fusee", machine.data / folder)
 
-    done = subprocess.run([copy], capture_output=True, text=True, check=False)
+    done = machine.attempt(program=f"/data/{folder}/fusee")
 
     assert (done.returncode, advice in done.stderr) == (127, True), done.stderr
 

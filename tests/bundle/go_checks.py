@@ -6,25 +6,17 @@ import pytest
 
 from bundle.go import pack, read_modules, version_of_build
 from bundle.names import NAMES
-from tests.bundle.project import GoProject, Quickstart
+from tests.bundle.project import GO_PROXY, Quickstart, go_quickstart
 from tests.support.children import ROOT
 
 pytestmark = pytest.mark.real
 PAGE = Quickstart("docs/languages/go.md")
 MODULE = NAMES.go
-PROXY = (ROOT / "dist/go").as_uri()
-
-
-def with_quickstart(home):
-    project = GoProject(home)
-    project.run("go", "get", f"{MODULE}@latest", GOPROXY=PROXY)
-    project.write("main.go", PAGE.block("go"))
-    return project
 
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory):
-    return with_quickstart(tmp_path_factory.mktemp("home"))
+    return go_quickstart(tmp_path_factory.mktemp("home"))
 
 
 def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project, unpacked):
@@ -53,7 +45,7 @@ def test_the_module_has_its_other_packages_and_no_dependency(project):
 
 
 def test_a_project_gets_a_changed_module_despite_its_cache(tmp_path):
-    project, modules = with_quickstart(tmp_path), read_modules(ROOT)
+    project, modules = go_quickstart(tmp_path), read_modules(ROOT)
     modules[MODULE]["added.go"] = b"package fusee\n"
     pack(modules, version_of_build(modules), tmp_path / "proxy")
 
@@ -64,9 +56,9 @@ def test_a_project_gets_a_changed_module_despite_its_cache(tmp_path):
 
 def test_an_optional_module_requires_the_sdk_of_its_own_build(project):
     def latest(module, field):
-        return project.run("go", "list", "-m", "-f", field, f"{module}@latest", GOPROXY=PROXY)
+        return project.run("go", "list", "-m", "-f", field, f"{module}@latest", GOPROXY=GO_PROXY)
 
-    project.run("go", "mod", "download", f"{MODULE}/fuseeotel@latest", GOPROXY=PROXY)
+    project.run("go", "mod", "download", f"{MODULE}/fuseeotel@latest", GOPROXY=GO_PROXY)
 
     manifest = Path(latest(f"{MODULE}/fuseeotel", "{{.GoMod}}").strip())
     assert latest(MODULE, "{{.Path}} {{.Version}}") in manifest.read_text()

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from bundle.java import SDK, STARTER
+from bundle.java import BUNDLES, SDK, STARTER
 from bundle.names import NAMES
 from fusee import __version__
 from tests.bundle.project import Project, Quickstart
@@ -22,6 +22,14 @@ DOWNLOADS = ROOT / "build/maven-downloads"
 """This replaces ~/.m2/repository, where later builds of the user would find this build's jars."""
 SHELL_TOOLS = ("dirname", "expr", "ls", "tr", "uname", "which")
 """What the script `mvn` calls."""
+ON_ARM = """
+public class OnArm {
+    public static void main(String[] args) throws Exception {
+        System.setProperty("os.arch", "aarch64");
+        Shop.main(args);
+    }
+}
+"""
 SPRING_SHOP = """
 package shop;
 
@@ -53,6 +61,13 @@ def project(tmp_path):
     return project
 
 
+def pom_with(artifact, details=""):
+    """Return the POM of the quickstart with another dependency in place of the bundle."""
+    names = f"<groupId>{NAMES.maven}</groupId><artifactId>{artifact}</artifactId>"
+    dependency = f"<dependency>{names}<version>{__version__}</version>{details}</dependency>"
+    return f"{POM.rpartition('<dependency>')[0]}{dependency}{POM.rpartition('</dependency>')[2]}"
+
+
 def run_quickstart(project, code=0):
     printed = project.run(*PAGE.command, f"-Dmaven.repo.local={DOWNLOADS}", code=code)
     return printed.replace("\x1b[0m", "")  # Debian's Maven resets the colour even in a pipe.
@@ -67,9 +82,30 @@ def test_the_quickstart_prints_what_the_page_shows_and_charges_once(project):
 
 
 def test_a_program_without_the_jar_of_the_bundle_asks_for_it(project):
-    project.write("pom.xml", re.sub("<classifier>.*</classifier>", "", POM))
+    project.write("pom.xml", pom_with(SDK))
 
-    assert "linux-x86_64" in run_quickstart(project, code=1)
+    assert BUNDLES in run_quickstart(project, code=1)
+
+
+def test_a_program_with_only_the_jar_of_its_processor_runs(project):
+    project.write("pom.xml", pom_with(SDK, "<classifier>linux-x86_64</classifier>"))
+
+    assert run_quickstart(project) == PAGE.printed
+
+
+def test_one_dependency_brings_each_bundle_and_the_sdk_unpacks_that_of_its_processor(project):
+    def unpacked_loaders():
+        launchers = project.folder.parent.glob("fusee-java/host-*/bin/fusee")
+        return {re.search(rb"ld-linux-([\w-]+)", one.read_bytes())[1] for one in launchers}
+
+    project.write("pom.xml", pom_with(BUNDLES, "<type>pom</type>"))
+    assert run_quickstart(project) == PAGE.printed
+    assert unpacked_loaders() == {b"x86-64"}
+
+    project.write("src/main/java/OnArm.java", ON_ARM)
+    options = ("-Dexec.mainClass=OnArm", f"-Dmaven.repo.local={DOWNLOADS}")
+    project.run("mvn", "-q", "compile", "exec:java", *options, code=1)  # It cannot run here.
+    assert unpacked_loaders() == {b"x86-64", b"aarch64"}
 
 
 def test_the_starter_runs_the_workflow_of_its_page(project):
@@ -84,13 +120,14 @@ def test_the_starter_runs_the_workflow_of_its_page(project):
     assert (project.folder / "data").is_dir()
 
 
-@pytest.fixture(params=[SDK, STARTER])
+@pytest.fixture(params=[SDK, STARTER, BUNDLES])
 def artifact(request):
     """The files of an artifact, by the ends of their names."""
     folder = ROOT / "dist/maven" / GROUP / request.param / __version__
     return {path.name.partition(__version__)[2]: path for path in folder.iterdir()}
 
 
+@pytest.mark.parametrize("artifact", [SDK, STARTER], indirect=True)
 def test_the_jars_have_licences_sources_and_javadoc(artifact):
     def names(end):
         with zipfile.ZipFile(artifact[end]) as jar:

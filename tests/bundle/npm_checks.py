@@ -10,13 +10,14 @@ from pathlib import Path
 import pytest
 
 from bundle import npm
+from bundle.target import ARM64, X64
 from fusee import __version__
 from tests.archive.stand_in import serving
 from tests.support.children import ROOT
 from tests.support.waiting import HANG_S, wait_until
 
 pytestmark = pytest.mark.real
-SDK, PLATFORM = npm.SDK_FILE, npm.PLATFORM_FILE
+SDK, PLATFORM, ARM_PLATFORM = npm.SDK_FILE, npm.platform_file(X64), npm.platform_file(ARM64)
 ESBUILD = "esbuild@0.25.12"
 
 IMPORTS = {
@@ -92,7 +93,7 @@ def registry(archive):
 
 @pytest.fixture(scope="module")
 def project(registry, tmp_path_factory):
-    return Project(tmp_path_factory.mktemp("home"), registry, [SDK, PLATFORM])
+    return Project(tmp_path_factory.mktemp("home"), registry, [SDK, PLATFORM, ARM_PLATFORM])
 
 
 @pytest.fixture(scope="module")
@@ -128,7 +129,7 @@ def test_npm_installs_every_file_of_the_bundle_without_a_script(project, unpacke
     manifest = json.loads((installed / "package.json").read_text())
 
     assert names_in(installed) == names_in(unpacked) | {Path("package.json")}
-    assert (manifest["os"], manifest["cpu"], manifest["libc"]) == (["linux"], ["x64"], ["glibc"])
+    assert (manifest["os"], manifest["cpu"]) == (["linux"], ["x64"])
     assert "hasInstallScript" not in (project.folder / "package-lock.json").read_text()
 
 
@@ -173,10 +174,34 @@ def test_the_option_comes_before_the_variable_and_the_bundle_before_the_path(pro
     assert project.run("node", "main.mjs", PATH=path) == "42"
 
 
+@pytest.mark.parametrize(("cpu", "libc"), [("x64", "musl"), ("arm64", "glibc"), ("arm64", "musl")])
+def test_npm_and_the_sdk_choose_the_package_of_the_processor(project, tmp_path, cpu, libc):
+    """The lock file comes from x86-64 with glibc. Node's own name of the processor is replaced."""
+    ignore = shutil.ignore_patterns("node_modules")
+    checkout = shutil.copytree(project.folder, tmp_path / "checkout", ignore=ignore)
+    (checkout / "other.cjs").write_text(f"""
+Object.defineProperty(process, "arch", {{ value: "{cpu}" }});
+require("node:child_process").spawn = (program) => {{ console.log(program); process.exit(); }};
+""")
+
+    project.run("npm", "ci", "--os=linux", f"--cpu={cpu}", f"--libc={libc}", cwd=checkout)
+
+    chosen = checkout / f"node_modules/@fusee/linux-{cpu}"
+    assert list(chosen.parent.glob("*linux-*")) == [chosen]
+    started = project.run("node", "--require", "./other.cjs", "main.cjs", cwd=checkout)
+    assert started == str(chosen / "bin/fusee")
+
+
+def test_npm_install_needs_only_the_file_of_the_machines_platform(registry, tmp_path):
+    project = Project(tmp_path, registry, [SDK, PLATFORM])
+
+    assert project.run("node", "main.mjs") == "42"
+
+
 @pytest.mark.parametrize(
     ("tarballs", "options"),
-    [([SDK], []), ([SDK, PLATFORM], ["--os=darwin"]), ([SDK, PLATFORM], ["--libc=musl"])],
-    ids=["missing", "macOS", "Alpine"],
+    [([SDK], []), ([SDK, PLATFORM], ["--os=darwin"]), ([SDK, PLATFORM], ["--cpu=riscv64"])],
+    ids=["missing", "macOS", "RISC-V"],
 )
 def test_without_the_platform_package_the_sdk_installs_and_uses_the_path(
     registry, tmp_path, tarballs, options

@@ -6,8 +6,10 @@ import shutil
 import subprocess
 import textwrap
 
+from bundle.names import NAMES
 from tests.support.children import ROOT
 
+GO_PROXY = (ROOT / "dist/go").as_uri()
 BUILD_TIMEOUT_S = 600
 """The first build has to download and compile the dependencies."""
 
@@ -76,3 +78,11 @@ class GoProject(Project):
         )
         self.run("go", "telemetry", "off")
         self.run("go", "mod", "init", "shop")
+
+
+def go_quickstart(home):
+    """Return a project with the program of docs/go.md and the packed module."""
+    project = GoProject(home)
+    project.run("go", "get", f"{NAMES.go}@latest", GOPROXY=GO_PROXY)
+    project.write("main.go", Quickstart("docs/go.md").block("go"))
+    return project

@@ -14,6 +14,7 @@ import pytest
 from bundle import archives, npm, release
 from bundle.names import NAMES
 from bundle.release import DIST
+from bundle.target import X64
 from bundle.tools import BuildFailed, run
 from fusee import __version__
 from tests.support.children import ROOT
@@ -105,10 +106,10 @@ def test_the_package_for_the_npm_registry_accepts_the_platform_package_by_its_ve
     npm.pack_for_registry(DIST / npm.SDK_FILE, tmp_path)
     (tmp_path / "package.json").write_text("{}")
 
-    run("npm", "install", "--offline", npm.SDK_FILE, DIST / npm.PLATFORM_FILE, cwd=tmp_path)
+    run("npm", "install", "--offline", npm.SDK_FILE, DIST / npm.platform_file(X64), cwd=tmp_path)
 
     sdk = json.loads(run("npm", "ls", "--all", "--json", cwd=tmp_path))["dependencies"][NAMES.npm]
-    assert sdk["dependencies"][npm.PLATFORM_PACKAGE]["version"] == __version__
+    assert sdk["dependencies"][npm.platform_package(X64)]["version"] == __version__
 
 
 def test_the_optional_go_modules_work_without_a_clone(tmp_path):
