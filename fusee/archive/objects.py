@@ -66,7 +66,11 @@ def _translated(operation: str, name: str) -> Generator[None, None, None]:
 
     try:
         yield
-    except (BaseError, OSError, ValueError, TypeError) as error:
+    except BaseException as error:
+        # A panic in Rust is no `Exception`, so it would end the backup's thread without a report.
+        is_panic = type(error).__name__ == "PanicException"
+        if not (is_panic or isinstance(error, BaseError | OSError | ValueError | TypeError)):
+            raise
         # obstore appends a debug dump, and the query of a URL may hold a signature.
         reason = re.sub(r"\?\S+", "", str(error).partition("\n\nDebug source")[0])
         reason = " ".join(reason.split())[:500]

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
+import socket
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 
 import pytest
+from obstore.store import S3Store
 
 from fusee.archive.client_settings import StoreAddress
 from fusee.archive.errors import ArchiveError, ArchiveUnavailable
-from fusee.archive.objects import open_objects
+from fusee.archive.objects import Objects, open_objects
 from tests.archive.helpers import beside, fusee, open_engine, report_when
 from tests.archive.shop import order
 from tests.support.aio import in_loop
@@ -120,3 +123,21 @@ def test_a_failed_request_names_its_object(server, tmp_path):
 
     with pytest.raises(ArchiveUnavailable, match="cannot delete s3://bucket/prefix/key: .*403"):
         client("s3", server, tmp_path).delete(["key"])
+
+
+def test_a_panic_in_the_client_is_a_failed_request():
+    second = timedelta(seconds=1)
+    backoff = {"init_backoff": second, "max_backoff": second, "base": 1}  # Its range is empty.
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        store = S3Store(
+            "bucket",
+            endpoint=f"http://127.0.0.1:{deaf.getsockname()[1]}",
+            access_key_id="test",
+            secret_access_key="test",
+            client_options={"allow_http": True},
+            retry_config={"backoff": backoff, "max_retries": 1, "retry_timeout": 60 * second},
+        )
+
+        with pytest.raises(ArchiveUnavailable, match="cannot get s3://bucket/key: .*range"):
+            Objects(store, "s3://bucket").get("key")
