@@ -7,7 +7,7 @@ replace fusee.invalid/fusee => ../
 replace fusee.invalid/fusee/fuseeproto => ../fuseeproto
 
 require (
-	fusee.invalid/fusee v0.5.0
+	fusee.invalid/fusee v0.6.0
 	fusee.invalid/fusee/fuseeproto v0.0.0
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/stripe/stripe-go/v82 v82.5.1
