@@ -161,7 +161,7 @@ def test_after_sigkill_the_files_are_read_past_the_stale_socket(start_fusee, fus
 FORKS = """
 import asyncio, os, sys
 from fusee import Engine
-from tests.support import dev_shop as shop
+from tests.support.apps import dev_shop as shop
 
 async def main():
     async with Engine.open(sys.argv[1], workflows=shop.workflows):
