@@ -483,7 +483,7 @@ import contextlib, signal, socket, sys, uvicorn, fusee
 from starlette.applications import Starlette
 from starlette.routing import Mount, Route
 from fusee.integrations.starlette import EventSourceResponse
-from tests.support import talk
+from tests.support.apps import talk
 
 engine = fusee.Engine.open(":memory:", workflows=talk.WORKFLOWS)
 listener = socket.create_server(("127.0.0.1", 0))
