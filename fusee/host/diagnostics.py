@@ -1,4 +1,8 @@
-"""Take the program's diagnostics, and send the host's warnings to the program's logger."""
+"""Take the program's diagnostics, and send the host's warnings to the program's logger.
+
+Standard error keeps the lines of the command `log`, what the host says just before its end, and all
+lines while the program is blocked or far behind with its reading.
+"""
 
 from __future__ import annotations
 

@@ -7,7 +7,8 @@ and the host holds a run whose value needs a schema that a deploy has removed.
 A marker is a patch. Several values may arrive between two operations, so its name has the index of
 its value among those. A value that reached the code unchanged has no marker.
 
-If the program reports no effect although a schema may have had one, the marker says `unknown`.
+If the program leaves out the field `effect` although a schema may have changed the value, the
+marker says `unknown`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,10 @@
 """The life of a host: the handshake, opening the engine, routing messages, and closing.
 
-If the `drain` of a `close` is invalid, the host uses its setting, and then sends `fatal`. The
-program's steps may outlive the host, so the shards of a worker whose host dies move only after its
-lease has expired.
+If the `drain` of a `close` is invalid, the host drains for as long as the setting `drain` says, and
+then sends `fatal`.
+
+The program's steps may outlive the host. So when a worker's host dies, its shards move to another
+worker only after its lease has expired.
 """
 
 from __future__ import annotations

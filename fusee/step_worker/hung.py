@@ -8,10 +8,14 @@ Only a restart of the process ends a thread, and that must not interrupt other f
 worker therefore pauses, which means that it takes no attempts, and restarts when they have ended.
 If some outlast the pause, it takes attempts until those have ended, and then pauses twice as long.
 
-The first pause lasts a further `kill_after_s`, and the step worker ends a pause only while fewer
-than half of its slots are hung. After a restart of the engine or a failover, a function whose run
-has ended has only `kill_after_s`. Calls of `asyncio.to_thread` that a stopped function has left
-count as hung after that time too; without `--kill-after`, only once they outnumber the step
+The first pause lasts a further `kill_after_s`. The step worker takes attempts again only if fewer
+than half of its slots are hung.
+
+If the run of a cancelled step ends by itself, the function may go on until the step's timeout.
+After a restart of the engine or a failover, it may go on only for `kill_after_s`.
+
+A stopped function may leave calls of `asyncio.to_thread` running. They count as hung after a
+further `kill_after_s`. Without `--kill-after`, they count only once they outnumber the step
 worker's threads.
 """
 

@@ -2,6 +2,9 @@
 
 A new replica acknowledges nothing until it has the whole store, so the primary cannot tell a long
 copy from a dead replica. Each replica reports its own part of the work instead (AD-29).
+
+A replica of an earlier release may report no progress. A group that has one needs a long
+`--timeout`.
 """
 
 from __future__ import annotations

@@ -6,8 +6,9 @@ been started several times, so the child's description says which of its runs is
 The unit is a chain: a run with those that continue, reset or retry it. They share their children.
 
 A run that was only signalled or awaited is no descendant, and neither is a reset to a new ID. If a
-child is deleted already, the children of its first run are still found, provided that it is among
-its parent's first 200 children. Two deleted generations cannot be bridged.
+child is deleted already, the search still finds the children of that child's first run, provided
+that the deleted child is among its parent's first 200 children. If a child and its own child are
+both deleted, the search misses the descendants below them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""`durable`, and the runner that gives the SDK steps in place of its model, tools and session."""
+"""`durable`, and the runner that gives the SDK steps in place of its model, tools and session.
+
+The import installs that runner. Until then, nothing refuses an agent that workflow code runs
+without `durable`.
+"""
 
 # pyright: reportPrivateUsage=false
 

@@ -3,6 +3,7 @@
 Workflow code cannot wait for another workflow: it has its own loop, and a replay would not wait the
 same way. Each workflow therefore gets its own copy of a limiter, for the runs within it. The steps
 of all workflows share one more copy, on the engine's loop: the original may serve another thread.
+Agent runs outside workflows use the original, so they have slots of their own.
 """
 
 # pyright: reportPrivateUsage=false
