@@ -40,7 +40,7 @@ def test_the_go_quickstart_prints_what_the_page_shows_and_charges_once(
 
     first, second = (any_machine.run(program="/data/shop") for _ in range(2))
 
-    assert first == Quickstart("docs/go.md").printed == f"charging 990\n{second}"
+    assert first == Quickstart("docs/languages/go.md").printed == f"charging 990\n{second}"
 
 
 def test_a_step_runs_in_a_child_process(any_machine):

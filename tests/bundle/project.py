@@ -81,8 +81,8 @@ class GoProject(Project):
 
 
 def go_quickstart(home):
-    """Return a project with the program of docs/go.md and the packed module."""
+    """Return a project with the program of docs/languages/go.md and the packed module."""
     project = GoProject(home)
     project.run("go", "get", f"{NAMES.go}@latest", GOPROXY=GO_PROXY)
-    project.write("main.go", Quickstart("docs/go.md").block("go"))
+    project.write("main.go", Quickstart("docs/languages/go.md").block("go"))
     return project
