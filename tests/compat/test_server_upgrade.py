@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 
 import pytest
@@ -14,6 +16,7 @@ from fusee.cli.main import cli
 from tests.support.groups.clusters import NAMES
 from tests.support.groups.order_group import OrderGroup
 from tests.support.release import (
+    PREVIOUS_RELEASE,
     RELEASES,
     SERVER_RELEASE,
     release_environment,
@@ -152,6 +155,55 @@ def test_both_releases_work_together_until_the_operator_finalizes(site, old):
         check_finalizing_excludes_the_release(site, old)
     else:
         check_finalizing_changes_nothing(site)
+    assert len({key for key, _ in site.calls()}) == len({tuple(call) for call in site.calls()})
+
+
+@pytest.mark.parametrize(("commit", "servers"), [(PREVIOUS_RELEASE, NAMES)])
+def test_servers_and_workers_are_upgraded_and_rolled_back_under_load(site, old):
+    workers, rounds, is_upgraded = ("first-worker", "second-worker"), [], threading.Event()
+    for name in NAMES:
+        site.serve(name, old)
+    site.until_blank(*NAMES)
+    assert site.command("init").exit_code == 0
+    for name in (*workers, "old-client"):
+        site.join(name, old)
+    site.until_connected(workers=2, clients=1)
+
+    def keep_busy():
+        while not is_upgraded.is_set():
+            site.exchange_runs("old-client")
+            rounds.append(None)
+
+    def until_another_round():
+        before = len(rounds)
+        site.until(lambda: len(rounds) > before or load.done())
+
+    def replace(names, environment=None):
+        for name in names:
+            if name in workers:
+                assert site.stop(name) == 0, site.log(name)
+                site.join(name, environment)
+            else:
+                site.serve(name, environment)
+            site.until_connected(workers=2, clients=1)
+            until_another_round()
+
+    with ThreadPoolExecutor(1) as thread:
+        load = thread.submit(keep_busy)
+        try:
+            replace([*NAMES, *workers])
+            replace([*workers, *NAMES], old)
+            replace([*NAMES, *workers])
+        finally:
+            is_upgraded.set()
+        load.result()
+
+    site.do("old-client", "begin", "last")
+    assert site.stop("old-client") == 0
+    site.join("new-client")
+    site.until(lambda: site.command("upgrade", "--finalize").exit_code == 0)
+    site.do("new-client", "finish", "last")
+    assert site.document("upgrade")["format_level"] == NEWEST_LEVEL
     assert len({key for key, _ in site.calls()}) == len({tuple(call) for call in site.calls()})
 
 
