@@ -43,7 +43,8 @@ final class HostProcess {
         } catch (IOException e) {
             throw new ConfigException(
                     "cannot start the host: " + e.getMessage() + ". To get one on Linux, add the dependency"
-                            + " invalid.fusee:fusee-bundle with the type pom. On any system, you can run `pip install '.[web]'`"
+                            + " invalid.fusee:fusee-bundle with the type pom, or for x86-64 alone"
+                            + " invalid.fusee:fusee with the classifier linux-x86_64. On any system, you can run `pip install '.[web]'`"
                             + " in a clone of Fusee instead. The SDK uses the first of: the option command, the variable"
                             + " FUSEE_COMMAND, that dependency, and `fusee` on the PATH",
                     e);
