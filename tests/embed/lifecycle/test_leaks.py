@@ -13,6 +13,7 @@ import pytest
 from fusee import Context, Engine, Retry, Signal, workflow
 from tests.support.apps.counter_app import add_one, count_up
 from tests.support.engines import engine_of, formatted
+from tests.support.fakes import crash_device
 from tests.support.fakes.crash_device import CrashDevice
 from tests.support.live_objects import piled_up, remains, stored
 
@@ -108,12 +109,13 @@ def test_closing_leaves_nothing_of_the_engine_behind():
 
 
 def _grown() -> int:
-    """Return what was allocated and is in use, but for asyncio's own set of all tasks.
+    """Return what was allocated and is in use, but for asyncio's set of all tasks and the disk.
 
-    That set keeps the size of its fullest moment, which depends on where its tasks lie.
+    That set keeps the size of its fullest moment, which depends on where its tasks lie. The disk in
+    memory gets the log's next segments whenever a background thread has prepared them.
     """
-    own = tracemalloc.Filter(False, _weakrefset.__file__)
-    traces = tracemalloc.take_snapshot().filter_traces([own]).traces
+    others = [tracemalloc.Filter(False, one.__file__) for one in (_weakrefset, crash_device)]
+    traces = tracemalloc.take_snapshot().filter_traces(others).traces
     return sum(trace.size for trace in traces)
 
 
