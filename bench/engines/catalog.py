@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import platform
 from dataclasses import dataclass
-from importlib.metadata import version
+from importlib.metadata import PackageNotFoundError, version
 from typing import Literal
 
 
@@ -46,9 +46,17 @@ RESTATE_PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-
 _PSYCOPG = "psycopg[binary]==3.3.9"
 
 
+def _as_installed(name: str) -> str:
+    """Pin a package. A trial imports this module in an SDK's environment, which may lack it."""
+    try:
+        return f"{name}=={version(name)}"
+    except PackageNotFoundError:
+        return name
+
+
 def _sdk(name: str, *pins: str) -> Component:
     """Return an SDK's environment. It gets the version of pydantic that Fusee is measured with."""
-    return Component(name, "PyPI", (*pins, f"pydantic=={version('pydantic')}"))
+    return Component(name, "PyPI", (*pins, _as_installed("pydantic")))
 
 
 DBOS_SDK = _sdk("dbos-sdk", "dbos==3.4.0", "sqlalchemy==2.1.10", _PSYCOPG)
@@ -69,7 +77,7 @@ LANGGRAPH_SDK = _sdk(
     "langgraph-checkpoint-sqlite==3.2.0",
     "langgraph-checkpoint-postgres==3.3.1",
     _PSYCOPG,
-    *(f"{name}=={version(name)}" for name in ("click", "cronsim", "msgspec")),
+    *map(_as_installed, ("click", "cronsim", "msgspec")),
 )
 """LangGraph with its checkpointers. It has Fusee's dependencies too, so that all use one Python."""
 ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
