@@ -24,7 +24,6 @@ from bench.harness.gains import BASELINES, REFERENCE
 from bench.harness.machine import warning
 from bench.harness.rows import Row
 from bench.harness.stats import p50
-from bench.reopen import opening_row
 from bench.reporting import plots, summary, tables
 
 RESULTS = ROOT / "bench" / "results"
@@ -81,11 +80,6 @@ def load(path: Path) -> Results | Rows:
         raise ReportError(f"{path} has no engine with figures")
     if text := warning(document.machine["foreign_cpu_during"]):
         print(f"{path}: {text}", file=sys.stderr)
-    if isinstance(document, Rows):  # A saved row may give the rate of opening in bytes.
-        document.rows = [
-            opening_row(row.figures) if "mib_a_second" in row.figures else row
-            for row in document.rows
-        ]
     return document
 
 
