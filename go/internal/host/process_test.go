@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"testing"
 
 	"fusee.invalid/fusee/internal/values"
@@ -35,9 +36,9 @@ func TestAFinishHasTheFieldsThatEncodingJSONWrites(t *testing.T) {
 		}
 	}
 	for _, message := range messages {
-		line, err := lineOf(message)
-		got := fieldsOf(t, line, err)
-		line, err = wire.Marshal(message)
+		parts, err := lineOf(message)
+		got := fieldsOf(t, slices.Concat(parts.start, parts.value, []byte(parts.end)), err)
+		line, err := wire.Marshal(message)
 		if want := fieldsOf(t, line, err); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
