@@ -165,8 +165,9 @@ async def reopen(directory: Path) -> NoReturn:
     async with Engine.open(directory, workflows=[handle]) as engine:
         took = perf_counter() - begun
         runs = sum(1 for _ in engine.runtime.core.table.in_memory())
-        peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-        print(json.dumps({"s": took, "runs": runs, "peak_mib": peak}), flush=True)
+        used = resource.getrusage(resource.RUSAGE_SELF)
+        found = {"s": took, "system_s": used.ru_stime, "peak_mib": used.ru_maxrss / 1024}
+        print(json.dumps(found | {"runs": runs}), flush=True)
         os._exit(0)  # Else the store would take the tail, and the log let go of it.
 
 
@@ -225,6 +226,7 @@ class Tail:
         assert all(one["runs"] * STEPS == self.steps for one in opened), "all of it is tail"
         self.s = p50([one["s"] for one in opened])
         self.best_s = min(one["s"] for one in opened)
+        self.system_s = p50([one["system_s"] for one in opened])
         self.peak_mib = opened[0]["peak_mib"]
         size, raw_s = read_raw(directory)
         self.raw_rate = size / MIB / raw_s
@@ -244,6 +246,8 @@ def tail_row(place: Path, *, quick: bool) -> Row:
             "open_empty_s": fixed_s,
             "open_s": full.s,
             "open_s_half": half.s,
+            "system_s": full.system_s,
+            "system_s_half": half.system_s,
             "tail_mib": full.mib,
             "steps": full.steps,
             "raw_read_mib_a_second": full.raw_rate,
@@ -259,6 +263,7 @@ def opening_row(figures: dict[str, float]) -> Row:
     notes = (
         "{steps:,.0f} steps in {open_s:.2f} s, about half as many in {open_s_half:.2f} s, "
         "none in {open_empty_s:.3f} s",
+        "the kernel took {system_s:.2f} s of the first, and {system_s_half:.2f} s of the second",
         "the disk alone, O_DIRECT reads of 1 MiB: {raw_read_mib_a_second:,.0f} MiB/s; "
         "peak memory {peak_mib:,.0f} MiB; built in {build_s:.0f} s",
     )
