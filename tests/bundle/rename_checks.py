@@ -111,10 +111,11 @@ def test_go_gets_the_modules_of_dist_through_the_tags(released, tmp_path):
         ".venv/bin/pytest tests/test_docs.py tests/bundle",
         ".venv-ansible/bin/pytest ansible/tests/test_plugins.py",
         # These build older releases, which have the placeholders.
-        "go -C go test -run TestTheLastRelease",
+        # Go also succeeds if no test has the name.
+        "go -C go test -v -run TestTheReleases | grep '^--- PASS: TestTheReleases'",
         ".venv/bin/pytest tests/compat/typescript_checks.py",
         "cargo fetch --locked --manifest-path rust/Cargo.toml"
-        " && .venv/bin/pytest tests/rust/slow_checks.py -k last_release",
+        " && .venv/bin/pytest tests/rust/slow_checks.py -k of_a_release",
     ],
 )
 def test_the_projects_own_checks_still_pass(released, command):
