@@ -10,8 +10,10 @@ close could record something that the program has not decided.
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import os
 import select
+import sys
 import time
 from collections import deque
 from contextlib import suppress
@@ -41,7 +43,9 @@ _UNREAD_BYTES_MAX = 1024 * MIB
 """The most that the program may send while a turn waits for its answer."""
 _UNSENT_BYTES_ENOUGH = MIB
 """Above this, the events of streams wait for the program to read."""
-_READ_BYTES = 64 * 1024
+_READ_BYTES = 256 * 1024
+"""The size of a read, and of the input pipe. A pipe of the usual 64 KiB has room for few large
+results, so the program would wait for the host, and few results would share a write to the log."""
 _LAST_WORDS_S = 1.0
 _BLOCKED = (
     "the program has been blocked in a turn for %g s, and no run can go on meanwhile; move long"
@@ -59,6 +63,14 @@ def fault_in(line: bytes, error: Exception) -> str:
     return "a string has half of a surrogate pair" if has_half_pair(line) else str(error)
 
 
+def _enlarge(pipe_fd: int) -> None:
+    """Let a pipe hold a whole read, if it is a pipe and the system allows it."""
+    if sys.platform == "linux":
+        with suppress(OSError):
+            if fcntl.fcntl(pipe_fd, fcntl.F_GETPIPE_SZ) < _READ_BYTES:
+                fcntl.fcntl(pipe_fd, fcntl.F_SETPIPE_SZ, _READ_BYTES)
+
+
 class Pipe:
     """Reads and writes the lines of the protocol."""
 
@@ -66,6 +78,9 @@ class Pipe:
         self._input, self._output, self.loop = input_fd, output_fd, loop
         os.set_blocking(input_fd, False)
         os.set_blocking(output_fd, False)
+        _enlarge(input_fd)
+        self._buffer = memoryview(bytearray(_READ_BYTES))
+        """`os.read` would map and unmap so much memory for each read."""
         self._partial = bytearray()
         self._unread: list[bytes] = []
         self._messages: deque[AnyMessage] = deque()
@@ -214,7 +229,7 @@ class Pipe:
 
     def _read(self) -> int:
         try:
-            data = os.read(self._input, _READ_BYTES)
+            data = bytes(self._buffer[: os.readv(self._input, (self._buffer,))])
         except BlockingIOError:
             return 0
         except OSError:

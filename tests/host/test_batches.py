@@ -1,7 +1,9 @@
 """The host sends several turns at a time: results of one run, and the first turns of new runs."""
 
+import fcntl
 import itertools
 import json
+import sys
 import threading
 
 import pytest
@@ -253,3 +255,8 @@ def test_the_first_turns_of_new_runs_share_round_trips(program):
     assert len(turns(program, "begin")) == 20
     assert program.most_turns_in_a_read > 5
     wait_until(lambda: not program.runs)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux can enlarge a pipe")
+def test_the_pipe_to_the_host_has_room_for_many_large_results(program):
+    assert fcntl.fcntl(program.process.stdin, fcntl.F_GETPIPE_SZ) >= 256 * 1024
