@@ -12,6 +12,7 @@ import os
 import random
 import sys
 import time
+import weakref
 from collections import Counter
 from contextlib import suppress
 from datetime import datetime
@@ -204,6 +205,24 @@ def test_the_json_has_the_aliases_and_the_patch_has_the_names():
         b'{"$fusee":["exact",{"unitPrice":"1.50","giftNote":null,"shippedAt":null},'
         b'{"set":["unit_price"]}]}'
     )
+
+
+def test_the_collector_skips_the_given_names_of_a_copy_but_frees_a_cycle_through_it():
+    node, value = both_paths(Order)[0], new_order()
+    taken(node, value, copies=False)
+    _, copy = taken(node, value)
+
+    assert gc.is_tracked(value.model_fields_set)
+    assert not gc.is_tracked(copy.model_fields_set)
+
+    copy.total_cents = 1
+    assert copy.model_fields_set == value.model_fields_set | {"total_cents"}
+
+    copy.extras["itself"] = copy
+    reference = weakref.ref(copy)
+    del copy
+    gc.collect()
+    assert reference() is None
 
 
 def test_the_module_gets_no_type_whose_aliases_it_would_miss():

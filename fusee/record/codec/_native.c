@@ -287,6 +287,8 @@ static int walk_state(Pass *pass, PyObject *state, PyObject *value, PyObject *co
     if (own && PySet_CheckExact(own)) given = pass->copies ? PySet_New(own) : Py_NewRef(own);
     Py_XDECREF(own);
     if (!given) return 0;
+    /* Names of fields form no cycle, so the garbage collector need not visit the copy's set. */
+    if (pass->copies) PyObject_GC_UnTrack(given);
     int is_simple = PyObject_RichCompareBool(given, AT(state, STATE_NAMES), Py_EQ);
     if (!is_simple) is_simple = put_given(&pass->patch, start, given, AT(state, STATE_SORTED_NAMES));
     is_simple = is_simple > 0 && !(pass->copies && set_slot(AT(state, STATE_GIVEN), copy, given));
