@@ -13,13 +13,16 @@ const listeners = new WeakMap<object, () => void>();
 const watching = Object.create(Promise.prototype, {
   constructor: {
     get(this: object) {
-      listeners.get(this)?.();
+      const listener = listeners.get(this);
+      // Otherwise the table grows until V8's next full collection, and then keeps its size.
+      listeners.delete(this);
+      listener?.();
       return Promise;
     },
   },
 });
 
-/** Calls `listener` when code awaits a promise from now on. The order of callbacks stays the same. */
+/** Calls `listener` when code next awaits a promise. The order of callbacks stays the same. */
 export function onAwait(promise: Promise<unknown>, listener: () => void): void {
   listeners.set(promise, listener);
   Object.setPrototypeOf(promise, watching);
