@@ -9,7 +9,6 @@
  * its caller only frees what it holds.
  */
 #define Py_LIMITED_API 0x030B0000
-#define PY_SSIZE_T_CLEAN
 #include <Python.h>
 #include <math.h>
 #include <string.h>
@@ -381,8 +380,10 @@ static PyObject *take(PyObject *module, PyObject *const *args, Py_ssize_t count)
     if (count != 4) return PyErr_Format(PyExc_TypeError, "call take(node, write, value, copies)");
     Pass pass = {.write = args[1], .copies = args[3] == Py_True};
     PyObject *taken = NULL, *copy = walk(&pass, args[0], args[2]);
+    /* Python 3.11 rejects the format "y#" in a module that was built with the headers of 3.13. */
     if (copy && !pass.json.has_failed && !pass.patch.has_failed)
-        taken = Py_BuildValue("y#O", pass.json.data, pass.json.size, copy);
+        taken = Py_BuildValue(
+            "NO", PyBytes_FromStringAndSize(pass.json.data, pass.json.size), copy);
     else if (!PyErr_Occurred())
         taken = Py_NewRef(Py_None);
     Py_XDECREF(copy);
