@@ -18,22 +18,25 @@ from typing import TYPE_CHECKING
 from fusee.log.superblock import BatchId
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Container, Sequence
 
     from sim.protocol.disk import MemberDisk
 
 
-def stop_op(disks: Sequence[MemberDisk], decided: Sequence[bytes]) -> int | None:
+def stop_op(
+    disks: Sequence[MemberDisk], decided: Sequence[bytes], candidates: Container[BatchId] = ()
+) -> int | None:
     """Return the op at which a group may wait for an operator, None if it must go on.
 
     `disks` are those of all members, opened since they were damaged; `decided` are hashes by op.
+    A committed batch also counts as readable if it is one of the members' `candidates` (H-11).
     """
     log_view = max(disk.log_view_in_force for disk in disks)
     newest = [disk for disk in disks if disk.log_view_in_force == log_view]
     for op in count(max(disk.store.applied.op for disk in disks) + 1):
         batch = BatchId(op, decided[op]) if op < len(decided) else _named(disks, newest, op)
         holders = [disk for disk in disks if batch is not None and disk.names(batch)]
-        if any(disk.whole(op) for disk in holders):
+        if any(disk.whole(op) for disk in holders) or (op < len(decided) and batch in candidates):
             continue
         if batch is None and any(op <= disk.vouch.op for disk in newest):
             holders = [disk for disk in disks if op <= len(disk.frames)]  # It may be that one.

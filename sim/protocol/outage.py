@@ -52,14 +52,14 @@ class Outage(ExcessDamage):
         """
         world, decided = self._world, self._world.checkers.decided
         if world.now_ns >= peace_ns + WATCHED_NS:
-            op = stop_op(self._disks, decided)
+            tails = [one.state.tail for one in world.members if one.is_up]
+            op = stop_op(self._disks, decided, {one for tail in tails for one in tail.candidates})
             for member in world.members:
                 batch = member.state.undecided if member.is_up else None
                 if batch is not None and batch.op == op and batch.op >= len(decided):
                     world.marks.hit("log-damage:undecided")
                     member.give_up(batch)
                 elif batch is not None and op is not None and not batch.hash:
-                    tails = [one.state.tail for one in world.members if one.is_up]
                     ops = range(batch.op, op)
                     if ops and any(all(_is_unnamed(tail, k) for k in ops) for tail in tails):
                         return True

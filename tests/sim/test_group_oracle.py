@@ -51,6 +51,13 @@ def test_a_group_stops_only_for_a_lost_batch_that_a_quorum_may_have_held(copies,
     assert stop_op([disk_with(batch) for batch in copies.split()], decided) == op
 
 
+@pytest.mark.parametrize(("decided", "op"), [(DECIDED, None), (UNDECIDED, 1)])
+def test_a_committed_batch_that_is_kept_as_a_candidate_is_not_lost(decided, op):
+    disks = [disk_with("damaged"), disk_with("damaged"), disk_with("absent")]
+
+    assert stop_op(disks, decided, {BatchId(1, BATCH.hash)}) == op
+
+
 def test_what_a_later_view_began_without_stops_nobody():
     disks = [disk_with("damaged"), disk_with("unreadable"), MemberDisk(view=2, log_view=2)]
 
