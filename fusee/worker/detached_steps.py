@@ -21,6 +21,7 @@ from fusee.base.logging import logger
 from fusee.client.outcome_sender import OutcomeSender, Unsent
 from fusee.engine.steps.outcome_transfer import accept, forward_late_results, pending_attempts
 from fusee.engine.steps.stragglers import run_again
+from fusee.engine.streams.writes import count_of, read_writers
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Container, Iterable, Sequence
@@ -112,10 +113,13 @@ class DetachedSteps:
     def _adopt(self, run: RunState, running: list[tuple[AttemptState, StepAttempt]]) -> None:
         positions = [task.position for task, _ in running]
         pending = pending_attempts(run, positions, with_completions=True)
+        read_writers(self._core, run)
         unwanted: list[AttemptState] = []
         for task, step in running:
             # A function that was asked to stop may end without an outcome, so the run starts anew.
-            if pending.get(task.position) == step and self._runner.is_undisturbed(task):
+            is_wanted = pending.get(task.position) == step and self._runner.is_undisturbed(task)
+            # Its restart markers may be lost, or another call may have written since (SW-4).
+            if is_wanted and count_of(self._core, run, task.position, "") == 0:
                 task.run, task.transfer = run, None
                 task.run_again = partial(run_again, self._core, run, task.position)
                 run.in_flight[task.position] = task
