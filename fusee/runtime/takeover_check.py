@@ -1,7 +1,8 @@
 """Check whether a replica has the keys and the code to take over its group's runs (EN-21, AD-22).
 
 The service reads stored runs only while a peer has a key or code that this replica lacks, as in a
-rotation or a deploy. It then repeats the search, because runs end and are deleted.
+rotation or a deploy, or while no quorum has this replica's first key. It then repeats the search,
+because runs start, end and are deleted.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from fusee.admin.status.schedules import scheduled_code
 from fusee.base.errors import FuseeError
+from fusee.engine.encryption.key_agreement import WITHHELD
 from fusee.engine.encryption.policy import has_marker
 from fusee.engine.encryption.stored_keys import key_ids_of, newest_key_id
 from fusee.engine.runs.run_table import DamagedTable
@@ -31,7 +33,6 @@ PAUSE_FACTOR = 20
 SLICE_S, SLICE_RUNS = 0.002, 200
 REPEAT_S_MIN, REPEAT_S_MAX = 1.0, 60.0
 CODE_NAMED_MAX = 10
-_WITHHELD = "would encrypt with key {}, which no quorum of replicas is known to have"
 
 
 class TakeoverCheckService(Service):
@@ -96,8 +97,10 @@ class TakeoverCheckService(Service):
         if is_encrypted and not keys.own.key_ids:
             problem = problem or "has no encryption key"
         elif is_withheld and not keys.is_shared(keys.own.key_ids[0]):
-            problem = problem or _WITHHELD.format(keys.own.key_ids[0])
+            problem = problem or WITHHELD.format(keys.own.key_ids[0])
         self._monitor.note_key_problem(problem)
+        if self._core.gate.shut and keys.is_first_key_unshared:  # Predict a backup's next reign.
+            is_withheld = keys.own.key_ids[0] not in self._stored_keys
         encrypts = keys.own.key_ids and (is_encrypted or keys.own.wants_encryption)
         self._monitor.note_key_in_use(keys.own.key_ids[0] if encrypts and not is_withheld else "")
 
@@ -114,7 +117,8 @@ class TakeoverCheckService(Service):
                 if has_other_code:
                     self._monitor.note_missing_code(await self._find_missing_code())
                 lacks_key = keys.lacked or self._stored_keys.difference(keys.own.key_ids)
-                is_settled = not (has_other_code or (is_encrypted and lacks_key))
+                depends_on_data = lacks_key or keys.is_first_key_unshared
+                is_settled = not (has_other_code or (is_encrypted and depends_on_data))
             except StillWorking:
                 return  # This task was cancelled, and a closing engine waits for its end.
             except (FuseeError, DamagedTable, RuntimeError, sqlite3.Error):

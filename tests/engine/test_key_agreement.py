@@ -55,6 +55,19 @@ def test_the_replica_that_does_not_fit_is_the_one_with_the_problem(rings, stored
     assert problems(*rings, stored=stored) == expected
 
 
+@pytest.mark.parametrize("rings", [("BA", "A", "?"), ("BA", "AB", "A", "?", "?")])
+def test_a_peer_that_has_not_connected_is_not_trusted_to_have_the_key(rings):
+    expected = "would encrypt with key B, which no quorum of replicas is known to have"
+
+    assert problems(*rings, stored="A")[0] == expected
+    assert problems(*rings, stored="B")[0] == ""
+
+
+@pytest.mark.parametrize("rings", [("BA", "?", "?"), ("BA", "AB", "?", "?", "?")])
+def test_a_starting_replica_is_not_judged_before_it_knows_a_quorum(rings):
+    assert not any(problems(*rings, stored="A"))
+
+
 def test_two_of_five_replicas_are_too_few_for_a_key():
     found = problems("BA", "AB", "A", "A", "A", stored="A")
 

@@ -64,7 +64,7 @@ def _rank(candidate: Candidate) -> tuple[int, ...]:
 
 def _candidate(view: GroupView, replica: ReplicaView, excused: set[str]) -> Candidate:
     key_in_use = "" if view.primary is None else view.replicas[view.primary.slot].key_id
-    if key_in_use and key_in_use not in replica.key_ids:
+    if key_in_use and not (key_in_use in replica.key_ids and replica.key_id):
         excused = excused - {WRONG_KEYS}  # It would stop the runs that the primary still serves.
     obstacle = replace(replica, flags=tuple({*replica.flags} - excused)).lead_obstacle
     why_not = ""

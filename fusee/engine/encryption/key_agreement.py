@@ -6,7 +6,7 @@ if a replica could not read what the group writes or has written, or the reverse
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -14,6 +14,8 @@ from fusee.base.replica_settings import ReplicaSettings
 
 if TYPE_CHECKING:
     from collections.abc import Collection
+
+WITHHELD: Final = "would encrypt with key {}, which no quorum of replicas is known to have"
 
 
 class GroupKeys(msgspec.Struct, frozen=True):
@@ -33,6 +35,16 @@ class GroupKeys(msgspec.Struct, frozen=True):
 
     def _holders(self, key_id: str) -> int:
         return self.older + sum(key_id in one.key_ids for one in (self.own, *self.peers))
+
+    @property
+    def is_first_key_unshared(self) -> bool:
+        """Whether a quorum has announced its keys, and too few have this replica's first one.
+
+        A peer that has not connected does not count as a holder, as it would not for a primary
+        (EN-20). A replica that knows no quorum yet cannot be elected, so it is not judged.
+        """
+        knows_quorum = 1 + len(self.peers) + self.older >= self.quorum
+        return knows_quorum and bool(self.own.key_ids) and not self.is_shared(self.own.key_ids[0])
 
     @property
     def lacked(self) -> frozenset[str]:
@@ -57,6 +69,8 @@ class GroupKeys(msgspec.Struct, frozen=True):
         if not (own.key_ids and (is_encrypted or own.wants_encryption)):
             return ""
         first = own.key_ids[0]
-        if first not in stored and self._holders(first) + self.unknown < self.quorum:
+        if first in stored or not self.is_first_key_unshared:
+            return ""
+        if self._holders(first) + self.unknown < self.quorum:
             return f"would encrypt with key {first}, which most replicas lack"
-        return ""
+        return WITHHELD.format(first)

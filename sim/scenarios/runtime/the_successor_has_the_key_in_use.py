@@ -12,3 +12,9 @@ def play(play: HealthHarness) -> None:
         history=[(OLD_KEY,), (KEY, OLD_KEY)],
         expected=["replica_unreachable", "keys_differ", "keys_differ", "runs_held"],
     )
+    # This backup may encrypt with its only key, because the absent replica has that key too.
+    play.judge(
+        [("spare-key", 0), ("without-old-key", 1), ("no-key", 2), ("early-key", 2), ("away", 0)],
+        history=[(OLD_KEY,), (KEY, OLD_KEY)],
+        expected=["replica_unreachable", "keys_differ", "keys_differ", "runs_held"],
+    )
