@@ -30,8 +30,12 @@ def on_nothing_read(state: ReplicaState, asked: ReadLog, ready: Ready) -> None:
 
 
 def offer(state: ReplicaState, slot: int, ready: Ready) -> None:
-    """Offer the checkpoint in the superblock to `slot`, unless the local store is outvoted."""
-    checkpoint = state.checkpoints.own
+    """Offer the newest checkpoint to `slot`, unless the local store is outvoted."""
+    checkpoint, made = state.checkpoints.own, state.checkpoints.made
+    is_new = checkpoint.op < made.op <= state.durable_op and state.tail.holds(made.at)
+    if is_new and not state.is_normal:
+        # The superblock records it only after the view change, which may wait for `slot` (C-14).
+        checkpoint = made
     if checkpoint.op and is_view_saved(state) and not state.checkpoints.is_outvoted:
         message = Offer(epoch=state.epoch, view=state.view, checkpoint=checkpoint)
         ready.messages.append((slot, message))
