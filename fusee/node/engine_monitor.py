@@ -69,7 +69,6 @@ class EngineMonitor:
         self._probe = LoopProbe(wake_engine, clock)
         self._election_probe = LoopProbe(wake_engine, clock)
         self._due_ns = 0
-        self._is_closing = False
         self._slowness = ""
         """Set while this server is too slow to lead (PG-9)."""
         self._key_problem = ""
@@ -162,7 +161,7 @@ class EngineMonitor:
         state.missing_code_count = len(missing) + _RANK_AS_MISSING_CODE * state.deploy_rank
 
     def _take_closing(self) -> None:
-        self._is_closing = True
+        self._node.handover_policy.is_closing = True
         self.tick()
 
     def _take_key_problem(self, problem: str) -> None:
@@ -197,7 +196,7 @@ class EngineMonitor:
             self._judged = dict(state.announced), state.table
             self._judge_listener()
         is_misconfigured = bool(tracker.key_problem) or tracker.lacks_listener
-        state.is_unfit = tracker.is_blocked or is_misconfigured or self._is_closing
+        state.is_unfit = tracker.is_blocked or is_misconfigured or node.handover_policy.is_closing
         state.is_unfit |= bool(self._slowness)
         self._count_missing_code()
         if tracker.deploy_check is not None:

@@ -37,6 +37,10 @@ class HandoverPolicy:
         """Whether the engine's loop has been blocked since before this replica was elected."""
         self.hang = ""
         """Describes a hang or a server's starvation that has passed its limit (PG-6, PG-9)."""
+        self.is_closing = False
+        """Whether the engine is closing. It then never begins to lead."""
+        self._was_elected_closing = False
+        """False for a primary that closes later, because its engine hands over (HO-3)."""
         self._outreached: tuple[int, int] | None = None
         """The view in which a backup is better connected than this primary, and since when."""
         self._was_elected_drained = False
@@ -120,6 +124,7 @@ class HandoverPolicy:
         """
         state = self._state
         self._was_elected_drained = state.is_drained
+        self._was_elected_closing = self.is_closing
         best = self.best()
         has_fit_peer = best in state.others and not (
             best in state.unfit or self._is_less_checked(best)
@@ -177,6 +182,8 @@ class HandoverPolicy:
             return "the run store of this replica cannot be written"
         if self._tracker.key_problem:
             return f"this replica {self._tracker.key_problem}"
+        if self._was_elected_closing:
+            return "this replica was elected while it was closing"
         if self.has_missed_election:
             return "the application's event loop has been blocked since this replica was elected"
         since_ns = self._disk_waited_ns
