@@ -115,7 +115,7 @@ class LeaseTable:
         self.workers: dict[bytes, Session] = {}
         """The sessions that take shards, by worker ID, oldest first."""
         self.resting: dict[Session, int] = {}
-        """The slow workers, and until when they get shards only if no other can (PG-10)."""
+        """The workers that are or may be slow, and until when others get the shards (PG-10)."""
         self.shards: list[ShardLease] = []
         """The leases of all fleets, by index."""
         for fleet in fleets:

@@ -258,6 +258,7 @@ class Reign:
         if (owner := self.leases.shards[shard].session) is not None:
             self._hangs.tell(owner, shard)
             self._deploys.on_granted(owner)
+        self._slow_workers.on_granted()
         self.stored.send_all()
         self.queues.ask_again(shard % SHARD_COUNT)
         self.router.send_queued(shard)
@@ -379,7 +380,7 @@ class Reign:
                 raise SessionError(EndReason.BAD_MESSAGE, "a heartbeat must follow the welcome")
             session.has_joined = True
             LOGGER.info("worker %s of release %s has joined", session.name, session.version)
-            self._slow_workers.on_joined(session)
+            self._slow_workers.on_joined(session, self._core.log.format_level)
             self.queues.on_joined(session)
             if self.fleets.is_divided and not session.fleet.is_staffed:
                 self._fleets_started += 1

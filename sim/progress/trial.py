@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import HANDOVER_GRACE_S, LEASE_S
 from fusee.sdk.registry import Registry
 from fusee.server.leases import LeaseTiming
@@ -72,6 +73,7 @@ class Plan:
     """Each call needs a step of a pool that all replicas, or all workers and the client, serve."""
     fleet_fault: str = ""
     """If set, there is a second fleet with this fault. Each call starts a child there."""
+    format_level: int = NEWEST_LEVEL
     traffic_s: float = 15.0
     limit_s: float = LIMIT_S
 
@@ -81,7 +83,7 @@ class ProgressTrial:
 
     def __init__(self, seed: int, plan: Plan) -> None:
         self._plan = plan
-        members = [Settings()] * plan.size
+        members = [Settings(format_level=plan.format_level)] * plan.size
         is_placed = plan.has_pool or bool(plan.fleet_fault)
         workflows = [parcel, shipment, errand] if is_placed else [parcel]
         options: dict[str, Any] = {"make_workflows": lambda *_: workflows}
