@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.api.requests import ChangeFleetRequest
-from fusee.base.errors import ConfigError
+from fusee.base.errors import ConfigError, RunStoreDamaged, StorageFull
 from fusee.base.fleets import DEFAULT_FLEET
 from fusee.client.actor import HOSTED_PROGRAM
 from fusee.sdk.registry import Registry
@@ -144,13 +144,20 @@ class FleetOperator:
         answer = await self._callers.attempt(
             lambda engine: engine.runtime.client.call(request), unchecked
         )
-        if answer is None or isinstance(answer[1], ConfigError):
+        if answer is None or isinstance(answer[1], ConfigError) or self._is_of_a_store(answer[1]):
             await self._world.sleep(0.2)
             return False
         if answer[1] is not None:
             raise answer[1]
         self._world.marks.hit("fleet:moved" if request.workflow else "fleet:retired")
         return True
+
+    def _is_of_a_store(self, error: BaseException | None) -> bool:
+        """Return whether a fault explains that the server cannot count the runs of a fleet."""
+        faults = self._world.marks.counts
+        if isinstance(error, StorageFull):
+            return "fault:store-full" in faults
+        return isinstance(error, RunStoreDamaged) and "fault:store-error" in faults
 
     async def _vacate(self) -> None:
         machines = [one for one in self._deployment.fleets()[self._some_fleet()] if not one.is_away]
