@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import shutil
+import threading
 from functools import partial
 from itertools import count
 
@@ -63,7 +64,15 @@ def test_a_failed_write_stops_the_engine_and_a_new_process_recovers(failure, flu
 
 def test_after_a_failed_write_no_function_starts_and_nothing_is_released():
     world = World(Shop())
-    world.ledger.is_engine_dead = lambda: world.disk.has_failed
+    loop_thread = threading.current_thread()
+
+    def is_engine_dead():
+        # A thread may begin a function that it got before the failure, and a slow write fails in a
+        # thread too. Only on the loop is the order certain.
+        is_on_loop = threading.current_thread() is loop_thread
+        return is_on_loop and world.engine.runtime.core.log.stopped is not None
+
+    world.ledger.is_engine_dead = is_engine_dead
     world.live(failure=Failure(17))
     assert world.disk.has_failed
     world.ledger.assert_kept()
