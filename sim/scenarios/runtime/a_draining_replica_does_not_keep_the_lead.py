@@ -14,6 +14,8 @@ def play(play: PoolGroupHarness) -> None:
         run = play.render(primary, "a", (False, 1_000, 0), (False, 1_000, 0))
         await play.called("a/1/2")
         away.leave()
+        # As after an automatic handover, its node may not begin another for 10 s (GN-10).
+        backup.process.node.node.handover_policy._may_hand_over()
         backup.process.close()
         await play.sleep(0.05)
         primary.process.close()  # Only the closing backup can succeed it.
