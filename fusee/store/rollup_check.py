@@ -20,6 +20,7 @@ from fusee.engine.projection.fold import paced
 from fusee.engine.reports.page_types import PERIODS
 from fusee.store import rollups
 from fusee.store.failures import is_damage
+from fusee.store.location import Connection
 from fusee.store.rows import decoded
 
 if TYPE_CHECKING:
@@ -63,7 +64,9 @@ class RollupCheck:
     def start(self) -> None:
         """Begin a check. Call it between transactions, on their thread. Raises as a read does."""
         connection = self._database.connection
-        if not connection.execute("SELECT 1 FROM runs LIMIT 1 OFFSET ?", (ROWS,)).fetchall():
+        is_large = connection.execute("SELECT 1 FROM runs LIMIT 1 OFFSET ?", (ROWS,)).fetchall()
+        # A simulated store is in memory, so it has no second connection that a job could close.
+        if not (is_large and isinstance(connection, Connection) and connection.directory):
             self._report(wrong_rollups(connection, self._pause))
         elif not self._is_running:
             with suppress(RuntimeError):  # The system refuses a thread; the next pass tries again.

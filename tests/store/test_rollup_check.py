@@ -16,6 +16,7 @@ from fusee.store import rollup_check, scrubber
 from fusee.store.location import FileLocation
 from fusee.store.rollup_check import RollupCheck, wrong_rollups
 from fusee.store.validation import open_database
+from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID
 from tests.store.test_rollups import random_log, stored
 from tests.support.aio import in_loop, until
@@ -75,6 +76,19 @@ def test_transactions_during_a_check_cause_no_report(log, tmp_path, caplog):
             check.start()
 
     assert (found, caplog.text) == ([], "")
+
+
+def test_a_check_leaves_a_simulated_store_open(log, caplog):
+    place, found = StoreDisk(), []
+    with closing(open_database(place, GROUP_ID, base_op=0)) as database:
+        database.apply(log.batches[:200])
+        database.connection.execute("UPDATE totals SET count = count + 1")
+
+        RollupCheck(database, place, run_inline, no_pause, found.append).start()
+
+        database.apply(log.batches[200:])
+    assert "tables: totals" in caplog.text
+    assert found == []
 
 
 def test_a_close_ends_a_check(log, tmp_path):
