@@ -21,6 +21,7 @@ from fusee.record.kinds import (
     ClosePolicy,
     Completed,
     MessageScheduled,
+    OpKind,
     OpRef,
     ParentNotified,
     Reset,
@@ -54,6 +55,7 @@ class Links:
     __slots__ = (
         "_last_result_us",
         "awaited",
+        "cancelled",
         "children",
         "closing",
         "copied",
@@ -92,6 +94,8 @@ class Links:
         self.copied: dict[LinkKey, ChildLink] = {}
         """The children that a reset has copied, open or not. One whose end was copied may have
         been retried while no run of this ID was open (CH-8)."""
+        self.cancelled: set[int] | None = None
+        """The positions of the copied children whose cancellation has its receipt (CH-5)."""
         self.must_notify = False
         """The run is a retried or reset child, and its parent has not acknowledged that (CH-7)."""
         self.is_notice_posted = False
@@ -177,9 +181,14 @@ class Links:
             self._remove(key)
             self.longest_gap_us = max(self.longest_gap_us, record.at_us - self._last_result_us)
             self._last_result_us = record.at_us
-        elif type(self.unsent.pop(record.position, None)) is ChildScheduled:
+        elif (call := self.unsent.pop(record.position, None)) is None:
+            return
+        elif isinstance(call, ChildScheduled):
             self.refusals[record.position] = record.payload
             self.id_bytes -= self.reserved.pop(record.position, 0)
+        elif call.op == OpKind.CANCEL and self.awaited.get(call.child) in self.copied:
+            self.cancelled = self.cancelled or set()
+            self.cancelled.add(call.child)
 
     def _insert(self, link: ChildLink, *, is_copied: bool) -> None:
         self.children[link.origin, link.position] = link

@@ -101,7 +101,16 @@ async def survivor(ctx: Context, target: str) -> None:
     await ctx.wait_for(item)
 
 
-FLOWS = [double, collector, fan_out, feeder, family, attacher, refused, keeper, survivor]
+@fusee.workflow
+async def leaver(ctx: Context, target: str) -> None:
+    joined = ctx.options(on_conflict="use_existing").child(collector, target, [], False)
+    joined.cancel()
+    await ctx.sleep(0.001)
+    with pytest.raises(fusee.StepCancelled):
+        await joined.outcome()
+
+
+FLOWS = [double, collector, fan_out, feeder, family, attacher, refused, keeper, survivor, leaver]
 
 
 def lose_worker(
@@ -314,6 +323,21 @@ def test_refusals_are_those_of_one_engine(tmp_path: Path) -> None:
                 "AlreadyFinished",
                 "AlreadyRunning",
             ]
+
+    asyncio.run(main())
+
+
+def test_a_reset_ends_a_cancelled_wait_again(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with cluster_of(tmp_path, FLOWS) as cluster:
+            joined = await cluster.engine.start(collector, cluster.id_on(1), [], False)
+            source = await cluster.engine.start(leaver, cluster.id_on(0), joined.id)
+            await source.result()
+
+            run = await source.reset(to=3)
+
+            await asyncio.wait_for(run.result(), 10)
+            assert not (await joined.describe()).cancel_requested
 
     asyncio.run(main())
 

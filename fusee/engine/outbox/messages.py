@@ -103,7 +103,8 @@ class Receipt(msgspec.Struct, frozen=True, array_like=True, gc=False):
     failure: bytes = b""
     """The encoded error if the message was refused. It then had no effect."""
     ordinal: int = 0
-    """For a start, the run that the call now waits for."""
+    """For a start, the run that the call now waits for. For a watch, the open run whose `parent`
+    is given. With 0, which workers before 0.6.0 always send, a cancelled wait goes on (CH-5)."""
     is_own: bool = False
     """For a start, whether this call has started that run."""
     outcome: Completed | None = None
@@ -111,7 +112,7 @@ class Receipt(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_interim: bool = False
     """The message had no effect, and the sender must decide what follows it."""
     parent: OpRef | None = None
-    """In the interim receipt of a `StopRun`, the call that has started the run."""
+    """For a watch, and in the interim receipt of a `StopRun`, the call that has started the run."""
     is_unwanted: bool = False
     """For a result, that no operation waits for it."""
     is_next: bool = False

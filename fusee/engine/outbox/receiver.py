@@ -162,11 +162,7 @@ def _apply(core: Core, workflow_id: str, message: AnyMessage, delivery: Delivery
     if isinstance(message, StopRun):
         return _stop(core, workflow_id, message, delivery)
     if isinstance(message, WatchChild):
-        if message.is_next:
-            child, is_next = next_run(core, workflow_id, message.child)
-        else:
-            child, is_next = core.table.end_of_chain(workflow_id, message.child), False
-        return Receipt(outcome=watch(core, workflow_id, message.sender, child, is_next=is_next))
+        return _watch_copied(core, workflow_id, message)
     if isinstance(message, ReopenChild):
         reopen_child(core, message)
     else:
@@ -395,6 +391,21 @@ def watch(
     if not is_parent(waiter, child) and waiter not in links_of(child).waiters:
         record_in(core, child, WaiterAdded(waiter, core.log.recent_us, is_next))
     return None
+
+
+def _watch_copied(core: Core, workflow_id: str, message: WatchChild) -> Receipt:
+    """Answer the look-up of a child that a reset, a retry or a fork has copied (CH-5)."""
+    if message.is_next:
+        child, is_next = next_run(core, workflow_id, message.child)
+    else:
+        child, is_next = core.table.end_of_chain(workflow_id, message.child), False
+    outcome = watch(core, workflow_id, message.sender, child, is_next=is_next)
+    if outcome is not None:
+        return Receipt(outcome=outcome)
+    assert isinstance(child, RunState), "only an open run has no result"
+    if message.sender.ordinal == 0 and state_of(child).cancel is not None:
+        return ACCEPTED  # A fork still gets the result of a child that its source has cancelled.
+    return Receipt(ordinal=child.ordinal, parent=child.facts().parent)
 
 
 def waiting_run(core: Core, waiter: OpRef) -> RunState | None:

@@ -22,8 +22,7 @@ from fusee.engine.encryption.policy import check_readable
 from fusee.engine.outbox.closing import close_policy_for, result_for
 from fusee.engine.outbox.messages import ReopenChild, WatchChild, size_of
 from fusee.engine.outbox.reopening import note_notified, notice_of
-from fusee.engine.outbox.requests import admit, message_for, take_receipt
-from fusee.engine.outbox.results import end_link
+from fusee.engine.outbox.requests import admit, message_for, take_receipt, take_watch_receipt
 from fusee.record.kinds import ChildLink, ChildScheduled, MessageScheduled, OpKind, OpRef, Status
 
 if TYPE_CHECKING:
@@ -266,8 +265,8 @@ class RemoteOutbox:
         core, run, cause = self._core, entry.run, entry.cause
         if isinstance(cause, ChildScheduled | MessageScheduled):
             take_receipt(core, run, cause, receipt)
-        elif isinstance(cause, WatchChild) and receipt.outcome is not None:
-            end_link(core, run, (cause.sender.ordinal, cause.sender.position), receipt.outcome)
+        elif isinstance(cause, WatchChild):
+            take_watch_receipt(core, run, (cause.sender.ordinal, cause.sender.position), receipt)
         elif isinstance(cause, ReopenChild):
             note_notified(core, run)
         elif receipt.is_unwanted and not entry.is_repeat and _is_unobserved(run, entry.links):

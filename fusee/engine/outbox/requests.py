@@ -208,11 +208,16 @@ def _is_owner(run: RunState, parent: OpRef | None) -> bool:
 
 def _stop_waiting(core: Core, run: RunState, call: MessageScheduled) -> None:
     """End the wait for a run that someone else has started, and leave that run alone (CH-1)."""
+    outcome = _cancelled_wait(core, run, call.child, call.target)
+    _record(core, run, [outcome, *_records_of(core, call, ACCEPTED)])
+
+
+def _cancelled_wait(core: Core, run: RunState, position: int, target: str) -> Completed:
     error = StepCancelled(
-        f"the wait for {call.target!r} was cancelled; that run continues, because {run.key} did"
+        f"the wait for {target!r} was cancelled; that run continues, because {run.key} did"
         " not start it"
     )
-    _record(core, run, [refusal(core, call.child, error), *_records_of(core, call, ACCEPTED)])
+    return refusal(core, position, error)
 
 
 # ---------------------------------------------------------------- receipts
@@ -248,10 +253,24 @@ def _record(core: Core, run: RunState, records: list[AnyRecord]) -> None:
 
 
 def check_reattached(core: Core, run: RunState, key: LinkKey) -> None:
-    """Record the result of a child in this engine that had ended before a reset (CH-5)."""
+    """Look up a child in this engine that a reset has copied (CH-5)."""
     link = links_of(run).children.get(key)
     if link is not None:
         message = WatchChild(OpRef(run.workflow_id, *key), link.ordinal, link.is_next)
-        outcome = receive(core, link.workflow_id, message, Delivery(is_repeat=False)).outcome
-        if outcome is not None:
-            end_link(core, run, key, outcome)
+        receipt = receive(core, link.workflow_id, message, Delivery(is_repeat=False))
+        take_watch_receipt(core, run, key, receipt)
+
+
+def take_watch_receipt(core: Core, run: RunState, key: LinkKey, receipt: Receipt) -> None:
+    """Record the result of a copied child that has ended, or end a cancelled wait again (CH-5).
+
+    A copy keeps the receipt of a cancellation, but may drop the failure that has ended the wait.
+    """
+    links, position = links_of(run), key[1]
+    if receipt.outcome is not None:
+        end_link(core, run, key, receipt.outcome)
+    elif receipt.ordinal and position in (links.cancelled or ()):
+        link = links.children[key]
+        is_joined = link.close_policy == ClosePolicy.UNOWNED and links.awaited.get(position) == key
+        if is_joined and (link.is_next or not _is_owner(run, receipt.parent)):
+            end_link(core, run, key, _cancelled_wait(core, run, position, link.workflow_id))

@@ -1,0 +1,60 @@
+"""A reset copies the receipt of a child's cancellation, and the cancellation keeps its effect."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+import fusee
+from tests.embed.children.flows import status_of, waiter
+from tests.embed.children.test_children import check, error_of
+
+if TYPE_CHECKING:
+    from fusee.testing import Simulator
+
+
+@fusee.workflow
+async def canceller(ctx: fusee.Context, how: str) -> str:
+    """Cancel a call for the run "c", start a timer in that turn, and return the outcome."""
+    on_conflict = "use_existing" if how == "join" else "fail"
+    child = ctx.options(on_conflict=on_conflict, reuse="allow").child(waiter, "c")
+    if how == "look up":
+        child = ctx.get_child(waiter, "c")
+    await ctx.sleep("1s")
+    child.cancel()
+    await ctx.sleep("1s")
+    return await error_of(child.outcome())
+
+
+@pytest.mark.parametrize("new_id", [None, "fork"])
+def test_a_cancelled_wait_for_a_joined_run_ends_again(new_id: str | None) -> None:
+    async def scenario(sim: Simulator) -> None:
+        joined = await sim.engine.start(waiter, "c")
+        source = await sim.engine.start(canceller, "p", "join")
+        assert await source.result() == "StepCancelled"
+
+        run = await source.reset(to=4, new_id=new_id)
+        await sim.advance("1m")
+
+        assert await status_of(sim.engine, run.id) == "completed"
+        assert await run.result() == "StepCancelled"
+        assert not (await joined.describe()).cancel_requested
+
+    check(scenario, canceller)
+
+
+@pytest.mark.parametrize("new_id", [None, "fork"])
+@pytest.mark.parametrize(("how", "position"), [("start", 4), ("look up", 5)])
+def test_the_copy_waits_for_the_cleanup_of_a_cancelled_child(
+    how: str, position: int, new_id: str | None
+) -> None:
+    async def scenario(sim: Simulator) -> None:
+        source = await sim.engine.start(canceller, "p", how)
+        await sim.advance("1m")
+
+        run = await source.reset(to=position, new_id=new_id)
+
+        assert await run.result() == "WorkflowCancelled"
+
+    check(scenario, canceller)
