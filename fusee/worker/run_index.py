@@ -94,6 +94,8 @@ class RemoteIndex(NothingStored):
         self._handlers: dict[int, Callable[[Any], object]] = {}
         """By number, the function that takes the answer to a question."""
         self._waiting: dict[str, dict[_Question, list[Then]]] = {}
+        self.looked_up = self._waiting.keys()
+        """A live view of the IDs whose look-ups wait for the server."""
         self._not_owned: defaultdict[int, list[Then]] = defaultdict(list)
         """By shard, the work that has missed an ID of another worker."""
         self._expiry: asyncio.TimerHandle | None = None

@@ -110,6 +110,7 @@ class ShardOwner:
         core.table.on_recalled = self._on_recalled
         core.table.on_released = self._on_left_memory
         core.table.on_dropped = index.forget
+        core.table.looked_up = index.looked_up
         core.end_reign()
 
     def after_iteration(self) -> None:

@@ -64,6 +64,11 @@ def test_an_upgrade_may_cut_a_worker_off_before_it_logs_its_last_commit():
 
 
 @pytest.mark.slow
+def test_parking_does_not_keep_restarting_the_look_ups_of_a_repeated_signal():
+    assert server.run_seed(9726647442, server.Options()).verdict is SeedVerdict.CLEAN
+
+
+@pytest.mark.slow
 @pytest.mark.real
 def test_a_seed_with_workers_leaves_the_same_trace_under_another_hash_seed():
     def traces(hash_seed: str) -> bytes:

@@ -356,7 +356,7 @@ class RunParker:
         if run.parked_op > core.table.index.applied_op:
             self.wants_pass = True
             return False
-        if run.decoder is not None:  # A call waits for it.
+        if run.decoder is not None or run.workflow_id in core.table.looked_up:  # A call waits.
             self.wants_pass = True
             return False
         if run.program is not None or run.queued or run.queries or _is_sending(run):

@@ -94,6 +94,7 @@ class RunTable:
         "awaited",
         "codec",
         "index",
+        "looked_up",
         "on_dropped",
         "on_recalled",
         "on_released",
@@ -117,6 +118,8 @@ class RunTable:
         """Called when an open run leaves memory."""
         self.on_dropped: Callable[[str], None] | None = None
         """Called with an ID when the table starts to rely on the index for a change of its runs."""
+        self.looked_up: Container[str] = ()
+        """The IDs for which a worker's index awaits an answer. Their runs stay in memory (WK-2)."""
         self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
         """Callbacks that wait for the end of an open run, whether or not it is in memory."""
         self.sending: dict[tuple[str, int], RunState | None] = {}
