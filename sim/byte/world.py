@@ -161,7 +161,7 @@ class World:
         # is beyond what anybody can tell.
         is_lying = any(how in _LIES for _, _, how in self.disk.damaged())
         may_lie = plan.is_beyond or not is_lying
-        if random.random() < plan.rate("misread") and may_lie:
+        if random.random() < plan.rate("misread") and may_lie and not self._has_displaced_frame():
             self._set_misread()
         if random.random() < plan.rate("read-error") and may_lie:
             device.fail_read_after(int(random.random() * 16))
@@ -169,6 +169,19 @@ class World:
             device.fail_after(int(random.random() * 8), random)
         if random.random() < plan.rate("lost") / 4:
             device.lose_after(int(random.random() * 4))
+
+    def _has_displaced_frame(self) -> bool:
+        """Whether a whole frame lies one block from its place, where a misread would find it.
+
+        The two faults would cancel each other, and the log would rightly accept an intact frame.
+        """
+        files = {file.number: file for file in self.disk.names.values()}
+        return any(
+            files[frame.file].held(frame.offset + step, BLOCK_SIZE) == frame.data
+            for frame in self.written.frames
+            if frame.file in files
+            for step in (-BLOCK_SIZE, BLOCK_SIZE)
+        )
 
     def _set_misread(self) -> None:
         """Let a read go wrong: any one, or one of the last frames, which decide about the end."""
