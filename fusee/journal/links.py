@@ -95,7 +95,8 @@ class Links:
         """The children that a reset has copied, open or not. One whose end was copied may have
         been retried while no run of this ID was open (CH-8)."""
         self.cancelled: set[int] | None = None
-        """The positions of the copied children whose cancellation has its receipt (CH-5)."""
+        """The positions of the copied children and starts whose cancellation has its receipt
+        (CH-5)."""
         self.must_notify = False
         """The run is a retried or reset child, and its parent has not acknowledged that (CH-7)."""
         self.is_notice_posted = False
@@ -186,7 +187,9 @@ class Links:
         elif isinstance(call, ChildScheduled):
             self.refusals[record.position] = record.payload
             self.id_bytes -= self.reserved.pop(record.position, 0)
-        elif call.op == OpKind.CANCEL and self.awaited.get(call.child) in self.copied:
+        elif call.op == OpKind.CANCEL and (
+            call.child in self.unsent or self.awaited.get(call.child) in self.copied
+        ):
             self.cancelled = self.cancelled or set()
             self.cancelled.add(call.child)
 

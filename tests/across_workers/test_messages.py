@@ -102,6 +102,15 @@ async def survivor(ctx: Context, target: str) -> None:
 
 
 @fusee.workflow
+async def withdrawer(ctx: Context, target: str) -> str:
+    child = ctx.options(reuse="allow").child(collector, target, [], False)
+    child.cancel()
+    await ctx.sleep(0.001)
+    [error] = await asyncio.gather(child.outcome(), return_exceptions=True)
+    return type(error).__name__
+
+
+@fusee.workflow
 async def leaver(ctx: Context, target: str) -> None:
     joined = ctx.options(on_conflict="use_existing").child(collector, target, [], False)
     joined.cancel()
@@ -338,6 +347,22 @@ def test_a_reset_ends_a_cancelled_wait_again(tmp_path: Path) -> None:
 
             await asyncio.wait_for(run.result(), 10)
             assert not (await joined.describe()).cancel_requested
+
+    asyncio.run(main())
+
+
+def test_a_reset_does_not_send_a_cancelled_start_again(tmp_path: Path) -> None:
+    async def main() -> None:
+        async with cluster_of(tmp_path, [*FLOWS, withdrawer]) as cluster:
+            other = await cluster.engine.start(collector, cluster.id_on(1), [], False)
+            source = await cluster.engine.start(withdrawer, cluster.id_on(0), other.id)
+            assert await source.result() == "AlreadyRunning"
+            await other.terminate()
+
+            run = await source.reset(to=3)
+
+            assert await asyncio.wait_for(run.result(), 10) == "StepCancelled"
+            assert (await cluster.engine.get(collector, other.id).describe()).status == "terminated"
 
     asyncio.run(main())
 

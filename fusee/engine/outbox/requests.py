@@ -103,8 +103,13 @@ def admit(core: Core, run: RunState, call: Call) -> bool:
 
 
 def _start_error(core: Core, run: RunState, call: ChildScheduled) -> FuseeError | None:
-    """Return the error if the run may not have this child (CH-6)."""
+    """Return the error if the run may not have this child (CH-5, CH-6)."""
     links, limits = links_of(run), core.child_limits
+    if call.position in (links.cancelled or ()):  # Nothing would send the cancellation again.
+        return StepCancelled(
+            f"run {run.key} does not start or look up {call.target!r} again, because its code has"
+            " cancelled that call"
+        )
     if call.target == run.workflow_id:
         return AlreadyRunning(f"run {run.key} cannot be its own child; give the child another ID")
     if len(links.children) + len(links.reserved) >= limits.open_children:

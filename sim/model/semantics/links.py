@@ -25,6 +25,14 @@ if TYPE_CHECKING:
     from sim.model.semantics.run import RunModel
 
 
+def _has_copied_cancellation(parent: RunModel, call: Operation) -> bool:
+    """Return whether a reset has copied the receipt of a cancellation of this child."""
+    return any(
+        op.kind == "cancel" and op.details["child"] is call and op.end and op.end.is_copy
+        for op in parent.operations.values()
+    )
+
+
 class Links:
     """All operations of a seed that concern another run."""
 
@@ -179,6 +187,8 @@ class Links:
         child = self._child_of(op)
         if child is None:
             refusals = self._refusals(parent, op, end) - {""}
+            if _has_copied_cancellation(parent, op):
+                refusals = {"StepCancelled"}
             require(end.result.error in refusals, f"the start can only fail with {refusals}")
             return
         assert op.link is not None
@@ -197,6 +207,7 @@ class Links:
         child, link = self._child_of(op), op.link
         assert child is not None
         assert link is not None
+        require(not _has_copied_cancellation(parent, op), "the call was cancelled before the reset")
         if not link.is_new:
             require("existing" in self._refusals(parent, op, link), "the call should start a run")
             return

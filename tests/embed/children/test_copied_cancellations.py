@@ -27,6 +27,16 @@ async def canceller(ctx: fusee.Context, how: str) -> str:
     return await error_of(child.outcome())
 
 
+@fusee.workflow
+async def early_canceller(ctx: fusee.Context, is_lookup: bool) -> str:
+    """Cancel a call for the run "c" before its receipt arrives, and return the outcome."""
+    options = ctx.options(reuse="allow")
+    child = ctx.get_child(waiter, "c") if is_lookup else options.child(waiter, "c")
+    child.cancel()
+    await ctx.sleep("1s")
+    return await error_of(child.outcome())
+
+
 @pytest.mark.parametrize("new_id", [None, "fork"])
 def test_a_cancelled_wait_for_a_joined_run_ends_again(new_id: str | None) -> None:
     async def scenario(sim: Simulator) -> None:
@@ -58,3 +68,49 @@ def test_the_copy_waits_for_the_cleanup_of_a_cancelled_child(
         assert await run.result() == "WorkflowCancelled"
 
     check(scenario, canceller)
+
+
+@pytest.mark.parametrize("new_id", [None, "fork"])
+def test_a_refused_start_that_was_cancelled_is_not_sent_again(new_id: str | None) -> None:
+    async def scenario(sim: Simulator) -> None:
+        other = await sim.engine.start(waiter, "c")
+        source = await sim.engine.start(early_canceller, "p", False)
+        assert await source.result() == "AlreadyRunning"
+        await other.terminate()
+
+        run = await source.reset(to=3, new_id=new_id)
+        await sim.advance("1m")
+
+        assert await status_of(sim.engine, "c") == "terminated"
+        assert await run.result() == "StepCancelled"
+
+    check(scenario, early_canceller)
+
+
+def test_a_refused_look_up_that_was_cancelled_is_not_sent_again() -> None:
+    async def scenario(sim: Simulator) -> None:
+        source = await sim.engine.start(early_canceller, "p", True)
+        assert await source.result() == "RunNotFound"
+        await sim.engine.start(waiter, "c")
+
+        run = await source.reset(to=3)
+        await sim.advance("1m")
+
+        assert await status_of(sim.engine, "p") == "completed"
+        assert await run.result() == "StepCancelled"
+
+    check(scenario, early_canceller)
+
+
+def test_a_reset_before_the_cancellation_sends_the_start_again() -> None:
+    async def scenario(sim: Simulator) -> None:
+        other = await sim.engine.start(waiter, "c")
+        source = await sim.engine.start(early_canceller, "p", False)
+        assert await source.result() == "AlreadyRunning"
+        await other.terminate()
+
+        run = await source.reset(to=2, repeat_effects=True)
+
+        assert await run.result() == "WorkflowCancelled"
+
+    check(scenario, early_canceller)
