@@ -82,11 +82,16 @@ class ClusterObserver(WorldWatcher):
     def _decide(self, process: ReplicaProcess, decided_op: int) -> None:
         """J1: one batch is decided per op."""
         tail = process.node.node.replica.state.tail
+        has_gap = False
         for op in range(self._known_op.get(process, 0) + 1, decided_op + 1):
             entry = tail.get(op)
             if entry is not None and not entry.hash:
-                return  # It lies in a gap, and is compared once the replica has named it (H-9).
-            if op <= len(self.decided):
+                # It lies in a gap, and is compared once the replica has named it (H-9). A primary
+                # with a gap may still be the first to know of later batches.
+                if op > len(self.decided):
+                    return
+                has_gap = True
+            elif op <= len(self.decided):
                 if entry is not None and entry.hash != self.decided[op - 1].hash:
                     self._ledger.blame(
                         f"replica {process.world.slot} decides another batch for op {op} (J1)"
@@ -95,7 +100,8 @@ class ClusterObserver(WorldWatcher):
                 self._take(process.world, batch)
             else:
                 return
-            self._known_op[process] = op
+            if not has_gap:
+                self._known_op[process] = op
 
     def _take(self, machine: Machine, batch: Batch) -> None:
         """A replica is the first to know that a batch is decided."""

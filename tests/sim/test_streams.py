@@ -21,6 +21,10 @@ def test_the_large_items_of_several_workers_fit_a_simulated_segment():
     assert outcome.violations == ()
 
 
+def test_the_observer_learns_decided_batches_from_a_primary_with_a_gap():
+    assert streams_cluster.run_seed(719460912597).violations == ()
+
+
 @pytest.mark.usefixtures("without_collections")
 def test_a_seed_with_an_upgrade_is_clean_and_repeats_exactly():
     outcome = streams.run_seed(7)
