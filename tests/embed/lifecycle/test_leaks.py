@@ -17,7 +17,7 @@ from tests.support.fakes import crash_device
 from tests.support.fakes.crash_device import CrashDevice
 from tests.support.live_objects import piled_up, remains, stored
 
-FINISHED_BYTES_MAX = 60
+FINISHED_BYTES_MAX = 46
 """Zero, and what the engine's own caches grow by, over few runs."""
 BATCH = 200
 hello = Signal[str]("hello")
@@ -138,8 +138,10 @@ def test_a_finished_run_costs_no_memory():
             await remains()
             tracemalloc.start()
             try:
-                await _count_up(engine, "count", runs, 10)
-                await stored(engine)
+                # The run table keeps the size of its fullest moment, so the store must not lag.
+                for batch in range(runs // BATCH):
+                    await _count_up(engine, f"count-{batch}", BATCH, 10)
+                    await stored(engine)
                 # The next batch lets go of those that the store has.
                 await engine.run(count_up, "last", 1)
                 await remains()
