@@ -35,9 +35,11 @@ class Killer(fusee.Interceptor):
         self.engine = os.getpid()
 
     def step(self, step):
-        with Path("calls").open("a") as calls:
-            calls.write(f"{step.name} {step.key}\\n")
-        if len(Path("calls").read_text().splitlines()) == int(os.environ["KILL_AT"]):
+        # Parallel steps append at the same time, so each counts only up to its own line.
+        with Path("calls").open("ab", buffering=0) as calls:
+            calls.write(f"{step.name} {step.key}\\n".encode())
+            end = calls.tell()
+        if Path("calls").read_bytes().count(b"\\n", 0, end) == int(os.environ["KILL_AT"]):
             os.kill(self.engine, signal.SIGKILL)
 
 
